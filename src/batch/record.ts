@@ -160,10 +160,16 @@ export function readRecords(
 
 class Cursor {
   readonly #bytes: Uint8Array;
+  readonly #memory: ArrayBufferLike;
+  readonly #byteOffset: number;
+  readonly #isBuffer: boolean;
   #at = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
+    this.#memory = bytes.buffer;
+    this.#byteOffset = bytes.byteOffset;
+    this.#isBuffer = Buffer.isBuffer(bytes);
   }
 
   get isAtEnd(): boolean {
@@ -246,9 +252,11 @@ class Cursor {
 
   #view(outer: number): Uint8Array {
     const end = this.#end(outer);
-    const view = this.#bytes.subarray(this.#at, end);
+    const start = this.#at;
     this.#at = end;
-    return view;
+    // The constructor is faster than `subarray`. But the views of a Buffer must be Buffers.
+    if (this.#isBuffer) return this.#bytes.subarray(start, end);
+    return new Uint8Array(this.#memory, this.#byteOffset + start, end - start);
   }
 
   /** Skips an unknown field, so that records of newer versions stay readable. */

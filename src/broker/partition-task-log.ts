@@ -7,6 +7,7 @@ import { BatchBuilder } from '../batch/builder.js';
 import { type BatchClass, batchClass as classOf, headerBytes, isControl, readHeader } from '../batch/header.js';
 import { type NewRecord, RecordError, readRecords, recordProblem, type StoredRecord } from '../batch/record.js';
 import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from '../coordinator/task-log.js';
+import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Partition } from './partition.js';
 
@@ -156,6 +157,7 @@ class TaskLogReader implements LogSubscription {
   #isReading = false;
   #isClosed = false;
   #checkedMs = 0;
+  #check: Timer | undefined;
   /** Chunks that were read from the file, to be processed in the next turn. */
   #coldChunks: Uint8Array[] = [];
 
@@ -180,6 +182,7 @@ class TaskLogReader implements LogSubscription {
 
   close(): void {
     this.#isClosed = true;
+    this.#check?.cancel();
     this.#partition.unlisten(this);
   }
 
@@ -295,8 +298,7 @@ class TaskLogReader implements LogSubscription {
   }
 
   #scheduleCheck(): void {
-    this.#runtime.clock.timer(checkMs, () => {
-      if (this.#isClosed) return;
+    this.#check = this.#runtime.clock.timer(checkMs, () => {
       if (this.#runtime.clock.monotonicMs() - this.#checkedMs >= checkMs / 2) this.poke();
       this.#scheduleCheck();
     });
@@ -309,7 +311,7 @@ function committedBatch(chunk: Uint8Array, at: number): CommittedBatch | undefin
   if (typeof header === 'string' || isControl(header)) return undefined;
   const records: StoredRecord[] = [];
   try {
-    const body = chunk.subarray(at + headerBytes, at + header.length);
+    const body = new Uint8Array(chunk.buffer, chunk.byteOffset + at + headerBytes, header.length - headerBytes);
     readRecords(body, header.baseOffset, header.recordCount, (record) => records.push(record));
   } catch (error) {
     if (!(error instanceof RecordError)) throw error;

@@ -8,27 +8,24 @@
  * the second copy.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { historyPayloadBytesMax, historyTopicBytes, historyTopicName } from '../base/history-limits.js';
+import { historyTopicBytes, historyTopicName } from '../base/history-limits.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
-import { taskd } from '../wire/generated/messages.js';
 import type { AppDirectory } from './app-directory.js';
 import type { RunSnapshot } from './core/snapshots.js';
 import type { EndPosition } from './core/unwritten-runs.js';
-import { wholeRunView } from './run-view.js';
+import { historyEntry } from './history-entry.js';
+import { runDetails } from './run-view.js';
 import type { SchedulerDeps } from './scheduler.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const roundMs = 200;
-/** While more attempts than this start per second, the history is written slowly, because it costs as much as they do. */
-const startsPerSecondMax = 2_000;
-const busyRoundMs = 1_000;
 const retryMs = 1_000;
 const readMsMax = 30_000;
 /** Runs that are written together. Their arguments and results are in memory meanwhile, with up to 128 KiB each. */
-const batchMax = 500;
+const batchMax = 1_000;
 /** If some shards can't be read, for example because their logs are damaged, the others are written after this time. */
 const startMsMax = 60_000;
 
@@ -42,6 +39,17 @@ interface Queue {
   head: RunSnapshot | undefined;
 }
 
+/** The runs of one shard in a batch, and the index of each in the batch. */
+interface BatchPart {
+  readonly runs: RunSnapshot[];
+  readonly indexes: number[];
+}
+
+interface Batch {
+  count: number;
+  readonly parts: Map<ShardDriver, BatchPart>;
+}
+
 export class HistoryWriter {
   readonly #runtime: Runtime;
   readonly #deps: SchedulerDeps;
@@ -53,8 +61,6 @@ export class HistoryWriter {
   #isStopped = false;
   #hasFailed = false;
   #topicId: number | undefined;
-  /** How many attempts had started at a time. */
-  #pace = { starts: 0, atMs: 0, isBusy: false };
 
   constructor(runtime: Runtime, deps: SchedulerDeps, apps: AppDirectory, drivers: readonly ShardDriver[]) {
     this.#runtime = runtime;
@@ -80,23 +86,11 @@ export class HistoryWriter {
       this.#round().then(
         (isBehind) => {
           this.#hasFailed = false;
-          this.#plan(isBehind ? this.#pauseMs() : roundMs);
+          this.#plan(isBehind ? 0 : roundMs);
         },
         (error: unknown) => this.#failed(error),
       );
     });
-  }
-
-  /** The pause before the next batch. There is none if many runs wait, because a shard keeps only a limited number. */
-  #pauseMs(): number {
-    const nowMs = this.#runtime.clock.monotonicMs();
-    const { starts, atMs } = this.#pace;
-    if (nowMs - atMs >= roundMs) {
-      const startsNow = this.#drivers.reduce((sum, { dispatchesTotal }) => sum + dispatchesTotal, 0);
-      const isBusy = (startsNow - starts) * 1_000 > startsPerSecondMax * (nowMs - atMs);
-      this.#pace = { starts: startsNow, atMs: nowMs, isBusy };
-    }
-    return this.#pace.isBusy && !this.#drivers.some(({ core }) => core.unwritten.isUrgent) ? busyRoundMs : 0;
   }
 
   /** It is unknown which runs were written, so ask the broker again. */
@@ -126,16 +120,16 @@ export class HistoryWriter {
     if (active.length === 0 || !this.#mayStart()) return false;
     if (active.some((driver) => !this.#queues.has(driver))) await this.#findEnds(active);
     const batch = this.#take(active);
-    if (batch.length === 0) return false;
-    const records = await this.#soon(Promise.all(batch.map(({ driver, run }) => this.#record(driver, run))));
+    if (batch.count === 0) return false;
+    const records = await this.#soon(this.#records(batch));
     const topicId = await this.#needTopic();
     if (this.#isStopped) return false;
     await this.#deps.taskLog(topicId, 0).append(records, BatchClass.OWNER);
-    for (const { driver } of batch) {
+    for (const driver of batch.parts.keys()) {
       const queue = this.#queues.get(driver);
       if (queue !== undefined) driver.core.unwritten.keepAfter(queue.taken.cause);
     }
-    return batch.length === batchMax;
+    return batch.count === batchMax;
   }
 
   /**
@@ -161,17 +155,18 @@ export class HistoryWriter {
   }
 
   /** Takes the runs that ended first, from all shards. */
-  #take(active: readonly ShardDriver[]): { readonly driver: ShardDriver; readonly run: RunSnapshot }[] {
+  #take(active: readonly ShardDriver[]): Batch {
     const queues = active.flatMap((driver) => this.#queues.get(driver) ?? []);
     for (const queue of queues) {
       if (queue.head !== undefined || queue.next < queue.ids.length) continue;
       queue.ids = queue.driver.core.unwritten.after(queue.taken);
       queue.next = 0;
     }
-    const batch: { driver: ShardDriver; run: RunSnapshot }[] = [];
-    while (batch.length < batchMax) {
+    const waiting = queues.filter(({ head, next, ids }) => head !== undefined || next < ids.length);
+    const batch: Batch = { count: 0, parts: new Map() };
+    while (batch.count < batchMax) {
       let first: Queue | undefined;
-      for (const queue of queues) {
+      for (const queue of waiting) {
         while (queue.head === undefined && queue.next < queue.ids.length) {
           queue.head = queue.driver.core.run(queue.ids[queue.next++]!);
         }
@@ -181,7 +176,13 @@ export class HistoryWriter {
       }
       if (first?.head === undefined) break;
       const run = first.head;
-      batch.push({ driver: first.driver, run });
+      let part = batch.parts.get(first.driver);
+      if (part === undefined) {
+        part = { runs: [], indexes: [] };
+        batch.parts.set(first.driver, part);
+      }
+      part.runs.push(run);
+      part.indexes.push(batch.count++);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
     }
@@ -207,24 +208,27 @@ export class HistoryWriter {
     return this.#topicId;
   }
 
-  async #record(driver: ShardDriver, run: RunSnapshot): Promise<NewRecord> {
-    const app = this.#apps.nameOf(run.appId);
-    const job = run.job === '' ? undefined : driver.core.job(run.appId, run.job);
+  /** Returns the records of a batch, in its order. */
+  async #records(batch: Batch): Promise<NewRecord[]> {
+    const records = new Array<NewRecord>(batch.count);
+    await Promise.all(Array.from(batch.parts, ([driver, part]) => this.#fill(records, driver, part)));
+    return records;
+  }
+
+  async #fill(records: NewRecord[], driver: ShardDriver, { runs, indexes }: BatchPart): Promise<void> {
+    const offsets: number[] = [];
     // Don't read the definition of a job for each of its runs.
-    const isKnown = job?.version === run.argumentsAt;
-    const unread = isKnown ? { ...run, argumentsAt: -1 } : run;
-    const view = await wholeRunView(driver.shard, app, unread, (offset) => driver.endedRecords.at(offset));
-    if (isKnown) view.arguments = job.arguments;
-    const entry: taskd.EndedRun.$Properties = { run: view, cause: run.causeAt };
-    const { arguments: given, result } = view;
-    if (given != null && given.length > historyPayloadBytesMax) {
-      entry.argumentsBytes = given.length;
-      view.arguments = given.subarray(0, historyPayloadBytesMax);
-    }
-    if (result != null && result.length > historyPayloadBytesMax) {
-      entry.resultBytes = result.length;
-      view.result = result.subarray(0, historyPayloadBytesMax);
-    }
-    return { value: taskd.EndedRun.encode(entry).finish() };
+    const jobArguments = runs.map((run) => {
+      const job = run.job === '' ? undefined : driver.core.job(run.appId, run.job);
+      const known = job?.version === run.argumentsAt ? job.arguments : undefined;
+      offsets.push(run.isReplay ? run.run : -1, known === undefined ? run.argumentsAt : -1, run.causeAt);
+      return known;
+    });
+    const read = await driver.records.all(offsets);
+    runs.forEach((run, i) => {
+      const details = runDetails(run, read[3 * i], read[3 * i + 1], read[3 * i + 2]);
+      details.arguments = jobArguments[i] ?? details.arguments;
+      records[indexes[i]!] = { value: historyEntry(driver.shard, this.#apps.nameOf(run.appId), run, details) };
+    });
   }
 }

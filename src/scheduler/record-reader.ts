@@ -25,12 +25,11 @@ export class RecordReader {
   readonly #log: TaskLog;
   readonly #clock: Clock;
   readonly #requests: Map<number, Waiting[]> = new Map<number, Waiting[]>();
-  #scan: LogSubscription | undefined;
-  #isPlanned = false;
+  /** The passes in progress, each with the function that rejects its promise. */
+  readonly #passes = new Map<LogSubscription, (error: TaskdError) => void>();
+  /** A pass for `#requests` is planned or in progress. */
+  #isBusy = false;
   #isClosed = false;
-  /** The offsets that this pass reads, ascending. */
-  #targets: number[] = [];
-  #next = 0;
 
   constructor(log: TaskLog, clock: Clock) {
     this.#log = log;
@@ -58,65 +57,82 @@ export class RecordReader {
     });
   }
 
+  /**
+   * Resolves with the record at each offset, like `at`. Negative offsets give undefined. This is much faster for many
+   * records, and calls of `at` don't wait for it.
+   */
+  async all(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
+    const targets = new Float64Array(offsets.filter((offset) => offset >= 0)).sort();
+    const found: (StoredRecord | undefined)[] = [];
+    while (found.length < targets.length) {
+      await this.#pass(targets.subarray(found.length), (_offset, record) => found.push(record));
+    }
+    return offsets.map((offset) => (offset < 0 ? undefined : found[indexOf(targets, offset)]));
+  }
+
   /** Rejects all pending requests with DRAINING. */
   close(): void {
     this.#isClosed = true;
-    const all = [...this.#requests.values()].flat();
+    for (const { reject } of [...this.#requests.values()].flat()) reject(closed());
     this.#requests.clear();
-    this.#stop();
-    for (const { reject } of all) reject(closed());
+    for (const [subscription, reject] of this.#passes) {
+      subscription.close();
+      reject(closed());
+    }
+    this.#passes.clear();
   }
 
   #plan(): void {
-    if (this.#isPlanned || this.#scan !== undefined || this.#isClosed || this.#requests.size === 0) return;
-    this.#isPlanned = true;
+    if (this.#isBusy || this.#requests.size === 0) return;
+    this.#isBusy = true;
+    const next = (): void => {
+      this.#isBusy = false;
+      this.#plan();
+    };
     this.#clock.defer(() => {
-      this.#isPlanned = false;
-      if (!this.#isClosed && this.#requests.size > 0) this.#start();
+      this.#pass(new Float64Array(this.#requests.keys()).sort(), (offset, record) => {
+        for (const { resolve } of this.#requests.get(offset) ?? []) resolve(record);
+        this.#requests.delete(offset);
+      }).then(next, next);
     });
   }
 
-  #start(): void {
-    this.#targets = [...this.#requests.keys()].sort((a, b) => a - b);
-    this.#next = 0;
-    this.#scan = this.#log.read(this.#targets[0]!, {
-      batch: ({ baseOffset, records }) => {
-        for (const record of records) this.#found(record);
-        this.#passed(baseOffset + records.length);
-      },
-      // The pass has reached the end of the log, so records that weren't found don't exist.
-      caughtUp: () => this.#passed(Number.POSITIVE_INFINITY),
-      lost: (logStart) => this.#passed(Math.max(logStart, (this.#targets[this.#next] ?? 0) + 1), true),
+  /** Calls `each` for the first of the ascending `targets`, and for the following ones up to a large gap. */
+  #pass(targets: Float64Array, each: (offset: number, record: StoredRecord | undefined) => void): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw closed();
+      let next = 0;
+      /** Everything below `end` has been read. `isOver`: this pass can't continue. */
+      const passed = (end: number, records: readonly StoredRecord[], isOver: boolean): void => {
+        for (; next < targets.length && targets[next]! < end; next++) {
+          const index = targets[next]! - (end - records.length);
+          each(targets[next]!, index < 0 ? undefined : records[index]);
+        }
+        if (!isOver && next < targets.length && targets[next]! - end <= gapMax) return;
+        subscription.close();
+        this.#passes.delete(subscription);
+        resolve();
+      };
+      const subscription = this.#log.read(targets[0]!, {
+        batch: ({ baseOffset, records }) => passed(baseOffset + records.length, records, false),
+        // The pass has reached the end of the log, so records that weren't found don't exist.
+        caughtUp: () => passed(Number.POSITIVE_INFINITY, [], true),
+        lost: (logStart) => passed(Math.max(logStart, targets[next]! + 1), [], true),
+      });
+      this.#passes.set(subscription, reject);
     });
   }
+}
 
-  #found(record: StoredRecord): void {
-    while (this.#next < this.#targets.length && this.#targets[this.#next]! < record.offset) this.#settle(undefined);
-    if (this.#targets[this.#next] === record.offset) this.#settle(record);
+/** Binary search. `sorted` must contain `value`. */
+function indexOf(sorted: Float64Array, value: number): number {
+  let low = 0;
+  for (let high = sorted.length - 1; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! < value) low = middle + 1;
+    else high = middle;
   }
-
-  /** Everything below `offset` has been read. `isOver`: this pass can't continue. */
-  #passed(offset: number, isOver = false): void {
-    while (this.#next < this.#targets.length && this.#targets[this.#next]! < offset) this.#settle(undefined);
-    const target = this.#targets[this.#next];
-    if (!isOver && target !== undefined && target - offset <= gapMax) return;
-    this.#stop();
-    this.#plan();
-  }
-
-  #settle(record: StoredRecord | undefined): void {
-    const offset = this.#targets[this.#next++]!;
-    const waiting = this.#requests.get(offset);
-    this.#requests.delete(offset);
-    for (const { resolve } of waiting ?? []) resolve(record);
-  }
-
-  #stop(): void {
-    this.#scan?.close();
-    this.#scan = undefined;
-    this.#targets = [];
-    this.#next = 0;
-  }
+  return low;
 }
 
 function closed(): TaskdError {

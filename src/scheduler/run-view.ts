@@ -1,7 +1,8 @@
 import type { StoredRecord } from '../batch/record.js';
 import { taskd } from '../wire/generated/messages.js';
+import { argumentsOf } from './core/arguments-cache.js';
+import { newReportFields, noBytes, readReport } from './core/hot-records.js';
 import { jobRunProblem } from './core/job-machine.js';
-import { argumentsOf } from './core/shard-core.js';
 import type { JobSnapshot, RunSnapshot } from './core/snapshots.js';
 import { jobWarning } from './job-cron.js';
 
@@ -33,48 +34,61 @@ type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 
 /** Returns a run with all fields. If the log no longer contains a record, the fields from this record stay empty. */
 export async function wholeRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
-  const view = runView(shard, app, run);
   const [origin, source, cause] = await Promise.all([
     run.isReplay ? read(run.run) : undefined,
     run.argumentsAt < 0 ? undefined : read(run.argumentsAt),
     run.causeAt < 0 ? undefined : read(run.causeAt),
   ]);
-  if (origin?.value !== undefined) view.replayOf = taskd.RunReplay.decode(origin.value).run;
-  if (source !== undefined) view.arguments = argumentsOf(source);
-  if (cause !== undefined) describeCause(view, cause);
-  return view;
+  return { ...runView(shard, app, run), ...runDetails(run, origin, source, cause) };
 }
 
-/** Sets result and error from the record that ended the run's last attempt. */
-function describeCause(view: RunView, cause: StoredRecord): void {
-  const value = cause.value ?? new Uint8Array(0);
-  switch (cause.type) {
-    case taskd.RecordType.RUN_REPORT: {
-      const report = taskd.RunReport.decode(value);
-      view.result = report.result;
-      view.error = report.error;
-      break;
-    }
+/** The fields of a run that only the log has. */
+export interface RunDetails {
+  arguments: Uint8Array;
+  result: Uint8Array;
+  error: string;
+  replayOf: number | null;
+}
+
+const report = newReportFields();
+const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
+
+/** `origin` is the run's RunReplay, if any. `source` has its arguments, and `cause` ended its last attempt. */
+export function runDetails(
+  { state }: RunSnapshot,
+  origin: StoredRecord | undefined,
+  source: StoredRecord | undefined,
+  cause: StoredRecord | undefined,
+): RunDetails {
+  const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
+  if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
+  if (source !== undefined) details.arguments = argumentsOf(source);
+  if (cause === undefined) return details;
+  const { type, value = noBytes } = cause;
+  if (type === taskd.RecordType.RUN_REPORT && readReport(value, report)) {
+    const { result, error } = report;
+    if (result.end > result.start) details.result = value.subarray(result.start, result.end);
+    if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
+  } else details.error = errorWithoutReport(state, type, value);
+  return details;
+}
+
+function errorWithoutReport(state: taskd.RunState, type: number, value: Uint8Array): string {
+  switch (type) {
     case taskd.RecordType.JOB_RUN:
-      view.error = jobRunProblem(taskd.JobRun.decode(value), true);
-      break;
+      return jobRunProblem(taskd.JobRun.decode(value), true);
     case taskd.RecordType.RUN_REFUSED:
-      view.error = taskd.RunRefused.decode(value).message;
-      break;
+      return taskd.RunRefused.decode(value).message;
     case taskd.RecordType.LEASE_LOST:
-      view.error =
-        view.state === taskd.RunState.TIMED_OUT
-          ? 'the attempt timed out, and its processor did not stop'
-          : 'the lease was lost: its worker was not heard of any more';
-      break;
+      return state === taskd.RunState.TIMED_OUT
+        ? 'the attempt timed out, and its processor did not stop'
+        : 'the lease was lost: its worker was not heard of any more';
     case taskd.RecordType.ATTEMPT_TIMED_OUT:
-      view.error = 'the attempt timed out';
-      break;
+      return 'the attempt timed out';
     case taskd.RecordType.RUN_CANCEL:
-      view.error = 'cancelled before it started';
-      break;
+      return 'cancelled before it started';
     default:
-      break;
+      return '';
   }
 }
 

@@ -22,9 +22,10 @@ import type { LogReader, LogSubscription, TaskLog } from '../coordinator/task-lo
 import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { taskd } from '../wire/generated/messages.js';
+import { argumentsOf } from './core/arguments-cache.js';
 import type { DispatchEffect, Effect } from './core/effects.js';
 import { replayRulesNewest } from './core/replay-rules.js';
-import { argumentsOf, ShardCore } from './core/shard-core.js';
+import { ShardCore } from './core/shard-core.js';
 import { planJob } from './job-cron.js';
 import { RecordReader } from './record-reader.js';
 import type { SchedulerProcess } from './scheduler-process.js';
@@ -57,8 +58,6 @@ export class ShardDriver {
   readonly waiters: Waiters = new Waiters();
   /** Reads records that the core no longer keeps. */
   readonly records: RecordReader;
-  /** The same for the history, so that dispatches never wait for it. */
-  readonly endedRecords: RecordReader;
   readonly #runtime: Runtime;
   readonly #log: TaskLog;
   readonly #scheduler: SchedulerProcess;
@@ -89,7 +88,6 @@ export class ShardDriver {
     this.shard = shard;
     this.#log = log;
     this.records = new RecordReader(log, runtime.clock);
-    this.endedRecords = new RecordReader(log, runtime.clock);
     this.#scheduler = owner;
     this.#warnings = new ShardWarnings(runtime, shard);
     this.core = new ShardCore(runtime.clock.wallMs(), { planner: planJob });
@@ -159,7 +157,6 @@ export class ShardDriver {
     }
     this.#subscription?.close();
     this.records.close();
-    this.endedRecords.close();
   }
 
   /**

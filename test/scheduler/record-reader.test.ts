@@ -115,3 +115,18 @@ t.test('beyond the maximum number of requests, a read fails with BUSY', async (t
   );
   await t.rejects(reader.at(0), { code: ErrorCode.DRAINING });
 });
+
+t.test('many records are returned in the order of the request, across gaps', async (t) => {
+  const { clock, log } = await filled(new Array(20).fill(500));
+  const reader = new RecordReader(log, clock);
+  const reading = reader.all([9_999, -1, 3, 10_000, 3, 600]);
+  await clock.settle();
+  t.same(
+    (await reading).map((record) => record?.offset),
+    [9_999, undefined, 3, undefined, 3, 600],
+  );
+  t.equal(log.passes, 2);
+  const unfinished = reader.all([1]);
+  reader.close();
+  await t.rejects(unfinished, { code: ErrorCode.DRAINING });
+});

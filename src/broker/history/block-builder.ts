@@ -1,8 +1,11 @@
+import { ByteInterner } from '../../base/byte-interner.js';
 import { formatRunId } from '../../client/run-id.js';
+import type { Range } from '../../wire/fields.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { type BlockHead, type Ends, encodeBlock } from './block-file.js';
 import { type BlockIndex, blockRunsMax, newIndex } from './block-index.js';
-import { foldSignatures, groupRuns, sign, signatureBytesMax, textOf } from './run-text.js';
+import type { Entry } from './entry.js';
+import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
 /** A block is full when its entries have this size. */
 const entryBytesMax = 4 * 1024 * 1024;
@@ -22,10 +25,13 @@ export class BlockBuilder {
   storedMs = 0;
   readonly #index = newIndex([[], [], []]);
   /** For the apps, the jobs and the workers: the index of each name. */
-  readonly #names = [new Map<string, number>(), new Map<string, number>(), new Map<string, number>()] as const;
-  readonly #appBytes = new Map<string, number>();
+  readonly #names = this.#index.names.map(
+    (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
+  );
+  /** By the index of the app's name. */
+  readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
-  #entries: Buffer = Buffer.allocUnsafeSlow(256 * 1024);
+  #entries: Buffer = Buffer.allocUnsafeSlow(512 * 1024);
   #bytes = 0;
   #dead = 0;
 
@@ -42,28 +48,29 @@ export class BlockBuilder {
     return this.count === blockRunsMax || this.#bytes >= entryBytesMax;
   }
 
-  /** Adds a run. `entry` is the record at `offset`, decoded from `value`. `storedMs`: when it was appended. */
-  add(offset: number, value: Uint8Array, { run }: taskd.EndedRun, storedMs: number): void {
-    const view = run as taskd.RunView;
+  /** Adds a run. `entry` is the record at `offset`. `storedMs`: when it was appended. */
+  add(offset: number, entry: Entry, storedMs: number): void {
+    const { value } = entry;
     const index = this.#index;
     const at = index.count;
     this.#append(value);
     index.offsets[at] = offset;
-    index.endedMs[at] = view.endedMs;
+    index.endedMs[at] = entry.endedMs;
     index.positions[at + 1] = this.#bytes;
-    index.apps[at] = this.#name(0, view.app);
-    index.jobs[at] = this.#name(1, view.job);
-    index.workers[at] = this.#name(2, view.workerId);
-    index.states[at] = view.state;
+    const app = this.#name(0, value, entry.app);
+    index.apps[at] = app;
+    index.jobs[at] = this.#name(1, value, entry.job);
+    index.workers[at] = this.#name(2, value, entry.worker);
+    index.states[at] = entry.state;
     const signatureAt = Math.floor(at / groupRuns) * signatureBytesMax;
-    sign(index.signatures, signatureAt, textOf(view), view.shard, view.run);
+    sign(index.signatures, signatureAt, entry);
     index.count++;
-    this.fromMs = Math.min(this.fromMs, view.endedMs);
-    this.untilMs = Math.max(this.untilMs, view.endedMs);
+    this.fromMs = Math.min(this.fromMs, entry.endedMs);
+    this.untilMs = Math.max(this.untilMs, entry.endedMs);
     this.storedMs = Math.max(this.storedMs, storedMs);
-    this.#appBytes.set(view.app, (this.#appBytes.get(view.app) ?? 0) + value.length);
-    if (isDead(view.state)) this.#dead++;
-    if (view.replayOf != null) this.#replays.push(formatRunId(view.shard, view.replayOf));
+    this.#appBytes[app] = (this.#appBytes[app] ?? 0) + value.length;
+    if (isDead(entry.state)) this.#dead++;
+    if (entry.replayOf >= 0) this.#replays.push(formatRunId(entry.shard, entry.replayOf));
   }
 
   index(): Promise<BlockIndex> {
@@ -83,12 +90,13 @@ export class BlockBuilder {
   /** Returns the content of the block's file. `ends`: the last run of each shard up to the end of this block. */
   finish(ends: Ends): { readonly head: BlockHead; readonly bytes: Buffer } {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
+    const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
     return encodeBlock(
       this.#entries.subarray(0, this.#bytes),
       { ...this.#index, signatures, signatureBytes: size },
       {
         ...{ base: this.base, end: this.end, fromMs: this.fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
-        ...{ apps: [...this.#appBytes], dead: this.#dead, replays: this.#replays, ends },
+        ...{ apps, dead: this.#dead, replays: this.#replays, ends },
       },
     );
   }
@@ -105,14 +113,8 @@ export class BlockBuilder {
     this.#bytes = end;
   }
 
-  #name(kind: 0 | 1 | 2, name: string): number {
-    const known = this.#names[kind];
-    let index = known.get(name);
-    if (index === undefined) {
-      index = known.size;
-      known.set(name, index);
-      (this.#index.names[kind] as string[]).push(name);
-    }
-    return index;
+  #name(kind: 0 | 1 | 2, value: Uint8Array, { start, end }: Range): number {
+    const known = this.#names[kind]!;
+    return known.at(known.intern(value, start, end, 0));
   }
 }

@@ -18,6 +18,7 @@ import { replaceFile, syncParents } from '../../runtime/whole-file.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { BlockBuilder } from './block-builder.js';
 import { BlockFile, blockName, type Ends, parseBlockName } from './block-file.js';
+import { Entry } from './entry.js';
 import { IndexCache } from './index-cache.js';
 import { HistoryRetention } from './retention.js';
 import type { SearchedBlock } from './search.js';
@@ -55,7 +56,8 @@ export class HistoryStore {
   #files: BlockFile[] = [];
   #full: FullBlock[] = [];
   #open = new BlockBuilder(0);
-  readonly #ends = new Map<number, readonly [cause: number, run: number]>();
+  readonly #ends = new Map<number, { cause: number; run: number }>();
+  readonly #entry = new Entry();
   #subscription: LogSubscription | undefined;
   #writing: Promise<void> | undefined;
   #timer: Timer | undefined;
@@ -88,7 +90,7 @@ export class HistoryStore {
 
   /** For each shard, the last run that the history has. */
   get ends(): taskd.HistoryEnd[] {
-    return Array.from(this.#ends, ([shard, [cause, run]]) => new taskd.HistoryEnd({ shard, cause, run }));
+    return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
   /** The newest first. */
@@ -137,7 +139,7 @@ export class HistoryStore {
       else await this.#openFile(path);
       end = Math.max(end, range.end);
     }
-    for (const [shard, cause, run] of this.#files.at(-1)?.head.ends ?? []) this.#ends.set(shard, [cause, run]);
+    for (const [shard, cause, run] of this.#files.at(-1)?.head.ends ?? []) this.#ends.set(shard, { cause, run });
     this.#open = new BlockBuilder(end);
   }
 
@@ -179,25 +181,23 @@ export class HistoryStore {
   }
 
   #add(offset: number, value: Uint8Array, storedMs: number): void {
-    let entry: taskd.EndedRun;
-    try {
-      entry = taskd.EndedRun.decode(value);
-    } catch {
-      return;
-    }
-    const { cause, run: view } = entry;
-    if (view == null) return;
-    const { shard, run } = view as taskd.RunView;
-    const [lastCause, lastRun] = this.#ends.get(shard) ?? [-1, -1];
+    const entry = this.#entry;
+    if (!entry.read(value)) return;
+    const { shard, cause, run } = entry;
+    const last = this.#ends.get(shard);
+    if (last === undefined) this.#ends.set(shard, { cause, run });
     // Two schedulers have written the same run.
-    if (cause < lastCause || (cause === lastCause && run <= lastRun)) return;
-    this.#ends.set(shard, [cause, run]);
-    this.#open.add(offset, value, entry, storedMs);
+    else if (cause < last.cause || (cause === last.cause && run <= last.run)) return;
+    else {
+      last.cause = cause;
+      last.run = run;
+    }
+    this.#open.add(offset, entry, storedMs);
   }
 
   /** Begins a new block, and writes the full one. */
   #close(): void {
-    const ends = Array.from(this.#ends, ([shard, [cause, run]]) => [shard, cause, run] as const);
+    const ends = Array.from(this.#ends, ([shard, { cause, run }]) => [shard, cause, run] as const);
     this.#full.push({ builder: this.#open, ends });
     this.#open = new BlockBuilder(this.#open.end);
     if (this.#full.length > fullBlocksMax) {
@@ -208,7 +208,7 @@ export class HistoryStore {
   }
 
   async #write(): Promise<void> {
-    for (let next = this.#full[0]; next !== undefined && !this.#isStopped; next = this.#full[0]) {
+    for (let next = this.#full[0]; next !== undefined; next = this.#full[0]) {
       const { head, bytes } = next.builder.finish(next.ends);
       const path = `${this.#folder}/${blockName(head)}`;
       try {
@@ -216,6 +216,8 @@ export class HistoryStore {
         this.#files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
       } catch (error) {
+        // The runs are still in the topic, where the next start finds them.
+        if (this.#isStopped) break;
         this.#runtime.logger.warn({ path, error: String(error) }, 'ended runs could not be written: trying again');
         await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
       }

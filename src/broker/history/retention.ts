@@ -6,9 +6,9 @@
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
 import { replaceFile } from '../../runtime/whole-file.js';
-import { taskd } from '../../wire/generated/messages.js';
 import { BlockBuilder, isDead } from './block-builder.js';
 import { BlockFile, blockName } from './block-file.js';
+import { Entry } from './entry.js';
 
 /** Each shard lists this many dead letters. Older ones can't be replayed. */
 const shardDeadMax = 100_000;
@@ -25,7 +25,7 @@ export interface RetentionLimits {
 /** A file from which runs can be removed. */
 interface Shrinking {
   readonly block: BlockFile;
-  readonly isKept: (run: taskd.RunView) => boolean;
+  readonly isKept: (app: string, entry: Entry) => boolean;
   /** How many runs will remain, at most. */
   readonly keptMax: number;
 }
@@ -83,7 +83,7 @@ export class HistoryRetention {
         continue;
       }
       const mayReplay = dead <= deadMax;
-      const isKept = ({ app, state, shard, run }: taskd.RunView): boolean =>
+      const isKept = (app: string, { state, shard, run }: Entry): boolean =>
         !excess.has(app) || (mayReplay && isDead(state) && !replayed.has(formatRunId(shard, run)));
       const keptMax = keptBytes > 0 ? head.count : mayReplay ? head.dead : 0;
       const last = isAdjacent ? groups.at(-1) : undefined;
@@ -122,18 +122,18 @@ export class HistoryRetention {
 
 async function copyRuns(
   block: BlockFile,
-  isKept: (run: taskd.RunView) => boolean,
+  isKept: (app: string, entry: Entry) => boolean,
   target: BlockBuilder,
 ): Promise<void> {
   const { entryBytes, storedMs } = block.head;
-  const { count, positions, offsets } = await block.readIndex();
+  const { count, positions, offsets, apps, names } = await block.readIndex();
   const reader = await block.openEntries();
   try {
     const entries = await reader.read(0, entryBytes);
+    const entry = new Entry();
     for (let i = 0; i < count; i++) {
       const value = entries.subarray(positions[i]!, positions[i + 1]!);
-      const entry = taskd.EndedRun.decode(value);
-      if (isKept(entry.run as taskd.RunView)) target.add(offsets[i]!, value, entry, storedMs);
+      if (entry.read(value) && isKept(names[0][apps[i]!]!, entry)) target.add(offsets[i]!, entry, storedMs);
     }
   } finally {
     reader.close();

@@ -6,8 +6,8 @@
  * first. So a bit of the long signature is found in the short one by its lowest digits.
  */
 import { historyTextBytesMax } from '../../base/history-limits.js';
-import { formatRunId } from '../../client/run-id.js';
-import type { taskd } from '../../wire/generated/messages.js';
+import type { Range } from '../../wire/fields.js';
+import type { Entry } from './entry.js';
 
 /** Runs that share a signature. */
 export const groupRuns = 64;
@@ -19,76 +19,89 @@ const fillMax = 0.2;
 const idBits = 8;
 
 const lineBreak = 0x0a;
+const zero = 0x30;
+const colon = 0x3a;
 const scratch = Buffer.allocUnsafeSlow(8 * historyTextBytesMax);
-const noBytes = new Uint8Array(0);
+
+/** Each byte, with the letters A to Z replaced by small ones. */
+const small = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 32 : byte));
 
 /** Returns the text of a run, with small letters. It is only valid until the next call. */
-export function textOf(run: taskd.RunView.$Properties): Buffer {
-  let end = 0;
-  const add = (text: string | null | undefined): void => {
-    if (text) end += scratch.write(text, end, historyTextBytesMax);
-    scratch[end++] = lineBreak;
-  };
-  const addBytes = (bytes: Uint8Array | null | undefined): void => {
-    const part = (bytes ?? noBytes).subarray(0, historyTextBytesMax);
-    scratch.set(part, end);
-    end += part.length;
-    scratch[end++] = lineBreak;
-  };
-  add(formatRunId(run.shard ?? 0, run.run ?? 0));
-  add(run.job);
-  add(run.processor);
-  add(run.error);
-  addBytes(run.result);
-  addBytes(run.arguments);
-  return foldCase(scratch.subarray(0, end));
+export function textOf(entry: Entry): Buffer {
+  return scratch.subarray(0, writeText(entry));
+}
+
+/** Writes the text of a run to `scratch`, and returns its length. */
+function writeText(entry: Entry): number {
+  const { value } = entry;
+  let end = writeDigits(0, entry.shard);
+  scratch[end] = colon;
+  end = writeDigits(end + 1, entry.run);
+  scratch[end] = lineBreak;
+  end = writeLine(end + 1, value, entry.job);
+  end = writeLine(end, value, entry.processor);
+  end = writeLine(end, value, entry.error);
+  end = writeLine(end, value, entry.result);
+  return writeLine(end, value, entry.arguments);
+}
+
+function writeDigits(at: number, number: number): number {
+  let end = at + 1;
+  for (let limit = 10; limit <= number; limit *= 10) end++;
+  for (let i = end - 1; i >= at; i--) {
+    const rest = Math.floor(number / 10);
+    scratch[i] = zero + (number - 10 * rest);
+    number = rest;
+  }
+  return end;
+}
+
+function writeLine(at: number, value: Uint8Array, { start, end }: Range): number {
+  const length = Math.min(end - start, historyTextBytesMax);
+  for (let i = 0; i < length; i++) scratch[at + i] = small[value[start + i]!]!;
+  scratch[at + length] = lineBreak;
+  return at + length + 1;
 }
 
 /** Replaces the letters A to Z by small ones. */
 export function foldCase(text: Buffer): Buffer {
-  for (let i = 0; i < text.length; i++) {
-    const byte = text[i]!;
-    if (byte >= 0x41 && byte <= 0x5a) text[i] = byte + 32;
-  }
+  for (let i = 0; i < text.length; i++) text[i] = small[text[i]!]!;
   return text;
 }
 
 const bitOf = (bytes: number): number => Math.imul(bytes, 0x9e37_79b1) >>> 17;
-
-/** Calls `visit` with the bit of each sequence of three bytes. */
-function eachBit(text: Uint8Array, visit: (bit: number) => void): void {
-  let bytes = (text[0]! << 8) | text[1]!;
-  for (let i = 2; i < text.length; i++) {
-    bytes = ((bytes << 8) | text[i]!) & 0xff_ffff;
-    visit(bitOf(bytes));
-  }
-}
+/** The bit of the three bytes from `at` on. */
+const bitAt = (text: Uint8Array, at: number): number => bitOf((text[at]! << 16) | (text[at + 1]! << 8) | text[at + 2]!);
 
 /** The bits that a run must have if its text contains `text`. None if the text is shorter than three bytes. */
 export function textBits(text: Uint8Array): readonly number[] {
   const bits = new Set<number>();
-  if (text.length >= 3) eachBit(text, (bit) => bits.add(bit));
+  for (let i = 0; i + 2 < text.length; i++) bits.add(bitAt(text, i));
   return [...bits];
 }
 
-/** The bits of a run's id as a whole. */
-export function runBits(shard: number, run: number): readonly number[] {
-  let hash = Math.imul(shard + 1, 0x85eb_ca6b) ^ Math.imul(run % 2 ** 32, 0xc2b2_ae35) ^ Math.floor(run / 2 ** 32);
-  const bits: number[] = [];
-  while (bits.length < idBits) {
+const bitsOfId = new Uint16Array(idBits);
+
+/** The bits of a run's id as a whole. They are only valid until the next call. */
+export function runBits(shard: number, run: number): Uint16Array {
+  let hash = Math.imul(shard + 1, 0x85eb_ca6b) ^ Math.imul(run, 0xc2b2_ae35) ^ Math.floor(run / 2 ** 32);
+  for (let i = 0; i < idBits; i++) {
     hash = (Math.imul(hash ^ (hash >>> 15), 0x2c1b_3c6d) + 0x9e37_79b9) | 0;
-    bits.push(bitOf(hash ^ (hash >>> 13)));
+    bitsOfId[i] = bitOf(hash ^ (hash >>> 13));
   }
-  return bits;
+  return bitsOfId;
 }
 
 /** Adds a run to the signature at `at`, which has `signatureBytesMax`. */
-export function sign(signatures: Uint8Array, at: number, text: Uint8Array, shard: number, run: number): void {
-  const set = (bit: number): void => {
-    signatures[at + (bit >>> 3)]! |= 1 << (bit & 7);
-  };
-  eachBit(text, set);
-  for (const bit of runBits(shard, run)) set(bit);
+export function sign(signatures: Uint8Array, at: number, entry: Entry): void {
+  const length = writeText(entry);
+  for (let i = 0; i + 2 < length; i++) setBit(signatures, at, bitAt(scratch, i));
+  const bits = runBits(entry.shard, entry.run);
+  for (let i = 0; i < idBits; i++) setBit(signatures, at, bits[i]!);
+}
+
+function setBit(signatures: Uint8Array, at: number, bit: number): void {
+  signatures[at + (bit >>> 3)]! |= 1 << (bit & 7);
 }
 
 /** True if the signature at `at`, which has `size` bytes, has all `bits`. */
@@ -99,25 +112,28 @@ export function hasBits(signatures: Uint8Array, at: number, size: number, bits: 
 
 /** Folds `groups` signatures of `signatureBytesMax`, all to the same size. */
 export function foldSignatures(signatures: Uint8Array, groups: number): { bytes: Uint8Array; size: number } {
-  let bytes = signatures.slice(0, groups * signatureBytesMax);
   let size = signatureBytesMax;
-  while (size > signatureBytesMin) {
-    const half = size / 2;
-    const folded = new Uint8Array(groups * half);
+  let words = new Int32Array(signatures.buffer, signatures.byteOffset, (groups * size) / 4);
+  for (; size > signatureBytesMin; size >>= 1) {
+    const halfWords = size >> 3;
+    const folded = new Int32Array(groups * halfWords);
     let bitsSet = 0;
-    for (let group = 0; group < groups; group++) {
-      for (let i = 0; i < half; i++) {
-        const byte = bytes[group * size + i]! | bytes[group * size + half + i]!;
-        folded[group * half + i] = byte;
-        bitsSet += ones[byte]!;
+    for (let start = 0; start < folded.length; start += halfWords) {
+      for (let i = 0; i < halfWords; i++) {
+        const word = words[2 * start + i]! | words[2 * start + halfWords + i]!;
+        folded[start + i] = word;
+        bitsSet += countBits(word);
       }
     }
-    if (bitsSet > fillMax * folded.length * 8) break;
-    bytes = folded;
-    size = half;
+    if (bitsSet > fillMax * folded.length * 32) break;
+    words = folded;
   }
-  return { bytes, size };
+  return { bytes: new Uint8Array(words.buffer, words.byteOffset, words.byteLength), size };
 }
 
-/** How many bits of each byte are set. */
-const ones: Uint8Array = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).replaceAll('0', '').length);
+/** Adds up the bits of each pair, then those of each half byte, then all. */
+function countBits(word: number): number {
+  const pairs = (word - ((word >>> 1) & 0x5555_5555)) | 0;
+  const halves = (pairs & 0x3333_3333) + ((pairs >>> 2) & 0x3333_3333);
+  return Math.imul((halves + (halves >>> 4)) & 0x0f0f_0f0f, 0x0101_0101) >>> 24;
+}

@@ -10,6 +10,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { EntryReader } from './block-file.js';
 import type { BlockIndex } from './block-index.js';
+import { Entry } from './entry.js';
 import { groupRuns, hasBits, textOf } from './run-text.js';
 
 const searchMsMax = 50;
@@ -157,13 +158,14 @@ class Search {
     const start = positions[found.at(-1)!]!;
     const entries = await reader.read(start, positions[found[0]! + 1]!);
     const mayContain = this.#finder(entries);
+    const candidate = new Entry();
     for (const i of found) {
       const [from, to] = [positions[i]! - start, positions[i + 1]! - start];
-      if (!mayContain(from, to)) continue;
-      const entry = taskd.EndedRun.decode(entries.subarray(from, to));
+      if (!mayContain(from, to) || !candidate.read(entries.subarray(from, to))) continue;
+      if (id !== undefined && (candidate.run !== id.run || candidate.shard !== id.shard)) continue;
+      if (text.length > 0 && !textOf(candidate).includes(text)) continue;
+      const entry = taskd.EndedRun.decode(candidate.value);
       const run = entry.run as taskd.RunView;
-      if (id !== undefined && (run.run !== id.run || run.shard !== id.shard)) continue;
-      if (text.length > 0 && !textOf(run).includes(text)) continue;
       if (id === undefined) {
         run.arguments = run.result = new Uint8Array(0);
         entry.argumentsBytes = entry.resultBytes = 0;

@@ -4,6 +4,10 @@
  * must be read from the log. The run table stores the position of each run's arguments, so the cache needs no object
  * per run. Positions count the bytes of all chunks since the start.
  */
+import type { StoredRecord } from '../../batch/record.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { newSubmitFields, noBytes, readSubmit } from './hot-records.js';
+
 const chunkBytes = 256 * 1024;
 
 interface Chunk {
@@ -83,4 +87,21 @@ export class ArgumentsCache {
     }
     return chunk;
   }
+}
+
+const submit = newSubmitFields();
+
+/** Returns the arguments in a RunSubmit, JobPut or JobRun, or no bytes for other records. */
+export function argumentsOf(record: StoredRecord): Uint8Array {
+  const value = record.value ?? noBytes;
+  if (record.type === taskd.RecordType.RUN_SUBMIT) {
+    return readSubmit(value, submit) ? value.subarray(submit.arguments.start, submit.arguments.end) : noBytes;
+  }
+  try {
+    if (record.type === taskd.RecordType.JOB_PUT) return taskd.JobPut.decode(value).arguments;
+    if (record.type === taskd.RecordType.JOB_RUN) return taskd.JobRun.decode(value).arguments ?? noBytes;
+  } catch {
+    // A run that was created by a malformed record never starts, so its arguments aren't needed.
+  }
+  return noBytes;
 }

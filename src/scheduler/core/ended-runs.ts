@@ -21,11 +21,6 @@ export class EndedRuns {
     return this.#size >= 2 * this.#max;
   }
 
-  /** True if there are one and a half times as many runs as there should be. */
-  get isCrowded(): boolean {
-    return this.#size >= 1.5 * this.#max;
-  }
-
   get oldest(): number {
     return this.#rows[this.#first]!;
   }

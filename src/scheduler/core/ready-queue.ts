@@ -1,5 +1,5 @@
+import { ByteInterner } from '../../base/byte-interner.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { ByteInterner } from './byte-interner.js';
 import { RunList } from './run-list.js';
 import type { RunTable } from './run-table.js';
 import type { SessionHeap } from './session-heap.js';

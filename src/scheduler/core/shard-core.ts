@@ -484,16 +484,3 @@ function nonceOf(record: StoredRecord): Uint8Array {
     return noBytes;
   }
 }
-
-/** Returns the arguments in a RunSubmit, JobPut or JobRun, or no bytes for other records. */
-export function argumentsOf(record: StoredRecord): Uint8Array {
-  const value = record.value ?? noBytes;
-  try {
-    if (record.type === RecordType.RUN_SUBMIT) return taskd.RunSubmit.decode(value).arguments;
-    if (record.type === RecordType.JOB_PUT) return taskd.JobPut.decode(value).arguments;
-    if (record.type === RecordType.JOB_RUN) return taskd.JobRun.decode(value).arguments ?? noBytes;
-  } catch {
-    // A run that was created by a malformed record never starts, so its arguments aren't needed.
-  }
-  return noBytes;
-}

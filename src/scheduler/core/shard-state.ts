@@ -1,6 +1,6 @@
+import { ByteInterner } from '../../base/byte-interner.js';
 import { TimingWheel } from '../../timer/timing-wheel.js';
 import { ArgumentsCache } from './arguments-cache.js';
-import { ByteInterner } from './byte-interner.js';
 import { DeadLetters } from './dead-letters.js';
 import { EndedRuns } from './ended-runs.js';
 import { noBytes } from './hot-records.js';

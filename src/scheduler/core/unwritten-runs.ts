@@ -23,11 +23,6 @@ export class UnwrittenRuns {
     this.#state.keptAfter = cause;
   }
 
-  /** True if there will soon be too many runs to keep. */
-  get isUrgent(): boolean {
-    return this.#state.ended.isCrowded;
-  }
-
   /** Another process writes the history of this shard. */
   release(): void {
     this.#state.keptAfter = Number.POSITIVE_INFINITY;

@@ -1,4 +1,4 @@
-import { ByteInterner } from './byte-interner.js';
+import { ByteInterner } from '../../base/byte-interner.js';
 import { RunList } from './run-list.js';
 
 /**

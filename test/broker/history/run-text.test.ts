@@ -1,4 +1,5 @@
 import t from 'tap';
+import { Entry } from '../../../src/broker/history/entry.js';
 import {
   foldCase,
   foldSignatures,
@@ -11,6 +12,13 @@ import {
   textOf,
 } from '../../../src/broker/history/run-text.js';
 import { SeededRandom } from '../../../src/runtime/seeded-random.js';
+import { taskd } from '../../../src/wire/generated/messages.js';
+
+function entryOf(run: taskd.RunView.$Properties): Entry {
+  const entry = new Entry();
+  entry.read(taskd.EndedRun.encode({ run }).finish());
+  return entry;
+}
 
 const run = (i: number, result: string) => ({
   ...{ shard: i % 3, run: 1_000 + 7 * i, app: 'shop', job: 'Nightly', processor: 'pack' },
@@ -18,7 +26,9 @@ const run = (i: number, result: string) => ({
 });
 
 t.test('the text has all fields with small letters, and only the beginning of long ones', (t) => {
-  const text = textOf({ ...run(0, 'ÄB'), error: `${'e'.repeat(1_023)}XY`, arguments: Buffer.alloc(5_000, 'Q') });
+  const text = textOf(
+    entryOf({ ...run(0, 'ÄB'), error: `${'e'.repeat(1_023)}XY`, arguments: Buffer.alloc(5_000, 'Q') }),
+  );
   t.equal(text.toString(), `0:1000\nnightly\npack\n${'e'.repeat(1_023)}x\n"Äb"\n${'q'.repeat(1_024)}\n`);
   t.end();
 });
@@ -30,11 +40,11 @@ t.test('a signature has the bits of every part of its texts, also when it was fo
     const texts: { text: Buffer; group: number; bits: readonly number[] }[] = [];
     for (let i = 0; i < 2 * groupRuns; i++) {
       const result = Array.from({ length }, () => String.fromCharCode(33 + random.below(90))).join('');
-      const view = run(i, result);
+      const view = entryOf(run(i, result));
       const group = Math.floor(i / groupRuns);
       const text = Buffer.from(textOf(view));
-      sign(signatures, group * signatureBytesMax, text, view.shard, view.run);
-      texts.push({ text, group, bits: runBits(view.shard, view.run) });
+      sign(signatures, group * signatureBytesMax, view);
+      texts.push({ text, group, bits: [...runBits(view.shard, view.run)] });
     }
     const { bytes, size } = foldSignatures(signatures, 2);
     t.equal(bytes.length, 2 * size);

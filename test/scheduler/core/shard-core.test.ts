@@ -1,6 +1,6 @@
 import t from 'tap';
 import { BatchClass } from '../../../src/batch/header.js';
-import { argumentsOf } from '../../../src/scheduler/core/shard-core.js';
+import { argumentsOf } from '../../../src/scheduler/core/arguments-cache.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { encode, Harness, Outcome, RunState, stored } from './harness.js';
 

@@ -47,7 +47,8 @@ export class ByteInterner<T> {
       this.#entries[found]!.references++;
       return found;
     }
-    const bytes = source.slice(start, end);
+    // Not `slice`: for a Buffer it returns a view, which would keep the whole batch in memory.
+    const bytes = new Uint8Array(source.subarray(start, end));
     const hash = hashOf(bytes, 0, bytes.length, extra);
     const index = this.#free.pop() ?? this.#entries.length;
     if (this.#size >= this.#buckets.length) this.#rehash(this.#buckets.length * 2);

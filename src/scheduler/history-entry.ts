@@ -1,0 +1,41 @@
+import { historyPayloadBytesMax } from '../base/history-limits.js';
+import { FieldWriter, fieldBytesMax, textBytesMax } from '../wire/fields.js';
+import type { RunSnapshot } from './core/snapshots.js';
+import type { RunDetails } from './run-view.js';
+
+const fields = new FieldWriter();
+
+/** Encodes an `EndedRun` (proto/history.proto). The generated codec needs several times as long. */
+export function historyEntry(shard: number, app: string, run: RunSnapshot, details: RunDetails): Uint8Array {
+  const { arguments: given, result, error, replayOf } = details;
+  const givenBytes = Math.min(given.length, historyPayloadBytesMax);
+  const resultBytes = Math.min(result.length, historyPayloadBytesMax);
+  const nameBytes =
+    textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
+  fields.begin(23 * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytesMax(error));
+  const view = fields.open(0x0a);
+  fields.number(0x08, shard);
+  fields.number(0x10, run.run);
+  fields.text(0x1a, app);
+  fields.text(0x22, run.job);
+  fields.text(0x2a, run.processor);
+  fields.number(0x30, run.state);
+  fields.number(0x38, run.attempt);
+  fields.number(0x40, run.attemptsMax);
+  fields.number(0x48, run.lost);
+  fields.number(0x50, run.dueMs);
+  fields.number(0x58, run.createdMs);
+  fields.number(0x60, run.startedMs);
+  fields.number(0x68, run.endedMs);
+  fields.text(0x72, run.workerId);
+  fields.bytes(0x7a, given, givenBytes);
+  fields.bytes(0x82, result, resultBytes);
+  fields.text(0x8a, error);
+  fields.number(0x90, run.priority);
+  if (replayOf !== null) fields.optional(0x98, replayOf);
+  fields.close(view);
+  fields.number(0x10, run.causeAt);
+  if (givenBytes < given.length) fields.number(0x18, given.length);
+  if (resultBytes < result.length) fields.number(0x20, result.length);
+  return fields.finish();
+}

@@ -1,0 +1,185 @@
+/**
+ * Reads and writes single Protobuf fields, for the few messages that every run needs. Unlike the generated codec, it
+ * allocates nothing for a field. A tag is the field's number times 8, plus its wire type.
+ */
+
+/** The position of a string or bytes field in its message. If the field is absent, `start` equals `end`. */
+export interface Range {
+  start: number;
+  end: number;
+}
+
+export const range = (): Range => ({ start: 0, end: 0 });
+
+export function clear(field: Range): void {
+  field.start = field.end = 0;
+}
+
+/** The read position after an error. It is beyond the end of every message. */
+const malformed = 0x2000_0000;
+
+/**
+ * Never throws: check `isWhole` after the last field. A message is malformed if it contains a number above 2^53, a
+ * length beyond its end, or an unknown wire type.
+ */
+export class FieldReader {
+  #bytes: Uint8Array = new Uint8Array(0);
+  #at = 0;
+  #end = 0;
+
+  begin(bytes: Uint8Array, start: number, end: number): void {
+    this.#bytes = bytes;
+    this.#at = start;
+    this.#end = end;
+  }
+
+  get hasMore(): boolean {
+    return this.#at < this.#end;
+  }
+
+  /** True if the last field ended exactly at the end of the message. */
+  get isWhole(): boolean {
+    return this.#at === this.#end;
+  }
+
+  /** Reads a varint. Tags are varints, too. */
+  number(): number {
+    const bytes = this.#bytes;
+    let byte = bytes[this.#at++]!;
+    if (byte < 128) return byte;
+    let value = byte & 0x7f;
+    for (let scale = 128; scale <= 2 ** 49; scale *= 128) {
+      // Beyond the end, `byte` is undefined. Every comparison with it is false, so the loop runs out.
+      byte = bytes[this.#at++]!;
+      value += (byte & 0x7f) * scale;
+      if (byte < 128) {
+        if (value <= Number.MAX_SAFE_INTEGER) return value;
+        break;
+      }
+    }
+    this.#at = malformed;
+    return 0;
+  }
+
+  range(into: Range): void {
+    const length = this.number();
+    into.start = this.#at;
+    this.#advance(length);
+    into.end = this.#at;
+  }
+
+  skip(tag: number): void {
+    const wire = tag & 7;
+    if (wire === 0) this.number();
+    else if (wire === 1) this.#advance(8);
+    else if (wire === 5) this.#advance(4);
+    else if (wire === 2) this.#advance(this.number());
+    else this.#at = malformed;
+  }
+
+  #advance(length: number): void {
+    this.#at = this.#at + length > this.#end ? malformed : (this.#at + length) | 0;
+  }
+}
+
+const slabBytes = 64 * 1024;
+/** Up to this length, a loop copies faster than a call of a built-in function. */
+const shortBytes = 48;
+const utf8 = new TextEncoder();
+
+/** Maximum size of a number with its tag, or of a length with its tag. */
+export const fieldBytesMax = 10;
+export const textBytesMax = (text: string): number => 3 * text.length;
+
+/**
+ * Writes messages one after another into large buffers (slabs), and returns each as a view of its slab. No part of a
+ * slab is written twice, so the views stay valid. Numbers must be integers from 0 to 2^53 - 1. Fields that are 0 or
+ * empty are omitted.
+ */
+export class FieldWriter {
+  #memory = new ArrayBuffer(0);
+  #slab = new Uint8Array(this.#memory);
+  #start = 0;
+  #at = 0;
+
+  /** Begins a message of at most `bytesMax` bytes. */
+  begin(bytesMax: number): void {
+    if (this.#at + bytesMax > this.#slab.length) {
+      this.#memory = new ArrayBuffer(Math.max(slabBytes, bytesMax));
+      this.#slab = new Uint8Array(this.#memory);
+      this.#at = 0;
+    }
+    this.#start = this.#at;
+  }
+
+  finish(): Uint8Array {
+    return new Uint8Array(this.#memory, this.#start, this.#at - this.#start);
+  }
+
+  number(tag: number, value: number): void {
+    if (value !== 0) this.optional(tag, value);
+  }
+
+  /** Writes a number even if it is 0. */
+  optional(tag: number, value: number): void {
+    this.#varint(tag);
+    if (value < 2 ** 28) {
+      this.#varint(value | 0);
+      return;
+    }
+    // Bit operations work on 32 bits, so write the lowest 28 bits first.
+    const high = Math.floor(value / 2 ** 28);
+    const low = (value - high * 2 ** 28) | 0;
+    for (let shift = 0; shift < 28; shift += 7) this.#slab[this.#at++] = (low >>> shift) | 0x80;
+    this.#varint(high | 0);
+  }
+
+  /** Writes `value`, or only its first `length` bytes. */
+  bytes(tag: number, value: Uint8Array, length: number = value.length): void {
+    if (length === 0) return;
+    this.optional(tag, length);
+    const slab = this.#slab;
+    const at = this.#at;
+    if (length > shortBytes) slab.set(length === value.length ? value : value.subarray(0, length), at);
+    else for (let i = 0; i < length; i++) slab[at + i] = value[i]!;
+    this.#at += length;
+  }
+
+  text(tag: number, value: string): void {
+    const { length } = value;
+    if (length === 0) return;
+    const start = this.open(tag);
+    const slab = this.#slab;
+    let i = 0;
+    if (length <= shortBytes) {
+      for (; i < length && value.charCodeAt(i) < 128; i++) slab[start + i] = value.charCodeAt(i);
+    }
+    this.#at += i === length ? length : utf8.encodeInto(value, slab.subarray(start)).written;
+    this.close(start);
+  }
+
+  /** Begins a nested message. Pass the result to `close` after its last field. */
+  open(tag: number): number {
+    this.#varint(tag);
+    return ++this.#at;
+  }
+
+  close(start: number): void {
+    const length = this.#at - start;
+    // `open` has left one byte for the length.
+    let more = 0;
+    for (let rest = length >>> 7; rest > 0; rest >>>= 7) more++;
+    if (more > 0) this.#slab.copyWithin(start + more, start, this.#at);
+    this.#at = start - 1;
+    this.#varint(length);
+    this.#at += length;
+  }
+
+  #varint(value: number): void {
+    const slab = this.#slab;
+    let at = this.#at;
+    for (; value >= 128; value >>>= 7) slab[at++] = value | 0x80;
+    slab[at] = value;
+    this.#at = at + 1;
+  }
+}
