@@ -18,6 +18,7 @@ const slackBytes = 8 * 1024;
 /** Reads synced batches from segment files. Holds a reference to a segment while it reads the file. */
 export class SegmentReader {
   readonly #runtime: Runtime;
+  readonly #openedMs: number;
   readonly #handles: ReadHandles;
   readonly #indexes: SegmentIndexes;
   /** The log's own list, not a copy. The log changes it. */
@@ -34,6 +35,7 @@ export class SegmentReader {
     syncedEnd: () => number,
   ) {
     this.#runtime = runtime;
+    this.#openedMs = runtime.clock.monotonicMs();
     this.#handles = handles;
     this.#indexes = new SegmentIndexes(runtime, segments, gaps, salt, syncedEnd);
     this.#segments = segments;
@@ -127,8 +129,16 @@ export class SegmentReader {
    * was ahead when a batch was appended, the time at which the clock was set back counts.
    */
   async offsetForTime(timestampMs: number): Promise<number | undefined> {
-    if (timestampMs > this.#runtime.clock.wallMs()) return undefined;
-    const segments = [...this.#segments];
+    const { clock } = this.#runtime;
+    const nowMs = clock.wallMs();
+    if (timestampMs > nowMs) return undefined;
+    // Timestamps in the future say nothing. The monotonic clock can still show that a segment ended before the time.
+    const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
+    const lastOlder = this.#segments.findLastIndex(
+      ({ lastTimestampMs = 0, syncedAtMs }) =>
+        lastTimestampMs > nowMs + setBackMsMax && Math.max(syncedAtMs, this.#openedMs) < monoMs,
+    );
+    const segments = this.#segments.slice(lastOlder + 1);
     for (const segment of segments) segment.acquire();
     try {
       return await this.#firstIn(segments, timestampMs);

@@ -1,148 +1,16 @@
-/**
- * What a wrong wall clock does. The clock of the server, or that of its clients, is wrong for 28 s and then right again.
- * Prints a table of what each part did.
- */
 import t from 'tap';
 import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
-import type { Clock } from '../../src/runtime/clock.js';
-import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import { Worker } from '../../src/worker/worker.js';
+import { clockSteps, runClockStep } from './clock-steps.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 const hourMs = 3_600_000;
-const dayMs = 24 * hourMs;
-const steps = [
-  ['-1 h', -hourMs],
-  ['+8 days', 8 * dayMs],
-  ['+2 years', 730 * dayMs],
-] as const;
 
-/** Seconds between an event and its effect. */
-type Seconds = number;
-
-interface Seen {
-  /** Nominal times of the job's fires. */
-  readonly fires: number[];
-  readonly firesAfter: number[];
-  readonly retries: Seconds[];
-  readonly delayedRuns: Seconds[];
-  readonly delayedRecords: Seconds[];
-  readonly recordRetries: Seconds[];
-  readonly latest: string[];
-  recordsLeft: number;
-  groupsLeft: number;
-}
-
-const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
-
-async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
-  const world = new SimWorld(1);
-  const seen: Seen = {
-    ...{ fires: [], firesAfter: [], retries: [], delayedRuns: [], delayedRecords: [], recordRetries: [], latest: [] },
-    ...{ recordsLeft: 0, groupsLeft: 0 },
-  };
-  let isOver = false;
-  const seconds = (sinceMs: number): Seconds => Math.round((world.nowMs - sinceMs) / 1_000);
-  world.process('server').start(async (runtime) => {
-    await startStandalone(runtime, { dataFolder: '/data', listen: address, shards: 1, segmentBytes: 10_000 });
+for (const step of clockSteps) {
+  t.test(`the clock of the ${step.who} is wrong by ${step.name} for 28 s`, async (t) => {
+    t.comment(await runClockStep(step));
   });
-  world.process('client').start(async (runtime) => {
-    await use(runtime);
-    isOver = true;
-  });
-
-  async function use(runtime: Runtime): Promise<void> {
-    const { clock } = runtime;
-    const client = new TaskdClient({ servers: [address], runtime });
-    const processors = {
-      tick: (_: unknown, { dueMs }: { dueMs: number }) => void seen.fires.push(dueMs),
-      delayed: ({ atMs }: { atMs: number }) => void seen.delayedRuns.push(seconds(atMs)),
-      failing: async ({ atMs }: { atMs: number }, { attempt }: { attempt: number }) => {
-        if (attempt === 1) throw new Error('the first attempt fails');
-        seen.retries.push(seconds(atMs));
-      },
-    };
-    await new Worker({ servers: [address], app: 'a', processors, runtime }).start();
-    await client.topics.create('old', { partitions: 1, retentionMs: 7 * dayMs });
-    await client.topics.create('new', { partitions: 1, retryDelaysMs: [60_000] });
-    const producer = client.producer();
-    for (let i = 0; i < 30; i++) await producer.send('old', { value: 'x'.repeat(1_000) });
-    const read = client.consumer({ group: 'g', topics: ['old'] });
-    void read.run(() => {});
-    await elapse(clock, 5_000);
-    await read.close();
-    const delayed = client.consumer({ group: 'h', topics: ['new'] });
-    void delayed.run((record) => {
-      const { atMs, isFailing } = record.json() as { atMs: number; isFailing: boolean };
-      if (isFailing && record.attempt === 1) throw new Error('the first attempt fails');
-      (isFailing ? seen.recordRetries : seen.delayedRecords).push(seconds(atMs));
-    });
-    await client.jobs.put('a', 'tick', { processor: 'tick', cron: '*/10 * * * * *' });
-
-    /** Submits work that is due in a minute. */
-    const submit = async (): Promise<void> => {
-      const atMs = world.nowMs;
-      const retry = { delaysMs: [60_000] };
-      await client.runs.submit('a', { processor: 'delayed', arguments: { atMs }, delayMs: 60_000 });
-      await client.runs.submit('a', { processor: 'failing', arguments: { atMs }, retry });
-      await producer.send('new', { value: JSON.stringify({ atMs }), delayMs: 60_000 });
-      await producer.send('new', { value: JSON.stringify({ atMs, isFailing: true }) });
-    };
-    const latest = async (name: string): Promise<void> => {
-      const consumer = client.consumer({ topics: ['old'], from: 'latest' });
-      void consumer.run((record) => void seen.latest.push(`${name}: ${record.text()}`));
-      await elapse(clock, 1_000);
-      await producer.send('old', { value: name });
-      await elapse(clock, 1_000);
-      await consumer.close();
-    };
-    await submit();
-    await elapse(clock, 15_000);
-    world.process(who).stepWall(stepMs);
-    await elapse(clock, 1_000);
-    await submit();
-    await latest('wrong');
-    await elapse(clock, 25_000);
-    world.process(who).stepWall(-stepMs);
-    const count = seen.fires.length;
-    await elapse(clock, 1_000);
-    await submit();
-    await latest('right');
-    await elapse(clock, 118_000);
-    seen.firesAfter.push(...seen.fires.slice(count));
-    const { states } = await client.topics.describe('old');
-    seen.recordsLeft = states[0]!.logEnd - states[0]!.logStart;
-    seen.groupsLeft = (await client.groups.list()).length;
-  }
-
-  await world.run({ untilMs: 400_000, until: () => isOver });
-  if (!isOver) throw new Error('the client did not finish');
-  return seen;
-}
-
-for (const who of ['server', 'client'] as const) {
-  for (const [name, stepMs] of steps) {
-    t.test(`the clock of the ${who} is wrong by ${name} for 28 s`, async (t) => {
-      const seen = await see(who, stepMs);
-      const { fires, firesAfter, retries, delayedRuns, delayedRecords, recordRetries, latest } = seen;
-      t.comment(JSON.stringify({ ...seen, fires: fires.length, firesAfter: firesAfter.length }));
-      t.equal(new Set(fires).size, fires.length, 'no fire is doubled');
-      t.ok(firesAfter.length >= 12, 'the job fires every 10 s in the 2 min after that');
-      t.same(delayedRuns, [60, 60, 60]);
-      t.ok(retries.length === 3 && retries.every((each) => each >= 60 && each <= 66), 'up to 10 % is added');
-      t.same(latest, ['wrong: wrong', 'right: right'], "from: 'latest' begins with the next record");
-      t.equal(seen.recordsLeft, 33);
-      t.equal(seen.groupsLeft, 2);
-      // Delayed records follow the clock of the broker. While it is ahead, they are delivered early.
-      const isEarly = who === 'server' && stepMs > 0;
-      for (const found of [delayedRecords, recordRetries]) {
-        if (isEarly) t.ok(found.length === 3 && found[0]! < 60 && found[1]! < 60 && found[2] === 60);
-        else t.same(found, [60, 60, 60]);
-      }
-    });
-  }
 }
 
 t.test('a delay that begins right after the clock of the server was set back is accepted', async (t) => {
