@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
+import { clockMutants } from './clocks.js';
 import { consumeMutants } from './consume.js';
 import { delayMutants } from './delay.js';
 import { groupsMutants } from './groups.js';
@@ -39,6 +40,7 @@ const lists: readonly MutantList[] = [
   schedulerCoreMutants,
   schedulerOutagesMutants,
   takeoverMutants,
+  clockMutants,
 ];
 
 const root = resolve(import.meta.dirname, '../../..');

@@ -178,11 +178,16 @@ export class Consume {
     const call: Started = { piece, partition, offset, attempt, member, isGoodFor: () => isMine() && !signal.aborted };
     if (record.topic !== topic) this.#world.fail(new Error(`a record of ${record.topic}`));
     if (isMine()) this.checks.started(call);
+    const beganMs = this.#world.nowMs;
     const isSlow = random.below(this.#slowEvery) === 0;
     await Promise.race([
       elapse(clock, isSlow ? random.unit() * 3_000 : random.unit() * 30),
       new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve())),
     ]);
+    // A release starts handlers for half of its 5 s, and aborts them after 4 s.
+    if (this.checks.isCalm && signal.aborted && this.#world.nowMs - beganMs < 1_000) {
+      this.#world.fail(new Error(`${member} aborted the handler of ${piece.id} without waiting for it`));
+    }
     const isFailing = attempt <= piece.failures;
     if (isMine()) this.checks.ended(call, signal.aborted ? 'stopped' : isFailing ? 'failed' : 'done');
     signal.throwIfAborted();

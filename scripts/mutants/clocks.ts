@@ -1,0 +1,34 @@
+import type { MutantList } from './mutant.js';
+
+/** The rules that protect data and waits from a wall clock that is wrong for a while. */
+export const clockMutants: MutantList = {
+  subject: 'clocks',
+  simulation: 'clock-steps',
+  seeds: 6,
+  mutants: [
+    {
+      name: 'records are kept after a jump ahead',
+      edits: [['runtime/age-clock.js', ' && monoMs - this.#sinceMs >= Math.min(ageMs, this.#heldMs)', '']],
+    },
+    {
+      name: 'jobs are planned again when the clock is set back',
+      edits: [['scheduler/core/plan-review.js', 'offsetMs < this.#offsetMs - setBackMs', 'false']],
+    },
+    {
+      name: "clients use the broker's clock",
+      edits: [['client/broker-clock.js', 'if (!brokerMs)', 'if (true)']],
+    },
+    {
+      name: "a delay ignores a broker's clock that is far ahead",
+      edits: [['client/broker-clock.js', 'atMs - moment.wallMs > aheadMsMax', 'false']],
+    },
+    {
+      name: 'a job fires again before the time that a wrong clock has shown',
+      edits: [['scheduler/core/handled-times.js', 'nextMs >= fromMs && nextMs <= toMs', 'nextMs <= toMs']],
+    },
+    {
+      name: "from: 'latest' skips old records whose timestamps are in the future",
+      edits: [['log/segment-reader.js', 'slice(lastOlder + 1)', 'slice(0)']],
+    },
+  ],
+};
