@@ -43,6 +43,7 @@ export class PartitionTaskLog implements TaskLog {
    * Appends that the partition can't accept yet, for example because the disk is full. Later appends wait behind them.
    */
   readonly #queue: PendingAppend[] = [];
+  readonly #builder = new BatchBuilder(recordBatchBytesMax);
   #queuedBytes = 0;
   #isRetrying = false;
 
@@ -88,7 +89,7 @@ export class PartitionTaskLog implements TaskLog {
 
   #seal(records: readonly NewRecord[], batchClass: BatchClass): SealedBatch[] {
     const batches: SealedBatch[] = [];
-    const builder = new BatchBuilder(recordBatchBytesMax);
+    const builder = this.#builder;
     const baseTimestamp = this.#runtime.clock.wallMs();
     const seal = (): void => {
       const recordCount = builder.recordCount;

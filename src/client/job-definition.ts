@@ -246,5 +246,17 @@ export function runSubmit(appId: number, submission: Submission, clock?: Clock):
   if (traceparent !== '' && !isTraceparent(traceparent)) {
     throw invalid(`traceparent is ${shown(traceparent)}: give the value of this header, or omit it`);
   }
-  return { appId, ...workFields(submission), runAtMs: runAtMs ?? null, delayMs: delayMs ?? null, traceparent };
+  // Spreading the fields would take much longer.
+  const { processor, arguments: given, retry, timeoutMs, priority } = workFields(submission);
+  return {
+    appId,
+    processor,
+    arguments: given,
+    retry,
+    timeoutMs,
+    priority,
+    runAtMs: runAtMs ?? null,
+    delayMs: delayMs ?? null,
+    traceparent,
+  };
 }

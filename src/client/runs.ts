@@ -2,6 +2,7 @@ import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.j
 import { countLimit } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import type { Clock } from '../runtime/clock.js';
+import { FieldWriter, fieldBytesMax, textBytesMax } from '../wire/fields.js';
 import { taskd } from '../wire/generated/messages.js';
 import { getRun, listRuns } from '../wire/methods.js';
 import type { TopicSource } from './client-network.js';
@@ -230,7 +231,24 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 }
 
+const fields = new FieldWriter();
+
+/** Encodes a RunSubmit. The generated codec needs several times as long. */
 function encoded(record: taskd.RunSubmit.$Properties, { appId }: App): Uint8Array {
-  record.appId = appId;
-  return taskd.RunSubmit.encode(record).finish();
+  const processor = record.processor ?? '';
+  const traceparent = record.traceparent ?? '';
+  const { arguments: given, runAtMs, delayMs } = record;
+  const retry = record.retry && taskd.RetryPolicy.encode(record.retry).finish();
+  const textBytes = textBytesMax(processor) + textBytesMax(traceparent);
+  fields.begin(9 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0));
+  fields.number(0x08, appId);
+  fields.text(0x12, processor);
+  if (given) fields.bytes(0x1a, given);
+  if (runAtMs != null) fields.optional(0x20, runAtMs);
+  if (delayMs != null) fields.optional(0x28, delayMs);
+  fields.number(0x30, record.priority ?? 0);
+  if (retry) fields.bytes(0x3a, retry);
+  fields.number(0x40, record.timeoutMs ?? 0);
+  fields.text(0x4a, traceparent);
+  return fields.finish();
 }
