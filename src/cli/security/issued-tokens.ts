@@ -9,12 +9,18 @@ import type { TokenClaims } from './tokens.js';
 export interface IssuedToken extends TokenClaims {
   /** May be in the future. */
   readonly revokedMs: number | undefined;
+  /** The time of the revocation has come. It stays in force if the clock is set back. */
+  readonly isRevoked?: boolean;
 }
 
 /** Above this number, no more tokens are issued until some are revoked or have expired. */
 const tokensMax = 10_000;
 /** Tokens are listed for this long after their end. */
 const keptMs = 30 * 86_400_000;
+
+const isRecent = ({ expiresMs = Infinity }: IssuedToken, nowMs: number): boolean => expiresMs >= nowMs - keptMs;
+const isDue = ({ isRevoked, revokedMs = Infinity }: IssuedToken, nowMs: number): boolean =>
+  !isRevoked && revokedMs <= nowMs;
 
 export class IssuedTokens {
   readonly #folder: SecurityFolder;
@@ -32,19 +38,27 @@ export class IssuedTokens {
     return new IssuedTokens(folder, text === undefined ? [] : (JSON.parse(text) as IssuedToken[]));
   }
 
-  get all(): readonly IssuedToken[] {
-    return this.#tokens;
+  /** All tokens, except those that expired long ago. */
+  listed(nowMs: number): readonly IssuedToken[] {
+    return this.#tokens
+      .filter((each) => isRecent(each, nowMs))
+      .map((each) => (each.isRevoked ? { ...each, revokedMs: Math.min(each.revokedMs!, nowMs) } : each));
   }
 
-  /** Ids of revoked tokens that have not expired yet. */
+  /** Ids of revoked tokens. Includes expired ones, because they may be valid by the clock of another server. */
   revoked(nowMs: number): string[] {
-    return this.#tokens
-      .filter(({ revokedMs, expiresMs }) => (revokedMs ?? Infinity) <= nowMs && (expiresMs ?? nowMs) >= nowMs)
-      .map(({ id }) => id);
+    return this.#tokens.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
+  }
+
+  /** Makes the revocations final whose time has come. */
+  async settle(nowMs: number): Promise<void> {
+    if (!this.#tokens.some((each) => isDue(each, nowMs))) return;
+    await this.#save(this.#tokens.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
   }
 
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
-    const kept = this.#tokens.filter((each) => (each.expiresMs ?? nowMs) >= nowMs - keptMs);
+    // Forget tokens only to make room. If the clock is ahead, valid ones seem to have expired.
+    const kept = this.#tokens.length < tokensMax ? this.#tokens : this.#tokens.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
       throw new TaskdError(ErrorCode.QUOTA, `${tokensMax} tokens are issued already: let new ones expire`);
     }

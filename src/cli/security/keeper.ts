@@ -53,7 +53,7 @@ export class ClusterKeeper {
     this.isNew = fields.isNew;
     this.credentials = { token: fields.own, authority: fields.hash };
     this.access = new TokenCheck(this.#cluster, this.#tokenKey, fields.now);
-    void this.refresh();
+    this.access.revoked = new Set(this.#tokens.revoked(this.#now()));
   }
 
   /** Opens the keys in the data folder, or creates them. */
@@ -94,6 +94,7 @@ export class ClusterKeeper {
   /** Ends the tokens that were to be revoked by now. */
   async refresh(): Promise<void> {
     this.access.revoked = new Set(this.#tokens.revoked(this.#now()));
+    await this.#tokens.settle(this.#now());
   }
 
   /** Issues a token and returns the connection string with it. */
@@ -126,7 +127,7 @@ export class ClusterKeeper {
         })),
       );
     });
-    server.onCall(listTokens, (_, call) => call.reply({ tokens: this.#tokens.all.map(viewOf) }));
+    server.onCall(listTokens, (_, call) => call.reply({ tokens: this.#tokens.listed(this.#now()).map(viewOf) }));
     server.onCall(revokeToken, ({ token, afterMs }, call) => answer(call, this.#revoke(token, afterMs)));
     server.onCall(listRevocations, (_, call) => call.reply({ ids: this.#tokens.revoked(this.#now()) }));
   }

@@ -12,7 +12,8 @@ import type { ClusterMember } from './member.js';
 import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
-const renewalLookMs = 60_000;
+/** Short, because a certificate that was made with a wrong clock is invalid as soon as the clock is right. */
+const renewalLookMs = 5_000;
 const refreshMs = 2_000;
 /** How often the files of the operator's certificate are read. */
 const reloadMs = 20_000;
