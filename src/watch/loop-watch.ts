@@ -10,7 +10,7 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../rpc/connection.js';
 import type { Timer } from '../runtime/clock.js';
-import { type Address, parseAddress } from '../runtime/net.js';
+import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { groupBeat, listInstances, sessionPing, stalledWorker } from '../wire/methods.js';
@@ -40,8 +40,13 @@ export interface WatchedLoop {
   readonly self: ClientIdentity;
   /** The server with the session. */
   readonly server: Address;
-  /** For a worker: where to find other schedulers that may take over from this one. */
-  readonly others?: { readonly nameServers: readonly Address[]; readonly namespace: string; readonly service: string };
+  /** For a worker: the schedulers that may take over from this one, and where to find new ones. */
+  readonly others?: {
+    readonly known: readonly Address[];
+    readonly nameServers: readonly Address[];
+    readonly namespace: string;
+    readonly service: string;
+  };
   /** For a worker, its session. For a consumer, the heartbeat to send. */
   readonly session: WorkerSession | taskd.GroupBeat.$Properties;
 }
@@ -51,6 +56,7 @@ class Watched {
   readonly signals: LoopSignals;
   connection: RpcConnection | undefined;
   isDialling = false;
+  isLooking = false;
   isShut = false;
   dueMs = 0;
   /** The server to ask, followed by those to ask if it fails. */
@@ -58,13 +64,13 @@ class Watched {
 
   constructor(loop: WatchedLoop) {
     this.loop = loop;
-    this.servers = [loop.server];
+    this.servers = distinct([loop.server, ...(loop.others?.known ?? [])]);
     this.signals = new LoopSignals(loop.memory);
   }
 
   /** The server doesn't answer, or has named the owner of the shard. */
   tryNext(owner?: Address): void {
-    this.servers = [...(owner === undefined ? [] : [owner]), ...this.servers.slice(1)];
+    this.servers = distinct([...(owner === undefined ? [] : [owner]), ...this.servers.slice(1), this.servers[0]!]);
     this.connection?.close();
     this.connection = undefined;
   }
@@ -128,8 +134,10 @@ export class LoopWatch {
     if (watched.isDialling) return;
     watched.isDialling = true;
     try {
-      if (watched.servers.length === 0) watched.servers = await this.#candidates(watched.loop);
-      const connection = await dial(this.#runtime, watched.servers[0]!, watched.loop.self);
+      void this.#findOthers(watched);
+      // A paused scheduler accepts connections. The lease must not expire while this thread waits for its hello.
+      const timeoutMs = watched.servers.length > 1 ? answerMsMax : undefined;
+      const connection = await dial(this.#runtime, watched.servers[0]!, watched.loop.self, timeoutMs);
       connection.onClose(() => {
         if (watched.connection === connection) watched.connection = undefined;
       });
@@ -142,21 +150,34 @@ export class LoopWatch {
     watched.isDialling = false;
   }
 
-  /** The server with the session, and all others that the name servers know. */
-  async #candidates({ server, others, self }: WatchedLoop): Promise<readonly Address[]> {
-    if (others === undefined) return [server];
-    const { nameServers, ...wanted } = others;
-    for (const nameServer of nameServers) {
+  /** Updates the servers to ask next. Asks all name servers at the same time, because some may be silent. */
+  async #findOthers(watched: Watched): Promise<void> {
+    const { others, self, server } = watched.loop;
+    if (others === undefined || watched.isLooking) return;
+    const { nameServers, namespace, service } = others;
+    const ask = async (nameServer: Address): Promise<Address[]> => {
+      const connection = await dial(this.#runtime, nameServer, self, answerMsMax);
       try {
-        const connection = await dial(this.#runtime, nameServer, self);
-        const { message } = await connection.call(listInstances, wanted, { deadlineMs: answerMsMax });
-        connection.close();
+        const { message } = await connection.call(listInstances, { namespace, service }, { deadlineMs: answerMsMax });
         const found = message.instances.flatMap(({ addresses }) => addresses?.slice(0, 1) ?? []);
-        return [server, ...found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }))];
-      } catch (error) {
-        this.#runtime.logger.debug({ error: String(error) }, 'a name server does not answer');
+        return found.map(({ host, port }) => ({ host: host ?? '', port: port ?? 0 }));
+      } finally {
+        connection.close();
       }
+    };
+    watched.isLooking = true;
+    try {
+      const found = [...(await Promise.any(nameServers.map(ask))), server];
+      const listed = new Set(found.map(formatAddress));
+      const kept = watched.servers.filter((each, i) => i === 0 || listed.has(formatAddress(each)));
+      watched.servers = distinct([...kept, ...found]);
+    } catch (error) {
+      this.#runtime.logger.debug({ error: String(error) }, 'no name server answers');
     }
-    return [server];
+    watched.isLooking = false;
   }
+}
+
+function distinct(addresses: readonly Address[]): Address[] {
+  return [...new Map(addresses.map((address) => [formatAddress(address), address])).values()];
 }

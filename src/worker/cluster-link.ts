@@ -24,6 +24,8 @@ export class ClusterLink implements OwnerLink {
   readonly #network: ClusterNetwork;
   readonly #schedulers: Schedulers;
   readonly #nameServers: readonly Address[];
+  /** The schedulers that were registered when the app was last located. */
+  #known: readonly Address[] = [];
 
   /** `discoveryCache`: see `WorkerOptions`. */
   constructor(
@@ -44,6 +46,12 @@ export class ClusterLink implements OwnerLink {
   async locate(silent?: Address): Promise<AppLocation> {
     if (silent !== undefined) this.#schedulers.avoid(silent);
     const { app, owner } = await this.#schedulers.locate(this.#app, true, 'work');
+    this.#network.schedulers().then(
+      (known) => {
+        this.#known = known;
+      },
+      () => {},
+    );
     if (owner === undefined) {
       throw new TaskdError(ErrorCode.NOT_READY, `shard ${app.shard} has no owner now`, {
         retry: Retry.AFTER,
@@ -73,7 +81,12 @@ export class ClusterLink implements OwnerLink {
     memory: SharedArrayBuffer,
   ): () => void {
     const session = { shard, key, appId, workerId: this.#self.clientId, incarnation };
-    const others = { nameServers: this.#nameServers, namespace: defaultNamespace, service: schedulerService };
+    const others = {
+      known: this.#known,
+      nameServers: this.#nameServers,
+      namespace: defaultNamespace,
+      service: schedulerService,
+    };
     return watchLoop(this.#runtime, { memory, stallMs, self: this.#self, server: owner, others, session });
   }
 

@@ -1,4 +1,4 @@
-/** A worker whose event loop is blocked keeps its run when the scheduler ends and another one takes over. */
+/** A worker whose event loop is blocked keeps its run when the scheduler is paused and another one takes over. */
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { TaskdClient } from '../../src/client/client.js';
 const workerModule = fileURLToPath(new URL('../../src/worker/worker.js', import.meta.url));
 const common = ['--admin-port', '0', '--log-format', 'json', '--listen', '127.0.0.1:0'];
 
-t.test('a computing run with a single attempt survives the end of its scheduler', async (t) => {
+t.test('a computing run with a single attempt survives a pause of its scheduler', async (t) => {
   const folder = t.testdir();
   const server = await startTaskd(['--role=nameserver,broker', '--data', join(folder, 'data'), ...common]);
   t.teardown(() => server.program.stop('SIGKILL'));
@@ -34,6 +34,6 @@ t.test('a computing run with a single attempt survives the end of its scheduler'
   await new Promise((resolve) => worker.stdout.once('data', resolve));
   const second = await startTaskd(scheduler);
   t.teardown(() => second.program.stop('SIGKILL'));
-  await first.program.stop('SIGKILL');
+  first.program.process.kill('SIGSTOP');
   t.match(await client.runs.result(id, 60_000), { state: 'SUCCEEDED', value: 'done', lost: 0 });
 });
