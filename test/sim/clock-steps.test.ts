@@ -31,3 +31,27 @@ t.test('a delay that begins right after the clock of the server was set back is 
   await world.run({ untilMs: 30_000, until: () => seen.length === 2 });
   t.same(seen, ['first', 'second']);
 });
+
+t.test('delays that begin while server and client are two years ahead do not last for two years', async (t) => {
+  const world = new SimWorld(1);
+  const delaysMs = [1_500, 8_000, 100_000];
+  const lateMs: number[] = [];
+  world.process('machine').start(async (runtime) => {
+    await startStandalone(runtime, { dataFolder: '/data', listen: address, shards: 1 });
+    const client = new TaskdClient({ servers: [address], runtime });
+    await client.topics.create('new', { partitions: 1 });
+    void client.consumer({ topics: ['new'] }).run((record) => void lateMs.push(world.nowMs - Number(record.text())));
+    world.process('machine').stepWall(17_520 * hourMs);
+    const producer = client.producer();
+    await Promise.all(
+      delaysMs.map((delayMs) => producer.send('new', { value: String(world.nowMs + delayMs), delayMs })),
+    );
+    runtime.clock.timer(200, () => world.process('machine').stepWall(-17_520 * hourMs));
+  });
+  await world.run({ untilMs: 120_000, until: () => lateMs.length === 3 });
+  t.same(
+    lateMs.map((ms) => Math.abs(ms) < 1_000),
+    [true, true, true],
+    String(lateMs),
+  );
+});

@@ -24,6 +24,7 @@ import type { Partition } from '../partition.js';
 import type { Partitions } from '../partitions.js';
 import type { TopicService } from '../topic-service.js';
 import { cancelTarget } from './cancel-rights.js';
+import { ClockError } from './clock-error.js';
 import { admitCancel, admitDelayed } from './delayed-gate.js';
 import { type ForwardedRecord, originOf } from './delayed-record.js';
 import type { Pending } from './fire-target.js';
@@ -54,6 +55,7 @@ export interface DelayLevelsOptions {
 
 export class DelayLevels implements MoverHost, LastLevelHost {
   readonly runtime: Runtime;
+  readonly clockError: ClockError;
   readonly trimBytes: number;
   readonly heldMax: number | undefined;
   readonly lateness: Lateness = new Lateness();
@@ -90,6 +92,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     this.#cluster = cluster;
     this.#topics = topics;
     this.#newPartitions = options.partitions ?? 4;
+    this.clockError = new ClockError(runtime.clock);
     this.heldMax = options.heldMax;
     this.trimBytes = options.trimBytes ?? 96 * 1024 * 1024;
   }

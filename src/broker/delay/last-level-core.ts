@@ -22,6 +22,7 @@
  */
 import { lastDelayLevel } from '../../base/delay-level.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
+import { setBackMsMax } from '../../batch/append-time.js';
 import { TimingWheel } from '../../timer/timing-wheel.js';
 import { aheadMsMax, type Delayed, originOf } from './delayed-record.js';
 import type { Cancel, Fire, FireDone } from './fire-records.js';
@@ -260,6 +261,13 @@ export class LastLevelCore {
     this.#isActive = true;
     for (const { offset, dueMs } of this.#pending.values()) this.#wheel.add(dueMs, offset);
     for (const [origin, { dueMs }] of this.#cancels) this.#cancelWheel.add(dueMs + cancelKeepMs, origin);
+  }
+
+  /** Brings forward the records that were created and became almost due while the clock was ahead. */
+  clockWasAhead(byMs: number): void {
+    for (const { offset, dueMs, timestampMs } of this.#pending.values()) {
+      if (Math.min(dueMs, timestampMs) > this.#nowMs + setBackMsMax) this.#wheel.add(dueMs - byMs, offset);
+    }
   }
 
   /** Makes the records ready that are due by `nowMs`. */

@@ -16,6 +16,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { moverProducerId } from '../mover-table.js';
 import type { CommitListener, Partition } from '../partition.js';
 import { BatchCursor, type ReadBatch } from './batch-cursor.js';
+import type { ClockError } from './clock-error.js';
 import { eachDelayed, type ForwardedRecord, moverBatch, readBack } from './delayed-record.js';
 import {
   type Cancel,
@@ -51,6 +52,7 @@ export type Destination =
 
 export interface LastLevelHost {
   readonly runtime: Runtime;
+  readonly clockError: ClockError;
   readonly lateness: Lateness;
   readonly stuck: StuckTargets;
   readonly trimBytes: number;
@@ -100,6 +102,8 @@ export class LastLevel implements CommitListener {
   readonly #startEnd: number;
   readonly #cancels = new Map<number, CancelWaiter>();
   #isActive = false;
+  /** The last result of `ClockError.aheadMs`. */
+  #aheadMs = 0;
   #isWriting = false;
   #housekeptMs = 0;
 
@@ -175,6 +179,9 @@ export class LastLevel implements CommitListener {
       this.core.activate();
     }
     this.core.advance(this.#host.runtime.clock.wallMs());
+    const aheadMs = this.#host.clockError.aheadMs();
+    if (aheadMs > 0 && aheadMs !== this.#aheadMs) this.core.clockWasAhead(aheadMs);
+    this.#aheadMs = aheadMs;
     this.#fire();
     for (const fire of this.core.toProduce()) this.#produce(fire);
     this.#housekeep();

@@ -29,6 +29,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { moverProducerId } from '../mover-table.js';
 import type { Appended, CommitListener, Partition } from '../partition.js';
 import { BatchCursor } from './batch-cursor.js';
+import type { ClockError } from './clock-error.js';
 import { type Delayed, eachDelayed, type ForwardedRecord, moverBatch, originOf } from './delayed-record.js';
 import { LogTrimmer } from './log-trimmer.js';
 import { MoveQueues } from './move-queues.js';
@@ -39,6 +40,7 @@ import { Pump } from './pump.js';
 /** Access to the other levels. */
 export interface MoverHost {
   readonly runtime: Runtime;
+  readonly clockError: ClockError;
   /**
    * Returns the partition of `level` to which the records of partition number `partition` move. Returns undefined while
    * that partition is being created or has no room. In that case, ask again later.
@@ -203,6 +205,7 @@ export class LevelMover implements CommitListener {
     const nowMs = this.#host.runtime.clock.wallMs();
     // If the clock was ahead when a batch was appended, nobody knows how long the batch has waited, so it moves on.
     const isAhead = (appendMs: number): boolean => appendMs > nowMs + setBackMsMax;
+    const aheadMs = this.#host.clockError.aheadMs();
     const head = this.#head;
     if (head !== undefined && head.expiryMs > nowMs && !isAhead(head.expiryMs - this.#spanMs))
       return head.wakeMs - nowMs;
@@ -218,7 +221,10 @@ export class LevelMover implements CommitListener {
         count++;
         const dueMs = delayed.record.deliverAtMs;
         if (dueMs < expiryMs && delayed.record.type !== parkedType) return;
-        if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), delayed);
+        // If the producer's clock was ahead too, so is the due time.
+        const isLate = isAhead(batch.header.appendTimestamp) && isAhead(delayed.timestampMs);
+        const moved = isLate ? { ...delayed, record: { ...delayed.record, deliverAtMs: dueMs - aheadMs } } : delayed;
+        if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), moved);
         else soonestMs = Math.min(soonestMs, dueMs);
       });
       if (soonestMs !== Number.POSITIVE_INFINITY) {

@@ -3,6 +3,7 @@ import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { BatchBuilder } from '../../../src/batch/builder.js';
 import { Attribute, BatchClass } from '../../../src/batch/header.js';
+import { ClockError } from '../../../src/broker/delay/clock-error.js';
 import { type Destination, LastLevel } from '../../../src/broker/delay/last-level.js';
 import { Lateness } from '../../../src/broker/delay/lateness.js';
 import { StuckTargets, stuckMs } from '../../../src/broker/delay/stuck-targets.js';
@@ -37,6 +38,7 @@ t.test(
         {
           runtime,
           lateness: new Lateness(),
+          clockError: new ClockError(runtime.clock),
           stuck,
           trimBytes: 1024 * 1024,
           heldMax: undefined,
@@ -106,6 +108,7 @@ t.test('a cancel that the disk has lost is answered with an error', async (t) =>
     const host = {
       runtime,
       lateness: new Lateness(),
+      clockError: new ClockError(runtime.clock),
       stuck: new StuckTargets(runtime.clock, silentLogger),
       trimBytes: 1024 * 1024,
       heldMax: undefined,

@@ -1,0 +1,34 @@
+import type { Clock } from '../../runtime/clock.js';
+
+/** A smaller change of the wall clock doesn't count as a jump. */
+const jumpMs = 60_000;
+
+/**
+ * Notices when the wall clock jumps ahead and is set back later. Due times that were computed in between are too late.
+ * A jump back alone proves nothing: the clock may be wrong now.
+ */
+export class ClockError {
+  readonly #clock: Clock;
+  /** Wall clock minus monotonic clock. */
+  #offsetMs: number;
+  #lastJumpMs = 0;
+  #aheadMs = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#offsetMs = clock.wallMs() - clock.monotonicMs();
+  }
+
+  /** How far the clock was ahead before it was set right, or 0. Jumps are only noticed in calls of this method. */
+  aheadMs(): number {
+    const offsetMs = this.#clock.wallMs() - this.#clock.monotonicMs();
+    const stepMs = Math.round(offsetMs - this.#offsetMs);
+    this.#offsetMs = offsetMs;
+    if (Math.abs(stepMs) > jumpMs) {
+      const isUndone = Math.abs(this.#lastJumpMs + stepMs) <= jumpMs;
+      this.#aheadMs = isUndone ? Math.max(0, -stepMs) : 0;
+      this.#lastJumpMs = isUndone ? 0 : stepMs;
+    }
+    return this.#aheadMs;
+  }
+}
