@@ -7,17 +7,18 @@
  *
  * 1. Producers fill the disk until their records are refused. Runs still work, in space reserved for them.
  * 2. Another program uses up the rest. Now everything is refused, with the reason. Stored records can still be read.
- * 3. taskd is killed with `kill -9` and starts on the full disk. Stored records can be read.
+ * 3. taskd is killed with `kill -9` and starts on the full disk. Stored records can be read. With `--disk`, it may
+ *    refuse to start until there is space.
  * 4. The other program's file is deleted. Producers and runs continue without intervention.
  * 5. Every acknowledged record is read exactly once, and every acknowledged run has succeeded.
  */
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync, writeSync } from 'node:fs';
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statfsSync, writeFileSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { TaskdClient, TaskdError } from '../src/client/client.js';
-import { Program, root, startTaskd } from './programs.js';
+import { Program, root, startTaskd, type Taskd } from './programs.js';
 
 /** Size of the other program's file at the start. Deleting the file later frees the space. */
 const otherBytes = 128 * 2 ** 20;
@@ -134,7 +135,8 @@ async function readAll(listen: string): Promise<Map<string, number>> {
   return found;
 }
 
-takeAllBut(free() - otherBytes);
+// Not `takeAllBut`: btrfs may count written bytes only when they are on disk.
+writeFileSync(join(disk, 'other'), randomBytes(otherBytes), { flush: true });
 const argv = ['standalone', '--data', join(disk, 'data'), '--admin-port', '0', '--shards', '2', '--log-format', 'json'];
 let server = await startTaskd([...argv, '--listen', '127.0.0.1:0']);
 const { listen } = server;
@@ -159,11 +161,17 @@ try {
   });
   say(`  ${load.refusals.get('submit')}`);
   await server.program.stop('SIGKILL');
-  server = await startTaskd([...argv, '--listen', listen]);
-  const inBetween = await readAll(listen);
-  say(`after kill -9 and a start on the full disk ${inBetween.size} records are read`);
+  const restart = (): Promise<Taskd> => startTaskd([...argv, '--listen', listen]);
+  try {
+    server = await restart();
+    say(`after kill -9 and a start on the full disk ${(await readAll(listen)).size} records are read`);
+  } catch (error) {
+    if (given === undefined || !String(error).includes('free some space, then start taskd again')) throw error;
+    say('after kill -9, taskd asks for free space before it starts');
+  }
   const [records, runs] = [load.records.size, load.runs.length];
   rmSync(join(disk, 'other'));
+  if (!server.program.isRunning) server = await restart();
   await until('runs are accepted again', () => load.runs.length > runs + 50);
   await until('records are accepted again', () => load.records.size > records + 100);
   await load.stop();
