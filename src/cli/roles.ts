@@ -17,14 +17,18 @@ import type { SpaceOptions } from '../log/disk-space.js';
 import type { InstanceClaim } from '../nameserver/instance.js';
 import { NameServer } from '../nameserver/name-server.js';
 import type { ClientIdentity } from '../rpc/connection.js';
+import { dial } from '../rpc/connection.js';
 import { Connections } from '../rpc/connections.js';
 import { type NodeIdentity, RpcServer } from '../rpc/server.js';
-import type { Address, Net, ServerIdentity } from '../runtime/net.js';
+import type { Timer } from '../runtime/clock.js';
+import { type Address, formatAddress, type Net, type ServerIdentity } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { AlarmOptions } from '../scheduler/alarms/alarms.js';
 import { commonReplayRules, replayRulesKey } from '../scheduler/common-rules.js';
 import { replayRulesNewest } from '../scheduler/core/replay-rules.js';
-import { Scheduler } from '../scheduler/scheduler.js';
+import { ProbedAssignment } from '../scheduler/probed-assignment.js';
+import { Scheduler, type SchedulerDeps } from '../scheduler/scheduler.js';
+import type { ShardAssignment } from '../scheduler/shard-assignment.js';
 import { otherNameServers } from './config.js';
 import { Membership } from './membership.js';
 import { type ReservedPort, reservePort } from './reserved-port.js';
@@ -95,6 +99,8 @@ const services: Readonly<Record<Role, string>> = {
  * shards even if they were not released.
  */
 const releaseMsMax = 2_000;
+const probeMsMax = 2_000;
+const outageCheckMs = 1_000;
 
 /**
  * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit. If
@@ -135,6 +141,8 @@ class RolesProcess implements RunningRoles {
   #scheduler: Scheduler | undefined;
   #logs: SchedulerLogs | undefined;
   #isUp = false;
+  #assignment: ProbedAssignment | undefined;
+  #outageCheck: Timer | undefined;
   #isStopping = false;
 
   constructor(runtime: Runtime, reserved: ReservedPort, options: RolesOptions) {
@@ -202,7 +210,11 @@ class RolesProcess implements RunningRoles {
       this.#logs = logs;
       const replayRules = (): Promise<number> => commonReplayRules(runtime.clock, discovery, this.nodeId);
       const { alarms } = this.#options;
-      starting = Scheduler.start(runtime, server, identity, address, logs, { shards, replayRules, alarms });
+      const deps: SchedulerDeps = {
+        ...logs,
+        assignment: (scheduler) => this.#probed(() => logs.assignment(scheduler)),
+      };
+      starting = Scheduler.start(runtime, server, identity, address, deps, { shards, replayRules, alarms });
       // `starting` is awaited below. Until then, its rejection must not be reported as unhandled.
       starting.catch(() => {});
     }
@@ -228,6 +240,7 @@ class RolesProcess implements RunningRoles {
     if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
     if (starting !== undefined) {
       this.#scheduler = await starting;
+      if (this.#broker === undefined) this.#logOutages(this.#scheduler, undefined);
       this.#scheduler.addMetrics(metrics);
       const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
       known.push(membership.enter(this.#instance(schedulerService, metadata)));
@@ -247,6 +260,7 @@ class RolesProcess implements RunningRoles {
     this.#isStopping = true;
     this.#options.protection?.stop();
     this.#membership?.stop();
+    this.#outageCheck?.cancel();
     const released = this.#scheduler?.stop() ?? Promise.resolve();
     await Promise.all([this.#registry?.close(), this.#within(releaseMsMax, released)]);
     await this.#within(releaseMsMax, this.#logs?.close() ?? Promise.resolve());
@@ -262,8 +276,35 @@ class RolesProcess implements RunningRoles {
   #state(role: Role): RoleState {
     if (this.#isStopping) return 'draining';
     if (!this.#isUp || this.#membership?.isDisplaced(services[role]) === true) return 'starting';
-    if (role === 'scheduler' && this.#scheduler?.isReady !== true) return 'starting';
+    if (role === 'scheduler' && (!this.#scheduler?.isReady || this.#assignment?.isUnreachable)) return 'starting';
     return role === 'nameserver' && this.#nameServer?.isReady !== true ? 'starting' : 'ready';
+  }
+
+  #probed(create: () => ShardAssignment): ShardAssignment {
+    const answers = async (address: Address): Promise<boolean> => {
+      const connection = await dial(this.#runtime, address, this.#self, probeMsMax).catch(() => undefined);
+      connection?.close();
+      return connection !== undefined;
+    };
+    // If the broker has the same address, no other scheduler could do better.
+    const isIndirect = this.#broker === undefined && formatAddress(this.address) !== formatAddress(this.#listen);
+    this.#assignment = new ProbedAssignment(this.#runtime, create, {
+      answers,
+      own: isIndirect ? this.address : undefined,
+    });
+    return this.#assignment;
+  }
+
+  /** Logs when the scheduler loses its broker, and when it is back. `wasReady` is undefined until it was first ready. */
+  #logOutages(scheduler: Scheduler, wasReady: boolean | undefined): void {
+    if (this.#isStopping) return;
+    const { clock, logger } = this.#runtime;
+    const { isReady } = scheduler;
+    if (wasReady === true && !isReady) {
+      logger.warn({}, 'the scheduler can not read its logs, so no runs start: check the broker and the network');
+    } else if (wasReady === false && isReady) logger.info({}, 'the scheduler reads its logs again');
+    const state = wasReady === undefined && !isReady ? undefined : isReady;
+    this.#outageCheck = clock.timer(outageCheckMs, () => this.#logOutages(scheduler, state));
   }
 
   #has(role: Role): boolean {

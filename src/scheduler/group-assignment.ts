@@ -8,6 +8,8 @@ import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 /** A paused scheduler loses its shards after this time. One that was killed loses them immediately. */
 const sessionTimeoutMs = 1_500;
+/** The assignment is unknown after this long without an answer from the group's coordinator. */
+const unknownMs = 5_000;
 /** After this time, half of a shard's earlier leases no longer count as load. */
 const halfLifeMs = 5 * 60_000;
 
@@ -28,7 +30,6 @@ export class GroupAssignment implements ShardAssignment {
   readonly #loads = new Map<number, { total: number; load: number }>();
   #loadMs: number;
   #changed: () => void = () => {};
-  #hasJoined = false;
 
   constructor(network: BrokerNetwork, scheduler: AssignedScheduler) {
     const { runtime } = network;
@@ -43,10 +44,7 @@ export class GroupAssignment implements ShardAssignment {
       },
       // Keep the shards until another scheduler acquires them.
       lose: () => {},
-      mayStart: () => {
-        this.#hasJoined = true;
-        this.#changed();
-      },
+      mayStart: () => this.#changed(),
       trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'the group of schedulers is away'),
       fatal: (error: Error) => runtime.logger.error({ reason: error.message }, 'shards can not be assigned here'),
     };
@@ -71,7 +69,7 @@ export class GroupAssignment implements ShardAssignment {
   }
 
   isMine(shard: number, sinceMs: number): boolean | undefined {
-    if (!this.#hasJoined) return undefined;
+    if (this.#network.runtime.clock.monotonicMs() - this.#core.heardMs > unknownMs) return undefined;
     const holding = this.#core.holding(this.#scheduler.jobsTopicId, shard);
     return holding?.isReleasing === false && this.#core.heardMs >= sinceMs;
   }

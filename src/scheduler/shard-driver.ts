@@ -229,7 +229,7 @@ export class ShardDriver {
     }
     // The owner was the previous process of this node, which has ended.
     if (owner?.owner === this.#scheduler.nodeId) return true;
-    const isMine = this.#scheduler.assignment.isMine(this.shard, owner === undefined ? 0 : this.#seenMs);
+    const isMine = this.#scheduler.assignment.isMine(this.shard, owner === undefined ? 0 : this.#seenMs, owner);
     if (isMine !== undefined) return isMine;
     return epoch < 0 || (owner === undefined && now - this.#seenMs >= unassignedMs);
   }
@@ -250,6 +250,10 @@ export class ShardDriver {
     this.#setState('acquiring');
     const rules = await this.#scheduler.replayRules();
     if (this.#state !== 'acquiring') return;
+    const from = this.core.owner?.owner;
+    if (from !== undefined && from !== this.#scheduler.nodeId) {
+      this.#runtime.logger.info({ shard: this.shard, from }, 'taking over a shard from another scheduler');
+    }
     const { host, port } = this.#scheduler.address();
     const record = this.core.acquire(this.#scheduler.nodeId, host, port, this.#runtime.random.bytes(16), rules);
     this.#log.append([record], BatchClass.OWNER).then(

@@ -1,0 +1,110 @@
+/**
+ * An assignment only knows which schedulers reach the broker. This class adds two rules, for which it connects to
+ * schedulers as a worker would:
+ *
+ * - While the assignment is unknown, for example because its log is damaged, take the shards of silent owners.
+ * - If this scheduler's own advertised address stops answering, leave the shards to the others until it answers again.
+ *   An address that never answered doesn't count: behind NAT, it may work only from other machines.
+ */
+import type { Timer } from '../runtime/clock.js';
+import { type Address, formatAddress } from '../runtime/net.js';
+import type { Runtime } from '../runtime/runtime.js';
+import type { ShardAssignment } from './shard-assignment.js';
+
+const probeMs = 2_000;
+/** An address is silent after this many failed probes in a row. */
+const failuresMax = 3;
+
+export interface Probes {
+  /** Resolves with true if a server answers at this address. */
+  answers(address: Address): Promise<boolean>;
+  /** This scheduler's advertised address. Undefined if it needs no probes. */
+  readonly own: Address | undefined;
+}
+
+export class ProbedAssignment implements ShardAssignment {
+  readonly #runtime: Runtime;
+  readonly #create: () => ShardAssignment;
+  readonly #probes: Probes;
+  /** Undefined while the own address is silent. */
+  #assignment: ShardAssignment | undefined;
+  #changed: () => void = () => {};
+  /** The owners to probe in the next round. */
+  readonly #wanted = new Map<string, Address>();
+  #ownerFailures = new Map<string, number>();
+  /** Undefined until the own address has answered. */
+  #ownFailures: number | undefined;
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(runtime: Runtime, create: () => ShardAssignment, probes: Probes) {
+    this.#runtime = runtime;
+    this.#create = create;
+    this.#probes = probes;
+    this.#assignment = create();
+  }
+
+  get isUnreachable(): boolean {
+    return this.#assignment === undefined;
+  }
+
+  start(changed: () => void): void {
+    this.#changed = changed;
+    this.#assignment?.start(changed);
+    void this.#round();
+  }
+
+  isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined {
+    if (this.#assignment === undefined) return undefined;
+    const isMine = this.#assignment.isMine(shard, sinceMs, owner);
+    if (isMine !== undefined || owner === undefined) return isMine;
+    const name = formatAddress(owner);
+    this.#wanted.set(name, owner);
+    return (this.#ownerFailures.get(name) ?? 0) >= failuresMax;
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    await this.#assignment?.stop();
+  }
+
+  async #round(): Promise<void> {
+    await Promise.all([this.#probeOwners(), this.#probeOwn()]);
+    if (!this.#isStopped) this.#timer = this.#runtime.clock.timer(probeMs, () => void this.#round());
+  }
+
+  async #probeOwners(): Promise<void> {
+    const probes = Array.from(this.#wanted, async ([name, address]): Promise<[string, number]> => {
+      const failures = (await this.#probes.answers(address)) ? 0 : (this.#ownerFailures.get(name) ?? 0) + 1;
+      if (failures === failuresMax) {
+        const text = "a scheduler does not answer, and the broker does not reassign its shards: see the broker's log";
+        this.#runtime.logger.warn({ address: name }, text);
+      }
+      return [name, failures];
+    });
+    this.#wanted.clear();
+    this.#ownerFailures = new Map(await Promise.all(probes));
+  }
+
+  async #probeOwn(): Promise<void> {
+    const { own } = this.#probes;
+    if (own === undefined) return;
+    const answers = await this.#probes.answers(own);
+    if (this.#isStopped) return;
+    const { logger } = this.#runtime;
+    const address = formatAddress(own);
+    if (answers) {
+      this.#ownFailures = 0;
+      if (this.#assignment !== undefined) return;
+      logger.info({ address }, 'the advertised address of this scheduler answers again');
+      this.#assignment = this.#create();
+      this.#assignment.start(this.#changed);
+    } else if (this.#ownFailures !== undefined && ++this.#ownFailures === failuresMax) {
+      const text = 'the advertised address of this scheduler no longer answers, so others get its shards';
+      logger.error({ address, remedy: 'check --advertise, and the proxy or port forwarding' }, text);
+      void this.#assignment?.stop();
+      this.#assignment = undefined;
+    }
+  }
+}
