@@ -128,6 +128,8 @@ export class TopicDirectory {
     const metadata = this.#byId.get(topicId);
     if (metadata === undefined) return;
     this.#byId.delete(topicId);
+    // Otherwise `locate` would conclude that the last answer didn't contain the topic.
+    this.#answeredMs.delete(topicId);
     if (this.#byName.get(metadata.name) === metadata) this.#byName.delete(metadata.name);
   }
 
@@ -217,11 +219,11 @@ export class TopicDirectory {
       try {
         const { topics } = await this.ask(describeTopics, { topicIds });
         const found = new Map(this.#learn(topics).map((metadata) => [metadata.topicId, metadata]));
-        this.#noteAnswers(topicIds);
         for (const id of topicIds) {
           this.#missing.delete(id);
           if (!found.has(id)) this.forget(id);
         }
+        this.#noteAnswers(topicIds);
         isComplete = topicIds.every((id) => found.get(id)?.leaders.includes(undefined) === false);
         for (const listener of [...this.#listeners]) listener();
       } catch (error) {

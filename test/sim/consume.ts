@@ -215,6 +215,8 @@ export class Consume {
       if ((await lag()) > 0) quietMs = 0;
       await elapse(clock, 200);
     }
+    // A killed member stays in the group until its session has timed out.
+    while ((await groups.describe(group)).members.length > this.members.length) await elapse(clock, 500);
     this.onLeaving();
     for (const member of this.members) member.stop();
     while (this.members.some(({ isAlive }) => isAlive)) await elapse(clock, 100);
