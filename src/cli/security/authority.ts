@@ -16,11 +16,6 @@ const authorityFromMs = Date.UTC(2026, 0, 1);
 const serverDays = 90;
 /** A server's certificate is replaced when it expires in less than this many days. */
 const renewDays = 30;
-/**
- * Certificates are valid from this many days before they are issued, because the clocks of other machines may be
- * behind.
- */
-const earlyDays = 1;
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** Extended key usage: a TLS server. */
 const serverUsage = '1.3.6.1.5.5.7.3.1';
@@ -83,7 +78,9 @@ export async function issueCertificate(
     publicKey: (await importPublic(publicKey)) as never,
     signingKey: (await signingKey(authority.key)) as never,
     signingAlgorithm: algorithm,
-    ...validity(nowMs, serverDays),
+    // Not from now on, because the clock may be ahead.
+    notBefore: new Date(Math.min(nowMs - dayMs, authorityFromMs)),
+    notAfter: new Date(nowMs + serverDays * dayMs),
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.ExtendedKeyUsageExtension([serverUsage], true),
@@ -103,15 +100,10 @@ export function validToMs(pem: string): number {
   return Date.parse(new X509Certificate(pem).validTo);
 }
 
-/**
- * True if a server should replace this certificate now. If it is not valid yet, the clock was ahead when it was made.
- */
+/** True if this certificate ends soon, or so late that the clock must have been ahead when it was made. */
 export function isRenewalDue(pem: string, nowMs: number): boolean {
-  return nowMs >= validToMs(pem) - renewDays * dayMs || nowMs < Date.parse(new X509Certificate(pem).validFrom);
-}
-
-function validity(nowMs: number, days: number): { notBefore: Date; notAfter: Date } {
-  return { notBefore: new Date(nowMs - earlyDays * dayMs), notAfter: new Date(nowMs + days * dayMs) };
+  const leftDays = (validToMs(pem) - nowMs) / dayMs;
+  return leftDays <= renewDays || leftDays > serverDays + 1;
 }
 
 function importPublic(spki: Uint8Array): Promise<webcrypto.CryptoKey> {

@@ -12,7 +12,7 @@ import type { ClusterMember } from './member.js';
 import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
-/** Short, because a certificate that was made with a wrong clock is invalid as soon as the clock is right. */
+/** Short, because a certificate that was made while the clock was behind may expire when the clock is set right. */
 const renewalLookMs = 5_000;
 const refreshMs = 2_000;
 /** How often the files of the operator's certificate are read. */

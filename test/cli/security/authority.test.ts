@@ -14,7 +14,9 @@ for (const [name, aheadMs] of [
     const { validFrom, validTo } = new X509Certificate(authority.certificate);
     t.ok(Date.parse(validFrom) < Date.now() && Date.parse(validTo) > Date.now());
     const { publicKey } = newServerKey();
-    t.ok(isRenewalDue(await issueCertificate(authority, 'x', publicKey, wrongMs), Date.now()));
+    const certificate = await issueCertificate(authority, 'x', publicKey, wrongMs);
+    t.ok(Date.parse(new X509Certificate(certificate).validFrom) < Date.now());
+    t.ok(isRenewalDue(certificate, Date.now()));
     t.notOk(isRenewalDue(await issueCertificate(authority, 'x', publicKey, Date.now()), Date.now()));
   });
 }
