@@ -7,7 +7,7 @@ import type { taskd } from '../wire/generated/messages.js';
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 /** A paused scheduler loses its shards after this time. One that was killed loses them immediately. */
-const sessionTimeoutMs = 1_500;
+const sessionTimeoutMs = 1_250;
 /** The assignment is unknown after this long without an answer from the group's coordinator. */
 const unknownMs = 5_000;
 /** After this time, half of a shard's earlier leases no longer count as load. */

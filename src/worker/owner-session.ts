@@ -24,6 +24,7 @@ import type { LogTarget } from './run-logs.js';
 const pingMs = 1_000;
 /** While a ping is unanswered for this long, the worker asks again and again who owns the app. */
 const answerLateMs = 500;
+const lookAgainMs = 200;
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
 /** Longest pause after the cluster has refused the worker, because only an operator can change that. */
@@ -158,7 +159,7 @@ export class OwnerSession {
     else if (this.#core.isSilent(now)) this.#lost(session, new Error('the scheduler does not answer'));
     else if (now >= session.pingDueMs) this.#ping(session, now);
     if (session.lookDueMs !== undefined && now >= session.lookDueMs) {
-      session.lookDueMs = now + answerLateMs;
+      session.lookDueMs = now + lookAgainMs;
       void this.#findNewOwner(session);
     }
   }
