@@ -60,7 +60,7 @@ export function checkInstance(instance: InstanceFields): void {
 export function checkName(what: string, name: string): void {
   if (namePattern.test(name)) return;
   throw invalid(
-    `a ${what} has 1 to ${nameLengthMax} printable ASCII characters without spaces, not "${name.slice(0, 64)}"`,
+    `the ${what} must have 1 to ${nameLengthMax} printable ASCII characters without spaces, not "${name.slice(0, 64)}"`,
   );
 }
 

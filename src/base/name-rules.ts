@@ -5,8 +5,8 @@
 
 /** Characters that are invisible or that reorder the text around them. */
 const invisible: RegExp = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\u115f\u1160\u3164\uffa0]|\u034f/u;
-/** Formatting characters that words and emoji need: zero-width joiner and non-joiner, and tag characters. */
-const allowedFormat: RegExp = /\u200c|\u200d|[\u{e0020}-\u{e007f}]/gu;
+/** Emoji and some scripts need joiners and tag characters. They are allowed only after a non-ASCII character. */
+const allowedFormat: RegExp = /(?<=[^\p{ASCII}\p{Cf}])[\u200c\u{e0020}-\u{e007f}\u200d]+/gu;
 
 /**
  * Returns why `name` is not allowed as a new name, or '' if it is. The text continues a sentence that begins with, for

@@ -66,7 +66,8 @@ function why(plain: string): string {
   if (/^\d{10}$/.test(plain)) return `a number alone is not clear: write @${plain} for seconds since 1970; or `;
   if (/^\d+$/.test(plain)) return 'a number alone is not clear: ';
   if (/^@\d+$/.test(plain)) return 'seconds since 1970 have 10 digits now, milliseconds 13: ';
-  if (/^(?:\d+(?:\.\d+)? ?[a-z]+ ?)+$/i.test(plain)) return `write "${plain} ago" or "in ${plain}"; or `;
+  if (/^(?:\d+(?:\.\d+)? ?(?!sep|ma[ry]|dec)[smhdw][a-z]* ?)+$/i.test(plain))
+    return `write "${plain} ago" or "in ${plain}"; or `;
   if (/^(?:today|tomorrow|yesterday|noon|midnight|tonight|next|last)\b|^\d{1,2}:\d{2}/i.test(plain)) {
     return 'the day or the time is not clear: ';
   }
@@ -111,7 +112,14 @@ function instantOf({ year, month, day, clock, offset }: Fields, plain: string): 
   // Convert the fields to a timestamp, as if they were in UTC, and back. If that changes them, the date doesn't exist.
   const wallMs = Date.UTC(year, month - 1, day, hour, minute, second, ms);
   const wall = new Date(wallMs);
-  if (wall.getUTCMonth() !== month - 1 || wall.getUTCDate() !== day || hour > 23 || minute > 59 || second > 59) {
+  if (
+    wall.getUTCFullYear() !== year ||
+    wall.getUTCMonth() !== month - 1 ||
+    wall.getUTCDate() !== day ||
+    hour > 23 ||
+    minute > 59 ||
+    second > 59
+  ) {
     throw new InvalidArgumentError(`there is no ${plain} in the calendar or on the clock.`);
   }
   if (offset !== undefined) return wallMs - offsetMs(offset);

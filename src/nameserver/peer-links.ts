@@ -209,7 +209,7 @@ export class PeerLinks {
   /** Sends a frame to every peer whose link is up. Returns the number of these peers. */
   sendAll(frame: taskd.PeerFrame.$Properties): number {
     let sent = 0;
-    for (const link of this.#links) if (this.#send(link, frame)) sent++;
+    for (const link of this.#links) if (!link.isSelf && this.#send(link, frame)) sent++;
     return sent;
   }
 

@@ -55,7 +55,7 @@ const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** `origin` is the run's RunReplay, if any. `source` has its arguments, and `cause` ended its last attempt. */
 export function runDetails(
-  { state }: RunSnapshot,
+  run: RunSnapshot,
   origin: StoredRecord | undefined,
   source: StoredRecord | undefined,
   cause: StoredRecord | undefined,
@@ -69,11 +69,11 @@ export function runDetails(
     const { result, error } = report;
     if (result.end > result.start) details.result = value.subarray(result.start, result.end);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
-  } else details.error = errorWithoutReport(state, type, value);
+  } else details.error = errorWithoutReport(run, type, value);
   return details;
 }
 
-function errorWithoutReport(state: taskd.RunState, type: number, value: Uint8Array): string {
+function errorWithoutReport({ state, attempt }: RunSnapshot, type: number, value: Uint8Array): string {
   switch (type) {
     case taskd.RecordType.JOB_RUN:
       return jobRunProblem(taskd.JobRun.decode(value), true);
@@ -86,7 +86,7 @@ function errorWithoutReport(state: taskd.RunState, type: number, value: Uint8Arr
     case taskd.RecordType.ATTEMPT_TIMED_OUT:
       return 'the attempt timed out';
     case taskd.RecordType.RUN_CANCEL:
-      return 'cancelled before it started';
+      return attempt === 0 ? 'cancelled before it started' : 'cancelled before its next attempt';
     default:
       return '';
   }

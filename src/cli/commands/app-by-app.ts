@@ -3,6 +3,15 @@ import type { AppPlacement } from '../../client/apps.js';
 import { ExitCode } from '../exit-codes.js';
 import type { Session } from './session.js';
 
+const unavailable = [
+  ErrorCode.STORAGE_FAILED,
+  ErrorCode.NOT_READY,
+  ErrorCode.NOT_OWNER,
+  ErrorCode.DEADLINE,
+  ErrorCode.NOT_SENT,
+  ErrorCode.CONNECTION_LOST,
+] as const;
+
 /**
  * One answer for each app, in the order of `apps.list`. If some shards did not answer, their apps are missing, and
  * `exitCode` is set.
@@ -27,7 +36,7 @@ export async function appByApp<T>(
     try {
       for (const app of apps) if (app.shard === shard) answers.set(app, await ask(app));
     } catch (error) {
-      if (!isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.NOT_READY, ErrorCode.NOT_OWNER)) throw error;
+      if (!isTaskdError(error, ...unavailable)) throw error;
       exitCode = ExitCode.FAILED;
       output.failed(error.codeName, `shard ${shard} is missing in the output: ${error.message}`);
     }

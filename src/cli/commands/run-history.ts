@@ -3,7 +3,6 @@ import type { Run, RunState } from '../../client/run.js';
 import { parseInstant } from '../instants.js';
 import { parseCount } from '../quantities.js';
 import { pastDistance } from '../shown-instants.js';
-import { plainText } from '../typed-text.js';
 import { parseStates, runColumns, runJson, runStates } from './runs.js';
 import type { WithSession } from './session.js';
 
@@ -22,10 +21,10 @@ export function addRunHistory(runs: Command, withSession: WithSession): void {
   runs
     .command('history')
     .description('find ended runs of all apps, newest first')
-    .option('--app <name>', 'only runs of this app', plainText)
+    .option('--app <name>', 'only runs of this app')
     .option('--state <list>', `only runs in these states: ${runStates.slice(-5).join(', ')}`, parseStates)
-    .option('--job <name>', 'only runs of this job', plainText)
-    .option('--worker <id>', 'only runs that this worker had last', plainText)
+    .option('--job <name>', 'only runs of this job')
+    .option('--worker <id>', 'only runs that this worker had last')
     .option('--since <instant>', 'only runs that ended at this time or later, such as "2h ago"', parseInstant)
     .option('--until <instant>', 'only runs that ended before this time', parseInstant)
     .option('--text <text>', 'only runs with this text in their id, job, processor, error, arguments or result')

@@ -6,7 +6,7 @@ export function reachable(listen: Address): Address {
   if (!isEveryAddress(listen.host)) return listen;
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
   const outside = all.filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
-  const best = outside.find(({ family }) => family === 'IPv4') ?? outside[0];
+  const best = outside.find(({ family }) => family === 'IPv4') ?? (listen.host === '::' ? outside[0] : undefined);
   return { host: best?.address ?? '127.0.0.1', port: listen.port };
 }
 
