@@ -5,8 +5,8 @@
  *   WANTED, CONFIRMED ──superseded more than 3 times in a minute──▶ refused with DUPLICATE_ID
  *   WANTED, CONFIRMED ──close──▶ ENDING ──deregistration answered, or 15 s without a connection──▶ forgotten
  *
- * Register and deregister requests are repeated until a name server has accepted them or refuses them permanently. If it
- * refuses an update, the instance keeps its earlier content.
+ * Register and deregister requests are retried until a name server accepts them or refuses them permanently. If an
+ * update is refused, the instance keeps its earlier content.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { weightFields } from '../base/instance-rules.js';
@@ -22,7 +22,7 @@ import { defaultNamespace, type Instance, type NewInstance } from './instance.js
 import { type InstanceChanges, InstanceContent } from './instance-content.js';
 import type { NameServerSession } from './name-server-session.js';
 
-/** Wait before a request is repeated on the same connection after a temporary error. */
+/** Delay before a request is retried on the same connection after a temporary error. */
 const againMs = 1_000;
 /** How long `close` waits for a deregistration, and the deadline of each request. */
 const closeMs = 2_000;
@@ -45,7 +45,7 @@ export interface Registration {
   close(): Promise<void>;
 }
 
-/** The fields of `NewInstance`, and the other ones of `Instance`, because programs may register a copy of a listed one. */
+/** Includes the fields of `Instance`, because a program may register a copy of an instance from a list. */
 const fieldNames: OptionNames<NewInstance & Instance> = {
   namespace: true,
   group: true,
@@ -82,7 +82,7 @@ interface EndingEntry {
   readonly name: Required<Pick<NewInstance, 'namespace' | 'group' | 'service' | 'instanceId'>>;
   /** Higher than the versions of all register requests, because some of them may still be in flight. */
   readonly version: InstanceVersion;
-  /** Ends the waiting in `close`. */
+  /** Resolves the promise that `close` returned. */
   readonly done: () => void;
 }
 
@@ -158,14 +158,15 @@ export class Registrations {
     const connection = this.#connection;
     if (connection === undefined) return;
     for (const report of superseded) this.#superseded(report);
-    // While a request is unanswered or will be repeated, the name server may have handled it or not.
+    // Compare the counts only when no request is in flight or awaiting a retry. Such a request may or may not have been
+    // applied.
     const isSettled = this.#ending.size === 0 && [...this.#wanted.values()].every(({ isConfirmed }) => isConfirmed);
     const expected = this.#wanted.size;
     if (!isSettled || !this.#held.isWrong(held, expected, sentMs, this.#runtime.clock.monotonicMs())) return;
     const text = `the name server holds ${held} of our instances instead of ${expected}`;
     this.#runtime.logger.warn(
       { held, registered: expected },
-      'a name server has a wrong number of our instances: registering them again',
+      'a name server has the wrong number of our instances: registering them again',
     );
     this.#session().leave(connection, new Error(text));
   }
@@ -201,7 +202,9 @@ export class Registrations {
     }
   }
 
-  /** An unknown field is probably a typing error. But it may also come from a program's own object, so only warn. */
+  /**
+   * An unknown field is probably a typo. Only warn, because the caller may pass an object with extra fields on purpose.
+   */
   #warnOfUnknown(given: object, what: string): void {
     try {
       checkOptions(given, what, fieldNames);
@@ -282,8 +285,8 @@ export class Registrations {
   }
 
   /**
-   * Sends the request after one to two times `waitMs`. Does nothing if the connection was replaced in the meantime,
-   * because `up` has registered all instances again.
+   * Retries after a random delay between `waitMs` and twice `waitMs`. Does nothing if the connection was replaced in
+   * the meantime, because `up` has registered all instances again.
    */
   #sendLater(entry: RegistrationEntry, connection: OwnConnection, waitMs: number): void {
     const { clock, random } = this.#runtime;
@@ -311,7 +314,7 @@ export class Registrations {
       entry,
       new TaskdError(
         ErrorCode.DUPLICATE_ID,
-        `another process keeps registering ${instanceId} of ${service}; give one of the two another id`,
+        `another process keeps registering ${instanceId} of ${service}; give each process its own id`,
       ),
     );
   }
@@ -369,7 +372,7 @@ export class Registrations {
     this.#ending.clear();
   }
 
-  /** Repeats the request on this connection until it is answered. `up` repeats it on the next connection. */
+  /** Retries the request on this connection until it is answered. `up` resends it on the next connection. */
   async #deregister(ending: EndingEntry): Promise<void> {
     const connection = this.#connection;
     const { clock, random } = this.#runtime;
@@ -380,7 +383,7 @@ export class Registrations {
         await connection.call(deregister, { ...ending.name, version: ending.version }, { deadlineMs: closeMs });
         waitMs = 0;
       } catch (error) {
-        // For the first two errors, repeating the request would not help.
+        // Don't retry after INVALID or FORBIDDEN, which are permanent.
         if (isTaskdError(error, ErrorCode.INVALID, ErrorCode.FORBIDDEN)) waitMs = 0;
         else if (isTaskdError(error, ErrorCode.NOT_READY)) this.#session().leave(connection, error);
         else if (isTaskdError(error) && error.retryAfterMs > 0) waitMs = error.retryAfterMs;

@@ -20,7 +20,8 @@ export type { WatchScope } from './watch-target.js';
 export type { InstancesListener, Watch } from './watches.js';
 
 /**
- * After this time without a name server, lists come from the cache file, even if some name servers weren't tried yet.
+ * After this time without a name server, lists come from the cache file, even if some name servers haven't been tried
+ * yet.
  */
 const useCacheAfterMs = 1_000;
 
@@ -41,7 +42,7 @@ interface LookupWatch {
 
 /**
  * The client of the registry. It registers this process's instances and watches services. It uses one name server at a
- * time (`name-server-session.ts`). When it changes to another name server, it registers all instances again with a
+ * time (`name-server-session.ts`). When it switches to a different name server, it registers all instances again with a
  * higher version, and opens all watches again. While no name server answers, lists stay as they were. Lists that were
  * never received come from the cache file.
  */
@@ -54,10 +55,10 @@ export class Registry {
   readonly #watches: Watches;
   readonly #session: NameServerSession;
   readonly #waiting = new Set<Waiting>();
-  /** Watches opened by `known`, by target. The one that was used last is at the end. */
+  /** Watches opened by `known`, by target, least recently used first. */
   readonly #lookupWatches = new Map<string, LookupWatch>();
   #cacheTimer: Timer | undefined;
-  /** For the current outage of all name servers. */
+  /** Failure reasons already logged during the current outage. */
   readonly #loggedReasons = new LoggedReasons();
   #isClosed = false;
 
@@ -107,7 +108,7 @@ export class Registry {
   }
 
   /**
-   * Registers an instance. It stays registered, also after reconnects, until the registration is closed. `onRefused` is
+   * Registers an instance. It stays registered across reconnects until the registration is closed. `onRefused` is
    * called with one of these errors if the instance is refused permanently:
    *
    * - INVALID, FORBIDDEN or QUOTA: the name server doesn't accept the instance.
@@ -122,7 +123,7 @@ export class Registry {
    * Calls `listener` with the service's list as soon as it is known, and again after each change. An empty service name
    * means all services of the group. `onRefused` is called with one of these errors if a name server refuses the watch:
    *
-   * - INVALID: the request is invalid, for example because of a wrong selector.
+   * - INVALID: the request is invalid, for example because of a malformed selector.
    * - QUOTA: there are too many watches. The watch begins as soon as there is room.
    *
    * Errors thrown by a listener are logged and don't affect other listeners. Throws CANCELLED if this registry is closed.
@@ -147,9 +148,8 @@ export class Registry {
 
   /**
    * Resolves with the service's instances. The first call opens a watch, so later calls for the same service resolve
-   * immediately. If there are too many watches, those that were opened by earlier calls are closed, and opened again when
-   * they are needed. Rejects if no list is known and no name server sends one within 10 s, or if the name server refuses
-   * the watch.
+   * immediately. If there are too many watches, watches from earlier calls are evicted, and reopened on demand. Rejects
+   * if no list is known and no name server sends one within 10 s, or if the name server refuses the watch.
    */
   async known(service: string, scope: WatchScope = {}): Promise<readonly Instance[]> {
     const target = targetOf(service, scope);
@@ -249,7 +249,7 @@ export class Registry {
 
   #up(connection: OwnConnection): void {
     this.#cacheTimer?.cancel();
-    // A warning, like the outage itself, so that a log with only warnings shows the end too.
+    // Log the recovery at the same level as the outage, so that a log filtered to warnings shows both.
     if (this.#loggedReasons.clear()) this.#logger.warn({}, 'a name server answers again');
     for (const { reached } of [...this.#waiting]) reached(connection);
     this.#registrations.up(connection);
@@ -283,8 +283,8 @@ export class Registry {
   }
 
   /**
-   * Closes a watch that was opened by `known`, to make room for another one. Prefers services without instances, because
-   * their names are probably wrong, and then the watch that was used longest ago. Returns false if there is none.
+   * Evicts a watch opened by `known`. Prefers a service without instances, whose name is probably misspelled. Otherwise
+   * evicts the least recently used watch. Returns false if there is nothing to evict.
    */
   #closeLookup(): boolean {
     const lookups = [...this.#lookupWatches];

@@ -8,14 +8,11 @@ export interface OwnerPosition {
   readonly sequence: number;
 }
 
-/**
- * Maximum number of positions. It is higher than the number of name servers, including replaced ones. Name servers
- * accept no more positions than this.
- */
+/** Maximum number of positions that a name server accepts. Enough for all name servers, including replaced ones. */
 const positionsMax = 256;
 /**
- * Maximum number of positions for one owner. It is higher than the number of times that an owner can restart while
- * another name server is still behind.
+ * Maximum number of positions for one owner. Enough for all of the owner's restarts while another name server lags
+ * behind.
  */
 const incarnationsMax = 8;
 
@@ -63,7 +60,7 @@ export class Revision {
     }
   }
 
-  /** Replaces all positions by those of a complete answer. So owners that no longer exist are forgotten. */
+  /** Replaces all positions with those of a complete answer, so that owners that no longer exist are forgotten. */
   replace(positions: Iterable<OwnerPosition>): void {
     this.#positions = new Map();
     this.merge(positions);

@@ -1,12 +1,9 @@
 import type { Random } from '../runtime/random.js';
 
-/** Maximum wait before an attempt. It doubles after each round without success, up to `waitMsMax`. */
+/** Initial upper bound of the backoff. The bound doubles after each failed round, up to `waitMsMax`. */
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
-/**
- * Sessions that last less than this are short. The second and each further short session in a row doubles the maximum
- * wait.
- */
+/** Sessions shorter than this are short-lived. From the second one in a row, each doubles the backoff. */
 const usefulMs = 10_000;
 /** A server that has failed within this time is tried after the others. */
 const failedMs = 30_000;
@@ -25,8 +22,8 @@ export interface ServerTry {
  *             next ─▶ reached ─▶ lost ─▶ next: a new round
  *
  * Each round has a random order, so that clients spread over the servers when they start and when a server fails.
- * Servers that failed recently come later, and the server of the last session comes last. Every wait is a random time
- * up to the maximum wait, so that clients of a failed server don't all arrive at another one at the same time.
+ * Servers that failed recently come later, and the server of the last session comes last. The backoff uses full jitter,
+ * so that the clients of a failed server don't all reconnect at once.
  */
 export class ServerOrder {
   readonly #count: number;
@@ -78,7 +75,7 @@ export class ServerOrder {
     this.#shortSessions = nowMs - this.#reachedMs >= usefulMs ? 0 : this.#shortSessions + 1;
   }
 
-  /** Returns all servers except this one, in random order. */
+  /** Returns all servers except `server`, in random order. */
   others(server: number): number[] {
     return this.#shuffled().filter((each) => each !== server);
   }

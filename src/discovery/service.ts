@@ -15,8 +15,8 @@ import type { Registry, Watch, WatchScope } from './registry.js';
 export class Service {
   /**
    * Resolves when the first list has arrived, even an empty one. Never resolves if the service is closed before that.
-   * Rejects with INVALID for an invalid name or selector, and with QUOTA if this program has too many watches. In the
-   * second case, the service can be called as soon as there is room.
+   * Rejects with INVALID for an invalid name or selector, and with QUOTA if this program has too many watches. After
+   * QUOTA, the watch is retried, and the service becomes usable once a retry succeeds.
    */
   readonly known: Promise<void>;
   readonly #balancer: Balancer;

@@ -1,9 +1,9 @@
 export interface SlowStartOptions {
-  /** Time after which a new candidate has its whole weight. 0 turns slow start off. Default 30,000. */
+  /** Time after which a new candidate reaches its full weight. 0 turns slow start off. Default 30,000. */
   readonly windowMs: number;
   /** With 1, the weight rises linearly. With a higher value, it rises faster at first. Default 1. */
   readonly aggression: number;
-  /** Minimum share of its weight that a candidate gets. Default 0.1. */
+  /** Lower bound for a new candidate's weight, as a fraction of its full weight. Default 0.1. */
   readonly floor: number;
 }
 
@@ -13,7 +13,7 @@ export const slowStartDefaults: SlowStartOptions = { windowMs: 30_000, aggressio
 const ageMsMin = 1_000;
 
 /**
- * Returns the share of its weight that a candidate of this age gets, as in Envoy:
+ * Returns the factor by which to scale the weight of a candidate of this age, as in Envoy:
  *
  *   max(floor, (max(age, 1 s) ÷ window) ^ (1 ÷ aggression)), and 1 after the window
  */

@@ -25,7 +25,7 @@ export function targetOf(service: string, scope: WatchScope): WatchTarget {
   return { namespace, group, service, selector };
 }
 
-/** Returns a text that is different for each target. */
+/** Returns a string that uniquely identifies the target. */
 export function targetKey({ namespace, group, service, selector }: WatchTarget): string {
   return [namespace, group, service, selector].join('\n');
 }

@@ -12,15 +12,15 @@ interface Entry {
  *
  * A name server may send an incomplete list. This happens if it has just started, can't reach its peers, or is
  * *behind*: the watch has already seen later changes. An incomplete list only adds and changes instances. A complete
- * list also removes the instances that are missing in it (rule `complete` of src/nameserver/README.md).
+ * list also removes the instances that are missing from it (rule `complete` of src/nameserver/README.md).
  *
- * Events also contain removed instances. If the name server is behind, the watch ignores them, because these instances
- * may have registered again in the meantime. For the same reason, it ignores older versions of instances.
+ * Events also report removals. The watch ignores removals from a name server that is behind, because the instances may
+ * have registered again in the meantime. For the same reason, it ignores older versions of instances.
  */
 export class WatchView {
   readonly #entries = new Map<string, Entry>();
   readonly #revision = new Revision();
-  /** A whole list that has not arrived completely yet. */
+  /** Collects a full list that arrives in several events. */
   #incoming: { readonly entries: Map<string, Entry>; isComplete: boolean } | undefined;
   /** Keys whose instances differ from those in `#list`. */
   readonly #changed = new Set<string>();
@@ -104,8 +104,8 @@ export class WatchView {
   }
 
   /**
-   * Merges the changes into the last list, which is sorted. So a long list with few changes isn't sorted again. Returns
-   * false if nothing has changed.
+   * Merges the changes into the last list, which is already sorted, to avoid re-sorting a long list for a few changes.
+   * Returns false if nothing has changed.
    */
   #publish(): boolean {
     if (this.#list !== undefined && this.#changed.size === 0) return false;

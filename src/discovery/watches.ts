@@ -24,7 +24,7 @@ import { targetKey, type WatchTarget } from './watch-target.js';
 import { WatchView } from './watch-view.js';
 
 const creditPushes = 16;
-/** Wait before a watch is opened again on the same connection after a temporary error. */
+/** Delay before a watch is reopened on the same connection after a temporary error. */
 const againMs = 1_000;
 
 export interface Watch {
@@ -46,7 +46,7 @@ interface WatchEntry {
   stream: ClientStream | undefined;
   /** Number of the current stream. Events of earlier streams are ignored. */
   streamNumber: number;
-  /** The error with which a name server refused the watch. Undefined again when it sends a list. */
+  /** The error with which a name server refused the watch. Cleared when a list arrives. */
   refusal: TaskdError | undefined;
 }
 
@@ -230,7 +230,7 @@ export class Watches {
     this.#call(target, () => onRefused(error));
   }
 
-  /** Logs errors of a listener, so that other listeners are still called. */
+  /** Calls a listener and logs any error it throws, so that the other listeners are still called. */
   #call({ service }: WatchTarget, listener: () => void): void {
     try {
       listener();

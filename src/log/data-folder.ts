@@ -24,7 +24,7 @@ export interface DataFolder {
 
 /**
  * A folder without `meta` may contain only these names: remains of an interrupted initialization, files of other roles,
- * and `lost+found` of the file system. Anything else suggests that the user chose a wrong folder.
+ * and `lost+found` of the file system. Anything else suggests that the user chose the wrong folder.
  */
 const otherRoles = ['nameserver', 'discovery-cache', 'discovery-cache.new', 'security', 'security.new'];
 const allowedNames: ReadonlySet<string> = new Set(['meta.new', ...journalNames, ...otherRoles, 'lost+found']);

@@ -13,7 +13,7 @@
  * disk the journal needs space even for a change of a few bytes. The file is deleted before such a write, and created
  * again after it.
  *
- * The reserves are files, because other programs could fill space that taskd only leaves free.
+ * The reserves are real files, because other programs could use up space that was merely left free.
  *
  * Free space is measured every second. Between two measurements, appended bytes are subtracted.
  */
@@ -33,7 +33,7 @@ const minFreeShare = 0.05;
 /** Once space is low, users' records are refused until the free space exceeds the minimum by this fraction. */
 const slackShare = 1 / 8;
 const measureMs = 1_000;
-/** Size of the journal's reserve, as a share of the other one. */
+/** Size of the journal's reserve, as a fraction of the main reserve. */
 const journalShare = 1 / 16;
 
 export const reserveName = 'reserve';
@@ -56,9 +56,9 @@ export class DiskSpace {
   #appendedBytes = 0;
   readonly #reserve: ReserveFile;
   readonly #journalReserve: ReserveFile;
-  /** The log says that the reserve is in use. */
+  /** True once the warning about the deleted reserve has been logged. */
   #isUseLogged = false;
-  /** The log says that the state journal waits for space. */
+  /** True once the warning that the state journal is waiting for space has been logged. */
   #isWaitLogged = false;
 
   constructor(runtime: Runtime, folder: string, options: SpaceOptions, unsyncedBytes: () => number) {
@@ -86,7 +86,7 @@ export class DiskSpace {
     return this.#options.minFreeBytes ?? Math.min(minFreeBytesMax, this.#totalBytes * minFreeShare);
   }
 
-  /** Present size of the file `reserve`. */
+  /** Current size of the file `reserve`. */
   get reserveBytes(): number {
     return this.#reserve.bytes;
   }
@@ -117,8 +117,8 @@ export class DiskSpace {
   }
 
   /**
-   * Call this when one of taskd's own records met a full disk. Deletes the reserve, and resolves with true if that freed
-   * space.
+   * Call this when a full disk blocks a write of taskd's own records. Deletes the reserve, and resolves with true if
+   * that freed space.
    */
   async makeRoom(): Promise<boolean> {
     if (!(await this.#release(this.#reserve))) return false;
@@ -145,7 +145,7 @@ export class DiskSpace {
     return false;
   }
 
-  /** The state journal was written after `makeJournalRoom`. Creates its reserve again. */
+  /** Call this after a write that needed `makeJournalRoom`. Recreates the journal's reserve. */
   journalWritten(): void {
     if (this.#isWaitLogged) this.#runtime.logger.info({ folder: this.#folder }, 'taskd can store its state again');
     this.#isWaitLogged = false;
@@ -207,8 +207,8 @@ export class DiskSpace {
     this.#isLow = isLow;
     const fields = { folder: this.#folder, leftBytes: this.leftBytes, minFreeBytes: this.minFreeBytes };
     if (isLow)
-      this.#runtime.logger.warn(fields, 'the disk is nearly full: records of users are refused until it has room');
-    else this.#runtime.logger.info(fields, 'the disk has room again: records of users are accepted');
+      this.#runtime.logger.warn(fields, 'the disk is nearly full: user records are refused until space is freed');
+    else this.#runtime.logger.info(fields, 'the disk has room again: user records are accepted');
     this.onLow(isLow);
   }
 }

@@ -174,8 +174,8 @@ class Examiner {
   }
 
   /**
-   * Decides why a scan stopped. If records are lost there, adds a fault and returns the gap. Otherwise returns
-   * undefined.
+   * Determines why a scan stopped. If records are lost at that point, adds a fault and returns the gap. Otherwise
+   * returns undefined.
    */
   async #judge(
     segment: Segment,

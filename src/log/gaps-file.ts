@@ -1,5 +1,5 @@
 /**
- * The file `gaps` in a log's folder lists the lost records whose loss an operator has accepted. Because this list is a
+ * The file `gaps` in a log's folder lists the data losses that an operator has accepted. Because this list is a
  * separate file, a repair changes no segment. The file is text, so that people can read it:
  *
  * ```

@@ -13,7 +13,7 @@ export interface Gap {
   readonly segmentBase: number;
   /** Byte position in that segment at which the gap begins. */
   readonly position: number;
-  /** Position of the next readable batch, if that is in the same segment. Undefined if it begins another segment. */
+  /** Position of the next readable batch in the same segment. Undefined if the gap extends to the segment's end. */
   readonly resume: number | undefined;
   /** An operator has accepted the loss. */
   readonly isGivenUp?: true;

@@ -1,6 +1,6 @@
 /**
- * Writes groups of batches to disk, one group at a time. Batches that arrive while a group is written form the next
- * group.
+ * Writes groups of batches to disk, one group at a time. Batches that arrive while a group is being written form the
+ * next group.
  *
  * ```
  * idle ── append ──► gathering ── end of the event-loop turn, free slot at the device ──► writing
@@ -33,8 +33,8 @@ import { describe, fullRetryMs, type Shortage, shortageOf } from './storage-erro
 import { type GroupPart, WriteGroup } from './write-group.js';
 
 /**
- * Write zeros after the last batch, up to a multiple of this. Most later writes then don't change the file size, which
- * makes them faster.
+ * Write zeros after the last batch, up to a multiple of this. Most later writes are then faster, because they don't
+ * change the file size.
  */
 const preallocatedBytes = 256 * 1024;
 /** For larger groups, writing zeros ahead costs more than it saves. */
@@ -53,7 +53,7 @@ export interface GroupEvents {
   synced(group: WriteGroup): void;
   /** The segment is full, and all its batches are on disk. */
   rolled(segment: Segment): void;
-  /** Writing waits until `shortage` ends. Called with undefined when writing works again. */
+  /** Called when `shortage` blocks writing, and again with undefined when writing resumes. */
   full(shortage: Shortage | undefined): void;
   /** Called when the disk is full. Resolves with true if it freed some space. */
   makeRoom(): Promise<boolean>;
@@ -278,8 +278,8 @@ export class GroupWriter {
   }
 
   /**
-   * Writes a part of a group. If the disk is full or no more files can be opened, writes the same bytes to the same
-   * position again: first immediately, without zeros after them, and then every second. Returns false when the writer
+   * Writes a part of a group. If the disk is full or no more files can be opened, retries the write without
+   * preallocating zeros. The first retry is immediate, and later ones are a second apart. Returns false when the writer
    * has failed or the group is being truncated.
    */
   async #writeWhenRoom(group: WriteGroup, part: GroupPart): Promise<boolean> {
@@ -323,8 +323,8 @@ export class GroupWriter {
   }
 
   /**
-   * Returns the segment's open file. Opens it again if this group needs another mode, with or without O_DSYNC. All
-   * earlier groups are on disk, so closing the old handle loses nothing.
+   * Returns the segment's open file. Reopens the file if this group needs a different O_DSYNC setting. All earlier
+   * groups are on disk, so closing the old handle loses nothing.
    */
   async #handleOf(segment: Segment): Promise<FileHandle> {
     const handle = segment.handle ?? (await this.#createFile(segment));
@@ -356,7 +356,7 @@ export class GroupWriter {
     } catch (error) {
       await handle.close();
       if (!(error instanceof FileError && error.code === 'ENOSPC')) throw error;
-      // A sync that failed is never repeated, so a full disk is final here.
+      // A failed sync must never be retried, so wrap ENOSPC in an error that is treated as fatal.
       throw new Error(`the folder could not be synced: ${describe(error)}`, { cause: error });
     }
     segment.handle = handle;
@@ -364,7 +364,10 @@ export class GroupWriter {
     return handle;
   }
 
-  /** Creates the file. If the file exists, empties it: an earlier attempt met a full disk and synced nothing in it. */
+  /**
+   * Creates the file. An existing file is left over from an attempt that hit a full disk. It holds no synced data, so
+   * it is truncated.
+   */
   async #openNew(path: string): Promise<FileHandle> {
     try {
       return await this.#files.open(path, 'create');

@@ -17,7 +17,7 @@
  * ```
  *
  * The index only saves time, so it is never synced. When it is loaded, it is compared with the segment. If it is
- * missing or doesn't match, it is built again from the segment.
+ * missing or doesn't match, it is rebuilt from the segment.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';

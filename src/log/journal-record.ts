@@ -8,7 +8,7 @@
  * 12 u32 generation
  * 16 u32 number      within the generation, from 0
  * 20 u32 flushStart  number of the first record of its flush; a flush is written and synced together
- * 24 u16 kind        1 start of a generation, 2 state of a replica, 3 replica removed (other fields than its id are 0)
+ * 24 u16 kind        1 start of a generation, 2 state of a replica, 3 replica removed (all fields but its id are 0)
  * 26 u16 0
  *    kind 1                                kind 2
  * 28 u32 snapshotRecords, this included   28 u32 partition
@@ -37,7 +37,7 @@ import { crc32 } from '../base/crc32.js';
 import type { CleanEnd, ReplicaState, SegmentPosition } from './replica-state.js';
 
 const magic = 0x544b_4a31;
-/** Records begin at multiples of this. So a search for the next record after a damaged one has few positions to try. */
+/** Records are aligned to this many bytes, which speeds up the search for the next record after a damaged one. */
 export const journalAlignment = 64;
 export const startRecordBytes = 64;
 export const replicaRecordBytes = 192;

@@ -22,10 +22,10 @@ export interface JournalReading {
 }
 
 /**
- * Reads both files of a journal and returns the newest complete generation, without a torn flush at its end. If a
- * synced record is lost, the journal can't be trusted. In that case, returns a sentence that says what is wrong.
+ * Reads both files of a journal and returns the newest complete generation, ignoring any torn flush at its end. If a
+ * synced record is lost, the journal can't be trusted. In that case, returns a description of the damage.
  *
- * A bad record is either torn by a crash or damaged later. The records of one flush are written and synced together,
+ * A bad record was either torn by a crash or damaged later. The records of one flush are written and synced together,
  * and the next flush is written only after that sync. So if a record of a later flush follows the bad record, the bad
  * record had been synced and was damaged later. Otherwise the bad record is torn. In the same way, a flush after an
  * unreadable snapshot proves that the snapshot had been synced.

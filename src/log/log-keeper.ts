@@ -23,9 +23,9 @@ export interface LogStats {
   readonly segments: number;
   /** Bytes of all batches in the log. */
   readonly bytes: number;
-  /** Snapshots saved since the start. */
+  /** Snapshots saved since the log was opened. */
   readonly snapshots: number;
-  /** Segments that retention and trims have removed since the start. */
+  /** Segments that retention and trims have removed since the log was opened. */
   readonly segmentsRemoved: number;
   readonly bytesRemoved: number;
 }
@@ -37,7 +37,7 @@ export interface Retention {
 }
 
 /**
- * Manages the start of one log, its snapshot and its old segments.
+ * Manages a log's start offset, snapshot and old segments.
  *
  * A trim has three steps. First, the new start becomes durable in the state journal. Then readers see it. Last, the
  * files of segments wholly below the start are removed, oldest first. If a file is still being read or sent, it is
@@ -120,8 +120,8 @@ export class LogKeeper {
    * always stays. `isLastOld` is true if all other segments have expired and the last one is too old as well. It can
    * then be removed once a new segment exists.
    *
-   * A wrong clock may have set the timestamps of a segment. If they are in the future, the segment expires with the next
-   * one. If they are lower than those of an earlier segment, the higher ones count.
+   * Timestamps may come from a clock that was wrong. A segment dated in the future expires together with the next
+   * segment. A segment is never treated as older than the segments before it.
    */
   async expired(): Promise<{ readonly start: number; readonly isLastOld: boolean }> {
     const { retentionMs, retentionBytes } = this.#retention;
@@ -202,8 +202,8 @@ export class LogKeeper {
   }
 
   /**
-   * Removes files that a crash left behind: segments below the log's start, snapshots that the journal doesn't name,
-   * and indexes without segments.
+   * Removes files that a crash left behind: segments below the log's start, snapshots that the journal doesn't
+   * reference, and indexes without segments.
    */
   async tidy(): Promise<void> {
     await this.#dropSegments();
@@ -218,7 +218,10 @@ export class LogKeeper {
     }
   }
 
-  /** Drops the segments wholly below the log's start. Resolves when the files of all unreferenced ones are removed. */
+  /**
+   * Drops the segments wholly below the log's start. Resolves when their files are removed, except for files that are
+   * still in use.
+   */
   async #dropSegments(): Promise<void> {
     const segments = this.#segments;
     while (segments.length > 1 && segments[1]!.isOnDisk && segments[1]!.base <= this.#logStart) {

@@ -30,8 +30,8 @@ export function encodeMeta(meta: Meta): Uint8Array {
 }
 
 /**
- * Decodes a `meta` file. Returns only the number of its format if that is not `metaFormat`. Returns undefined if the
- * file is not valid.
+ * Decodes a `meta` file. If the file's format is not `metaFormat`, returns just the format number. Returns undefined if
+ * the file is not valid.
  */
 export function decodeMeta(bytes: Uint8Array): Meta | number | undefined {
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');

@@ -29,7 +29,7 @@ import { TailCache } from './tail-cache.js';
 import { findTruncationPoint, type TruncationPoint, truncateFiles } from './truncation.js';
 import type { WriteGroup } from './write-group.js';
 
-/** Store the recovery point after this many synced bytes. After a crash, all batches above it are written again. */
+/** Store the recovery point after this many synced bytes. After a crash, all batches above that point are rewritten. */
 const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
@@ -169,7 +169,7 @@ export class PartitionLog {
     return this.#gaps.all;
   }
 
-  /** Why the log is read-only: the damage, its place, and how to repair it. Undefined if the log is healthy. */
+  /** Why the log is read-only: the damage, its location, and how to repair it. Undefined if the log is healthy. */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -320,8 +320,8 @@ export class PartitionLog {
 
   /**
    * Saves the state that the caller derived from the records below `end`, so that the next start doesn't read them
-   * again. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal names it. After that,
-   * the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
+   * again. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it. After
+   * that, the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
    */
   async saveSnapshot(end: number, bytes: Uint8Array): Promise<void> {
     assert(end <= this.#syncedEnd, 'a snapshot holds only what is on disk');

@@ -32,7 +32,7 @@ export class ReadHandles {
 
   /**
    * Opens the segment's file for reading. The handle is valid until the caller releases its reference to the segment.
-   * Rejects like `Files.open`, and with BUSY while eight times `handlesMax` files are open.
+   * Rejects like `Files.open`, and with BUSY if the hard limit of 8 × `handlesMax` open files is reached.
    */
   open(segment: Segment): Promise<FileHandle> {
     const known = this.#use(segment);

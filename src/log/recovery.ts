@@ -1,7 +1,7 @@
 /**
  * Recovers a log from its files.
  *
- * 1. Sync the folder, because the names of the files in it might not be durable yet.
+ * 1. Sync the folder, because its directory entries might not be durable yet.
  * 2. If taskd was stopped cleanly, the journal describes the end of the log. If the last segment matches that
  *    description, the log is intact. Otherwise read the batches, starting with the last one below the recovery point.
  *    (The journal has the position of that batch. If the position is wrong, start at the beginning of the segment.)
@@ -107,7 +107,7 @@ class Recovery {
     return { ...this.#found(), problem: undefined, isReadable: true };
   }
 
-  /** Returns the result after a problem. Everything except the gaps can still be read. */
+  /** Ends recovery and leaves the log read-only. Everything except the gaps can still be read. */
   async abandon(damage: string): Promise<Recovered> {
     await this.#closeHandles(undefined);
     for (const segment of this.#segments) segment.handle = undefined;
@@ -186,7 +186,7 @@ class Recovery {
     const { recoveryPoint, term } = this.#state;
     const segments = this.#segments;
     // Begin in a segment whose base is strictly below the recovery point. A segment that begins at the recovery point
-    // may be empty, so it may contain no batch with the last term and timestamp.
+    // may be empty, and the scan needs at least one batch to learn the last term and timestamp.
     let at = segments.length - 1;
     while (at > 0 && segments[at]!.base >= recoveryPoint) at--;
     this.#point = await this.#startIn(segments[at]!);
@@ -231,7 +231,7 @@ class Recovery {
   }
 
   /**
-   * Decides why a scan stopped. If synced data is lost there, returns a sentence that describes the loss. Returns
+   * Determines why a scan stopped. If synced data is lost at that point, returns a description of the loss. Returns
    * undefined if the log ends there, perhaps with a torn write group.
    */
   async #judge(segment: Segment, next: Segment | undefined, end: ScanEnd): Promise<string | undefined> {

@@ -14,15 +14,15 @@ import { segmentBase, segmentName } from './segment.js';
 export type Decision = 'keep' | 'cut';
 
 /**
- * If the end of the log is lost, the last acknowledged offset is unknown. But no new record may get the offset of a
- * lost one, so the repair skips this many offsets after the recovery point. That is enough, because the recovery point
- * is stored every second, and a log gets fewer records in a second.
+ * If the end of the log is lost, the last acknowledged offset is unknown. Offsets must never be reused, so the repair
+ * skips this many after the recovery point. That is enough, because the recovery point is stored every second and no
+ * log receives this many records per second.
  */
 export const unknownEndOffsets = 1_000_000;
 
 export interface RepairPlan {
   readonly gaps: readonly Gap[];
-  /** Offset of the next record, with which a new segment begins. Undefined if the log continues in its last segment. */
+  /** Base offset of the segment to create for new records. Undefined if the log continues in its last segment. */
   readonly newSegment: number | undefined;
   /** Segment files that the log will no longer contain. */
   readonly leftOut: readonly string[];
@@ -65,7 +65,7 @@ export async function repairLog(files: Files, folder: string, plan: RepairPlan):
   const gaps = new Gaps(recorded === 'damaged' ? [] : recorded);
   for (const gap of plan.gaps) gaps.add(gap);
   await writeGaps(files, folder, gaps.all);
-  // These segments now lie inside a gap, so they are ignored. The new name only shows this to people.
+  // These segments now lie inside a gap, so they are ignored. Renaming them just makes that visible to operators.
   for (const path of plan.leftOut) {
     if (segmentBase(path.slice(path.lastIndexOf('/') + 1)) !== plan.newSegment) await files.rename(path, `${path}.cut`);
   }

@@ -17,7 +17,7 @@ export interface ReplicaState {
   /** End offset of the current snapshot, whose file is on disk. */
   snapshotEnd: number | undefined;
   /**
-   * Set while the log is being truncated: its new end. Durable before the files change, and removed before the next
+   * The log's new end while a truncation is in progress. Durable before the files change, and removed before the next
    * append.
    */
   truncationEnd: number | undefined;

@@ -2,9 +2,9 @@ import { FileError, type Files } from '../runtime/files.js';
 import type { Random } from '../runtime/random.js';
 
 const stepBytes = 1024 * 1024;
-/** Blocks of this size must differ, because ZFS can store equal blocks once. */
+/** Each block of this size is made unique, because ZFS can deduplicate identical blocks. */
 const blockBytes = 4 * 1024;
-/** Number of bytes at the beginning that show whether the file holds zeros. */
+/** Number of leading bytes that `find` reads to detect a zero-filled file. */
 const sampleBytes = 64;
 
 /**
@@ -30,12 +30,12 @@ export class ReserveFile {
     this.#path = path;
   }
 
-  /** Present size of the file. */
+  /** Current size of the file. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Looks for the file of an earlier process. Call this first. */
+  /** Looks for a file left by an earlier process. Call this first. */
   async find(): Promise<void> {
     try {
       const handle = await this.#files.open(this.#path, 'read');
@@ -55,7 +55,7 @@ export class ReserveFile {
     return this.#bytes >= bytes && !this.#hasZeros;
   }
 
-  /** Lets the file grow to `bytes`. On a full disk, keeps the part that fits. */
+  /** Grows the file to `bytes`. On a full disk, keeps the part that fits. */
   grow(bytes: number): Promise<void> {
     this.#growing ??= this.#grow(bytes).finally(() => {
       this.#growing = undefined;

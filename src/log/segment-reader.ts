@@ -53,7 +53,7 @@ export class SegmentReader {
       if (gap !== undefined) throw dataLost(gap, `${segment.path}, byte ${gap.position}`, restore);
       const found = await this.#withFile(segment, (handle) => this.#readFrom(segment, handle, offset, bytesMax));
       if (typeof found !== 'string') return found;
-      // The first failure records the gap, and the next attempt reports it. Without a gap, more attempts don't help.
+      // The first failure records the gap, and the next attempt reports it. If retries find no gap, give up.
       if (attempt > 1) throw this.#lost(segment, offset, found);
     }
   }
@@ -92,7 +92,7 @@ export class SegmentReader {
 
   /** Finds the lost offsets and records them as gaps. Returns `why`. */
   async #findGaps(segment: Segment, handle: FileHandle, why: string): Promise<string> {
-    // The index came from a file and may be wrong.
+    // An index that was loaded from a file may itself be wrong, so rebuild it first.
     if (segment.isIndexLoaded) await this.#indexes.rebuild(segment, handle);
     else await this.#indexes.findGaps(segment, handle);
     return why;
@@ -125,14 +125,15 @@ export class SegmentReader {
   }
 
   /**
-   * Base offset of the first synced batch appended at `timestampMs` or later; undefined when there is none. If the clock
-   * was ahead when a batch was appended, the time at which the clock was set back counts.
+   * Base offset of the first synced batch appended at `timestampMs` or later; undefined when there is none. A batch
+   * that was stamped while the clock was ahead is treated as appended when the clock was corrected.
    */
   async offsetForTime(timestampMs: number): Promise<number | undefined> {
     const { clock } = this.#runtime;
     const nowMs = clock.wallMs();
     if (timestampMs > nowMs) return undefined;
-    // Timestamps in the future say nothing. The monotonic clock can still show that a segment ended before the time.
+    // Future timestamps are unreliable. For segments that have them, use the monotonic clock to skip those that ended
+    // before `timestampMs`.
     const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
     const lastOlder = this.#segments.findLastIndex(
       ({ lastTimestampMs = 0, syncedAtMs }) =>
@@ -192,7 +193,7 @@ export class SegmentReader {
   async scrub(segment: Segment, pace: (bytes: number) => Promise<void>): Promise<void> {
     segment.acquire();
     try {
-      // Open a separate handle: the shared one would stay open for readers that don't need it.
+      // Use a separate handle, because a shared one would stay cached even if no reader needs it.
       const handle = await this.#runtime.files.open(segment.path, 'background');
       try {
         await this.#indexes.ensure(segment, handle);
@@ -219,8 +220,8 @@ export class SegmentReader {
   }
 
   /**
-   * Returns a region, which holds a reference to the segment until the region is released. Returns a string if the
-   * bytes are wrong; it says why.
+   * Returns a region, which holds a reference to the segment until the region is released. If the bytes are invalid,
+   * returns the reason as a string.
    */
   async #regionIn(segment: Segment, offset: number, bytesMax: number): Promise<LogRegion | string> {
     const gap = this.#gaps.at(offset);
@@ -263,7 +264,7 @@ export class SegmentReader {
       if (first !== undefined && first < timestampMs) low = middle + 1;
       else high = middle;
     }
-    // If the clock was set back for a while, earlier segments have later timestamps.
+    // Check earlier segments too. They may have later timestamps if the clock was temporarily set back.
     while (low > 1 && (await this.#hasSince(segments[low - 2]!, timestampMs))) low--;
     const next = segments[low];
     const nextBase = next !== undefined && next.synced > 0 ? next.base : undefined;
@@ -393,8 +394,8 @@ async function startsAt(handle: FileHandle, position: number, limit: number, off
 }
 
 /**
- * Checks a range that came from the index: a batch at or before `offset` must begin at `from`. At `to`, another batch
- * must begin, or the readable batches end.
+ * Checks a range that came from the index: a batch at or before `offset` must begin at `from`. `to` must be the start
+ * of a batch or the end of the readable data.
  */
 async function bounds(handle: FileHandle, range: BatchRange, limit: number, offset: number): Promise<boolean> {
   const { from, to } = range;
@@ -410,7 +411,7 @@ interface Selection {
   readonly chunk: Uint8Array | undefined;
   /** Bytes of batches that end at or before the requested offset. */
   readonly skipped: number;
-  /** Length of the next batch; length of a header if the bytes don't contain the whole header of that batch. */
+  /** Length of the next batch, or `headerBytes` if its header has not been read in full. */
   readonly need: number;
 }
 

@@ -4,8 +4,9 @@ import type { FileHandle } from '../runtime/files.js';
 const windowBytes = 1 << 20;
 
 /**
- * The state of a scan. The next batch must begin at `position` and have this offset. Its term must not be lower than
- * `term`. Its append timestamp must not be lower than `timestampMs`, unless the batch is the first of its segment.
+ * The state of a scan. The next batch must begin at `position` and have the base offset `offset`. Its term must not be
+ * lower than `term`. Its append timestamp must not be lower than `timestampMs`, unless the batch is the first of its
+ * segment.
  */
 export interface ScanPoint {
   readonly position: number;

@@ -24,7 +24,7 @@ export function segmentBase(name: string): number | undefined {
 export class Segment {
   readonly base: number;
   readonly path: string;
-  /** Open for writing in the last segment; undefined in the others, and before the file is created. */
+  /** Write handle. Set only for the last segment, once its file exists. */
   handle: FileHandle | undefined;
   /** Bytes of all batches in this segment, including those that aren't on disk yet. */
   end: number;
@@ -37,7 +37,7 @@ export class Segment {
   indexedFrom: number;
   /** The index is also stored in a file. */
   isIndexStored = false;
-  /** The index was loaded from its file, so it may be wrong. If a read finds that, the index is built again. */
+  /** The index was loaded from its file, so it may be wrong. It is rebuilt if a read finds a mismatch. */
   isIndexLoaded = false;
   firstTimestampMs: number | undefined;
   /** Append time of the last batch, if known. */

@@ -1,12 +1,12 @@
 /**
- * The file of a snapshot. A snapshot is the state that was derived from all records below an offset, so that a start
- * doesn't read those records again. This code doesn't interpret the content. All integers are big-endian.
+ * The file of a snapshot. A snapshot is the state that was derived from all records below an offset, saved so that
+ * taskd need not reread those records at startup. This code doesn't interpret the content. All integers are big-endian.
  *
  * ```
  *  0 u32 crc      CRC-32 of bytes 4 to the end
  *  4 u32 magic    "TKS1"
  *  8 u32 length   of the content
- * 12 u32 salt     of the replica; a file with another salt is ignored
+ * 12 u32 salt     of the replica; a file with a different salt is ignored
  * 16 u64 end      the snapshot covers the records below this offset
  * 24 u64 base     of the segment in which `end` lies
  * 32 u32 position of the batch that begins with `end`, in that segment; 0: not known
@@ -14,8 +14,8 @@
  * 40 content
  * ```
  *
- * The state journal names a snapshot only after its file and folder were synced. So a snapshot that the journal names
- * is whole, unless the disk lost it. A snapshot that the journal doesn't name is ignored.
+ * The state journal references a snapshot only after its file and folder have been synced. A referenced snapshot is
+ * therefore complete, unless the disk lost data. Unreferenced snapshots are ignored.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -25,7 +25,7 @@ import { readRange } from './segment-scan.js';
 
 const magic = 0x544b_5331;
 const headBytes = 40;
-/** Larger files are ignored. For comparison, a snapshot with 100,000 producers has about 25 MiB. */
+/** Larger files are ignored. For comparison, a snapshot with 100,000 producers takes about 25 MiB. */
 export const snapshotBytesMax: number = 64 * 1024 * 1024;
 const namePattern = /^(\d{20})\.snapshot$/;
 

@@ -56,8 +56,8 @@ export class SparseIndex {
   }
 
   /**
-   * Returns a range of whole batches that includes the one that holds `offset`. The range has at most `bytesMax` bytes,
-   * but always reaches to the next entry. `limit` is the position at which the last readable batch ends.
+   * Returns a range of whole batches that contains `offset`. The range is limited to `bytesMax` bytes, except that it
+   * always extends at least to the next index entry. `limit` is the position at which the last readable batch ends.
    */
   range(offset: number, bytesMax: number, limit: number): BatchRange {
     const positions = this.#positions;

@@ -3,10 +3,10 @@
  * `state.1`. Each holds one generation, and a new generation is always written to the file with the older one.
  *
  * ```
- * opening ── write the generation found back, write a new one, sync each ──► open
+ * opening ── rewrite the newest generation, write a new one, sync each ──► open
  * open ──┬─ records of a flush written and synced ──► open
  *        ├─ file full: new generation in the other file ──► open
- *        ├─ disk full: the same write again, when there is space ──► open
+ *        ├─ disk full: retry the write when there is space ──► open
  *        └─ any other write error ──► failed (final)
  * ```
  *
@@ -46,7 +46,7 @@ const fileBytesMax = 256 * 1024 * 1024;
 const remedy = 'restore the whole data folder from a copy made while taskd was stopped, or start on an empty folder';
 
 /**
- * Reads both files of a journal. Adds their handles to `handles`, which the caller must close, also after an error.
+ * Reads both files of a journal. Adds their handles to `handles`, which the caller must close even after an error.
  * Rejects with STORAGE_FAILED if a file is missing or empty.
  */
 export async function readJournalFiles(
@@ -82,9 +82,9 @@ function journalFileLost(folder: string, file: number, how: 'missing' | 'empty')
 export class StateJournal {
   /** Called on a full disk. Resolves with true if it freed some space. The write is then tried again immediately. */
   makeRoom: () => Promise<boolean> = () => Promise.resolve(false);
-  /** Called when a write is on disk that needed `makeRoom`. */
+  /** Called once a write that needed `makeRoom` is on disk. */
   onRoomUsed: () => void = () => {};
-  /** If the disk stays full, wait for space. Otherwise, the write fails. */
+  /** If true, a write on a full disk waits for space instead of failing. */
   isPatient = false;
   /** Called once at the first write error. */
   onFailed: (error: TaskdError) => void = () => {};
@@ -224,7 +224,8 @@ export class StateJournal {
         'taskd stops here; repair the disk and start it again',
         error,
       );
-      // If the journal doesn't wait for space, it is being closed. The next start then finds it as after a crash.
+      // `isPatient` is false during shutdown. Don't report a full disk then, because the next start recovers as it
+      // would from a crash.
       if (this.isPatient || shortageOf(error) === undefined) this.onFailed(this.#failed);
       throw this.#failed;
     }
@@ -289,8 +290,8 @@ export class StateJournal {
   }
 
   /**
-   * Writes `chunks`. If the disk is full, writes only the first one, and returns true. Nothing was synced yet, so the
-   * same bytes may be written again and again.
+   * Writes `chunks`. If the disk is full, retries with only the first chunk and returns true. Retrying is safe because
+   * no sync has been attempted yet.
    */
   async #writeWhenRoom(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<boolean> {
     for (let isFull = false; ; isFull = true) {

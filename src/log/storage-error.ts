@@ -1,7 +1,7 @@
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { FileError } from '../runtime/files.js';
 
-/** A temporary reason for a failed write. The same write can be repeated later. */
+/** A temporary reason for a failed write. The write can be retried later. */
 export type Shortage = 'the disk is full' | 'this process may open no more files';
 
 export function shortageOf(error: unknown): Shortage | undefined {

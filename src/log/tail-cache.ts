@@ -1,5 +1,5 @@
 /**
- * Keeps the newest batches of a log in memory. Each batch is copied once, into a slab, a piece of memory for many
+ * Keeps the newest batches of a log in memory. Each batch is copied once, into a slab, a buffer that holds many
  * batches. The write to disk uses the slab, and readers near the end of the log get views of it.
  *
  * When the oldest batches are dropped, their slab's memory is reused, because allocating new memory all the time would
@@ -42,7 +42,7 @@ export class Slab {
   }
 }
 
-/** Limits the memory of the tails of all logs together. The oldest slab is dropped first. */
+/** Limits the total memory of all tail caches. The oldest slab is evicted first. */
 export class TailCacheBudget {
   readonly #bytesMax: number;
   #bytes = 0;
@@ -129,7 +129,7 @@ export class TailCache {
     this.#bytes = 0;
   }
 
-  /** Drops the oldest slab; false when it holds batches that aren't on disk yet. */
+  /** Drops the oldest slab. Returns false if there is none, or if it must stay because it holds unsynced batches. */
   dropFirst(): boolean {
     const first = this.#slabs[0];
     if (first === undefined || first.end > this.#syncedEnd) return false;

@@ -37,7 +37,7 @@ export class Trash {
     await files.syncFolder(this.#folder);
   }
 
-  /** Moves the folder `from` to the trash, under a new name with the present time. */
+  /** Moves the folder `from` to the trash, under a new name that contains the current time. */
   async #name(from: string, topicId: number): Promise<void> {
     const { files, clock } = this.#runtime;
     let atMs = clock.wallMs();
@@ -45,10 +45,7 @@ export class Trash {
     await files.rename(from, `${this.#folder}/trash/${topicId}-${atMs}`);
   }
 
-  /**
-   * Removes the folders of topics that were deleted at least a day ago, or with `all`, the folders of all deleted
-   * topics.
-   */
+  /** Removes the folders of topics that were deleted at least a day ago. With `all`, removes them regardless of age. */
   async empty(all: boolean): Promise<void> {
     const { files, clock, logger } = this.#runtime;
     const folder = `${this.#folder}/trash`;
@@ -59,7 +56,7 @@ export class Trash {
       const [topicId, deletedMs] = [Number(match[1]), Number(match[2])];
       try {
         if (!all && !this.#ages.isOlder(deletedMs, keptMs)) {
-          // The clock was ahead when the topic was deleted.
+          // If the deletion time is in the future, the clock was wrong. Rename the folder with the current time.
           if (deletedMs - clock.wallMs() > setBackMsMax) await this.#name(`${folder}/${name}`, topicId);
           continue;
         }

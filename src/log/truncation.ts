@@ -6,9 +6,9 @@
  * 3. Truncate the last remaining segment and sync it.
  * 4. Remove `truncationEnd` from the journal. Only after this step may batches be appended.
  *
- * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. Without it, the next
- * start could mistake a half-finished truncation for damage, because after a power loss a truncated file may have zeros
- * in the middle.
+ * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. Without that marker, the
+ * next start could mistake a half-finished truncation for damage, because after a power loss a truncated file may have
+ * zeros in the middle.
  */
 import { assert } from '../base/errors.js';
 import { type BatchHeader, headerBytes, readHeader } from '../batch/header.js';
@@ -30,7 +30,7 @@ export interface TruncationPoint {
 }
 
 /**
- * Finds the position at which the batch before offset `end` ends. Returns undefined if no batch ends at `end`.
+ * Finds the byte position of the batch boundary at offset `end`. Returns undefined if no batch ends at `end`.
  * `segments` must contain at least one segment, and all batches up to `end`.
  */
 export async function findTruncationPoint(

@@ -33,7 +33,7 @@ export class ClientTable {
     if (this.#of(peer).writes.take(nowMs)) return;
     throw new TaskdError(
       ErrorCode.QUOTA,
-      `one connection writes at most ${writesPerSecond} times a second, with bursts of ${writeBurst}; write less ` +
+      `a connection may write at most ${writesPerSecond} times a second, with bursts of ${writeBurst}; write less ` +
         'often, or use another connection',
       { retry: Retry.AFTER, retryAfterMs: 1_000 },
     );
@@ -52,7 +52,7 @@ export class ClientTable {
     if (client.watchers >= watchersPerConnectionMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `one connection has at most ${watchersPerConnectionMax} watchers; close some, watch a whole group instead ` +
+        `a connection may have at most ${watchersPerConnectionMax} watchers; close some, watch a whole group instead ` +
           'of its services, or use another connection',
       );
     }

@@ -26,7 +26,7 @@ export function formatVersion(version: InstanceVersion): string {
   return `${version.incarnation}.${version.counter}`;
 }
 
-/** Reads a claim from a register request. If a field is invalid, throws INVALID with its name and limit. */
+/** Reads a claim from a register request. If a field is invalid, throws INVALID with the field's name and limit. */
 export function claimFrom(message: taskd.Instance | null | undefined): InstanceClaim {
   if (message === null || message === undefined) throw invalid('the request has no instance');
   return { ...unversionedFrom(message), version: versionFrom(message.version) };
@@ -66,7 +66,7 @@ const versionMax: number = 2 ** 48;
 /** Throws INVALID if the version is above `versionMax`. */
 export function checkVersion({ incarnation, counter }: InstanceVersion): void {
   if (incarnation <= versionMax && counter <= versionMax) return;
-  throw invalid(`incarnation and counter of a version are at most 2^48, not ${incarnation} and ${counter}`);
+  throw invalid(`a version's incarnation and counter must be at most 2^48; got ${incarnation} and ${counter}`);
 }
 
 export function instanceMessage(claim: InstanceClaim, health: Health): taskd.Instance.$Properties {

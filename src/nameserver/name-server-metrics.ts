@@ -27,7 +27,7 @@ export function addNameServerMetrics(
   metrics.counter('nameserver_peer_refused_total', overfull, () => core.refused);
   metrics.counter('nameserver_frames_malformed_total', 'Unreadable frames from peers', () => core.malformed);
   metrics.gauge('nameserver_ready', '1 if this name server answers clients', () => Number(core.isReady));
-  metrics.gauge('nameserver_frozen', '1 if it cannot reach most of the cluster', () =>
+  metrics.gauge('nameserver_frozen', '1 if this name server cannot reach a majority of the cluster', () =>
     Number(core.viewState().isFrozen),
   );
   metrics.gauge('nameserver_complete', '1 if its lists are complete', () => Number(core.viewState().isComplete));

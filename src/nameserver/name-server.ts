@@ -61,8 +61,8 @@ export interface NameServerOptions {
   /** Used to connect to the peers. Required if the peers accept connections from other hosts. */
   readonly credentials?: Credentials | undefined;
   /**
-   * Only used if there are exactly two name servers. If this one can't reach the other, `freeze` keeps the other's
-   * instances, and `expire` removes them after a while.
+   * Only used if there are exactly two name servers. When the peer is unreachable, `freeze` keeps its instances, and
+   * `expire` removes them after a while.
    */
   readonly onPeerLoss: 'freeze' | 'expire';
   readonly staticInstances: readonly InstanceClaim[];
@@ -136,8 +136,8 @@ export class NameServer {
 
   /**
    * Locks the folder and registers handlers for the registry's methods. Without peers, the name server is ready when
-   * this resolves. With peers, it becomes ready later, when it has caught up with them. Until then, the process must
-   * already accept connections, because the peers' answers arrive on these. Rejects like `NodeFolder.open`.
+   * this resolves. With peers, it becomes ready later, when it has caught up with them. The process must accept
+   * connections before then, because the peers answer over connections that they open. Rejects like `NodeFolder.open`.
    */
   static async start(
     runtime: Runtime,
@@ -270,7 +270,7 @@ export class NameServer {
     const version = versionFrom(request.version);
     checkVersion(version);
     const nowMs = this.#clock.monotonicMs();
-    // A client can always deregister its own instances. It has used up a write for each of them when it registered.
+    // Deregistering a client's own instances is exempt from the rate limit, because registering them already counted.
     if (!this.#core.holds(peer.id, target)) this.#clients.write(peer, nowMs);
     return { removed: this.#core.deregister(peer.id, target, version, nowMs) };
   }
@@ -296,7 +296,7 @@ export class NameServer {
     if (weight !== undefined && weight > overrideWeightMax) {
       throw new TaskdError(
         ErrorCode.INVALID,
-        `a weight is 1 to ${overrideWeightMax}, or 0 to use the registered weight, not ${weight}`,
+        `the weight must be 1 to ${overrideWeightMax}, or 0 to use the registered weight; got ${weight}`,
       );
     }
     this.#clients.write(peer, this.#clock.monotonicMs());
@@ -312,8 +312,8 @@ export class NameServer {
   }
 
   /**
-   * Reports each later frame of this client to the core, and the end of its connection. Called when the client
-   * registers an instance.
+   * From now on, notifies the core when this client sends a frame or disconnects. Called when the client registers an
+   * instance.
    */
   #track(peer: Peer): void {
     if (this.#tracked.has(peer.id)) return;
@@ -443,7 +443,7 @@ export class NameServer {
     } catch (error) {
       this.#logger.warn({ error: (error as Error).message }, 'the incarnation could not be stored; trying again');
       if (isTaskdError(error, ErrorCode.STORAGE_FULL)) use();
-      // If the core already uses a later incarnation, this one needn't be stored any more.
+      // Retry, unless the core has moved on to a later incarnation.
       if (this.#core.incarnation <= incarnation) {
         this.#clock.timer(storeAgainMs, () => void this.#tryStore(incarnation, use));
       }

@@ -108,8 +108,8 @@ export class OverrideStore {
   }
 
   /**
-   * Writes until everything is on disk. If a write fails, only operators' changes that arrived in the meantime are
-   * still tried. `tick` writes the rest later.
+   * Writes until everything is on disk. After a failed write, continues only if an operator has queued new changes.
+   * Otherwise `tick` retries later.
    */
   async #write(): Promise<void> {
     this.#isWriting = true;

@@ -1,10 +1,11 @@
 /**
- * Overrides: operators can disable an instance, drain it, or change its weight, whatever the instance registers. Each
- * name server has a copy of all overrides and merges the changes of the other name servers into it. This file does no
- * I/O.
+ * Overrides: operators can disable an instance, drain it, or change its weight, regardless of what the instance
+ * registers. Each name server has a copy of all overrides and merges the changes of the other name servers into it.
+ * This file does no I/O.
  *
  * Mode and weight are merged separately. For each of them, the latest value wins. If two values were set at the same
- * time, the one from the higher node id wins. So all copies become equal, in whatever order the entries arrive.
+ * time, the one from the higher node id wins. All copies therefore converge, regardless of the order in which the
+ * entries arrive.
  *
  * When an override ends, its entry is kept. Otherwise an old copy from another name server would restore the override.
  * If there are too many entries, those with the oldest changes are dropped.

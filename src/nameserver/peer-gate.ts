@@ -4,8 +4,8 @@ import { TokenBucket } from '../transport/token-bucket.js';
 const frameBurst = 20_000;
 const framesPerSecond = 4_000;
 /**
- * Maximum number of senders that are remembered. At this limit, senders that have been silent for `forgottenMs` are
- * forgotten, because name servers may get new node ids.
+ * Maximum number of tracked senders. Node ids can change over time, so at this limit, senders that have been silent for
+ * `forgottenMs` are evicted.
  */
 const sendersMax = 64;
 const forgottenMs = 600_000;
@@ -37,7 +37,7 @@ export class PeerGate {
   }
 
   /**
-   * Compares the frame's connection with the newest one of its sender. `old`: the sender already uses a newer
+   * Compares the frame's connection with the sender's newest connection. `old`: the sender already uses a newer
    * connection, so the frame must be dropped. It may be outdated, and beats and digests have no sequence numbers that
    * would show this (rule `oldLink`). `new`: this is the first frame on a newer connection. Newer connections must have
    * higher numbers.

@@ -8,7 +8,7 @@
  *      └──the address is this node's own──▶ SELF: never dialled again
  *
  * Name servers send a beat every second. If a peer has been silent for 3 s, the network may have failed. After such a
- * failure, TCP may wait a long time until it sends again, but a new connection works immediately. So this process
+ * failure, TCP may wait a long time before it retransmits, but a new connection works immediately. So this process
  * replaces its link to a silent peer. It also replaces the link if the peer reports that it hears nothing from this
  * process, and after a long pause of this process.
  *
@@ -29,14 +29,14 @@ import type { taskd } from '../wire/generated/messages.js';
 import { registryPeer } from '../wire/methods.js';
 
 /**
- * The first and the longest wait between two attempts to connect to a peer. They are short, so that the name servers
- * find each other within seconds after a network failure.
+ * Initial and maximum reconnect backoff. Both are short, so that the name servers find each other within seconds after
+ * a network failure.
  */
 const firstWaitMs = 50;
 const waitMsMax = 1_000;
 /**
- * The longest wait if the peer accepts each connection but closes it within `lastedMs`. It does this if its own
- * `--name-servers` is empty. When a frame from the peer arrives, the wait ends.
+ * Maximum backoff when the peer accepts each connection but closes it within `lastedMs`, as it does if its
+ * `--name-servers` is empty. A frame from the peer cancels the backoff.
  */
 const refusedWaitMsMax = 60_000;
 const lastedMs = 3_000;
@@ -69,7 +69,7 @@ export interface PeerLinkState {
 interface Link {
   readonly address: Address;
   readonly backoff: Backoff;
-  /** Waits after connections that the peer closed soon. */
+  /** Backoff for when the peer closes a connection within `lastedMs`. */
   readonly refusedBackoff: Backoff;
   nodeId: string;
   connection: RpcConnection | undefined;
@@ -163,8 +163,8 @@ export class PeerLinks {
   }
 
   /**
-   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If the link was up in that
-   * time, it doesn't work, so it is replaced. The other end may be an earlier process of the peer.
+   * Call this when a peer reports that it has heard nothing from this node for `forMs`. A link that was up during that
+   * time must be broken, so it is replaced. The other end may be an earlier process of the peer.
    */
   unheard(nodeId: string, forMs: number, nowMs: number): void {
     if (forMs < silentMs) return;
@@ -189,7 +189,7 @@ export class PeerLinks {
         this.#cut(link, connection, 'this process was paused for too long');
         continue;
       }
-      // After a pause of this process, some frames from the peer may not have been read yet.
+      // Restart the silence timeout after a pause of this process, because frames may be waiting to be read.
       if (wasLate) link.heardMs = nowMs;
       if (nowMs - link.heardMs < silentMs) continue;
       if (!link.isSilenceLogged) {
@@ -278,7 +278,7 @@ export class PeerLinks {
     }
     if (!roles.includes('nameserver')) {
       connection.close();
-      this.#failed(link, new Error(`${nodeId} is no name server; correct --name-servers`));
+      this.#failed(link, new Error(`${nodeId} is not a name server; correct --name-servers`));
       return;
     }
     link.nodeId = nodeId;
@@ -305,7 +305,7 @@ export class PeerLinks {
     this.#dialLater(link, hasLasted ? link.backoff : link.refusedBackoff);
   }
 
-  /** Once a connection has lasted, the waits between attempts begin again with the shortest one. */
+  /** If the connection has been up for `lastedMs`, resets both backoffs and returns true. */
   #checkLasted(link: Link, nowMs: number): boolean {
     if (nowMs - link.upMs < lastedMs) return false;
     link.backoff.succeeded();

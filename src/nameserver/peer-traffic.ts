@@ -25,7 +25,7 @@ export class PeerTraffic {
   readonly #sent = new Map<Kind, number>(kindList.map((kind) => [kind, 0]));
   readonly #received = new Map<Kind, number>(kindList.map((kind) => [kind, 0]));
 
-  /** A frame was sent to `peers` peers. */
+  /** Counts a frame that was sent to `peers` peers. */
   sent(frame: taskd.PeerFrame.$Properties, peers: number): void {
     const kind = kindOf(frame);
     if (kind === undefined || peers === 0) return;

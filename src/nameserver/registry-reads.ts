@@ -1,6 +1,6 @@
 /**
  * Answers requests for lists of instances, services, overrides and nodes. Long lists are divided into pages. Each page
- * contains the state at the time of its own request.
+ * reflects the state at the time it was requested.
  */
 import { checkName } from '../base/instance-rules.js';
 import { taskd } from '../wire/generated/messages.js';

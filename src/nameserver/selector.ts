@@ -37,17 +37,17 @@ export class Selector {
   }
 
   /**
-   * Parses a selector. Returns undefined if it is empty, because every instance matches it. Throws INVALID if a term is
-   * wrong, and QUOTA if the selector is too long.
+   * Parses a selector. Returns undefined for an empty selector, which matches every instance. Throws INVALID if a term
+   * is malformed, and QUOTA if the selector is too long.
    */
   static parse(text: string): Selector | undefined {
     if (text.trim() === '') return undefined;
     if (Buffer.byteLength(text) > selectorBytesMax) {
-      throw quota(`a selector has at most ${selectorBytesMax} bytes, not ${Buffer.byteLength(text)}`);
+      throw quota(`a selector may have at most ${selectorBytesMax} bytes, not ${Buffer.byteLength(text)}`);
     }
     const terms = splitTerms(text);
     if (terms.length > selectorTermsMax) {
-      throw quota(`a selector has at most ${selectorTermsMax} terms, not ${terms.length}`);
+      throw quota(`a selector may have at most ${selectorTermsMax} terms, not ${terms.length}`);
     }
     return new Selector(terms.map(parseTerm));
   }
@@ -58,7 +58,7 @@ export class Selector {
   }
 }
 
-/** Splits a selector at the commas that are not in brackets. */
+/** Splits a selector at the commas outside parentheses. */
 function splitTerms(text: string): string[] {
   const terms: string[] = [];
   let begin = 0;

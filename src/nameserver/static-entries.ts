@@ -1,6 +1,7 @@
 /**
- * Static entries: instances in a name server's configuration that never register, for example databases. If a process
- * registers an instance with the same name, clients see the registered instance until it ends.
+ * Static entries are instances, such as databases, that are listed in a name server's configuration instead of
+ * registering themselves. If a process registers an instance with the same name, clients see the registered instance
+ * until it ends.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { serviceKey } from './core/instance-key.js';
@@ -18,7 +19,7 @@ export class StaticEntries {
     if (claims.length > staticEntriesMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `a name server has at most ${staticEntriesMax} static instances, not ${claims.length}; register the others`,
+        `a name server may have at most ${staticEntriesMax} static instances, not ${claims.length}; register the rest`,
       );
     }
     for (const claim of claims) {
@@ -27,7 +28,7 @@ export class StaticEntries {
       if (service === undefined) this.#claims.set(key, (service = new Map()));
       if (service.has(claim.instanceId)) {
         const what = `static instance ${claim.instanceId} of ${claim.service} is there twice`;
-        throw new TaskdError(ErrorCode.INVALID, `${what}; give one of the two another id`);
+        throw new TaskdError(ErrorCode.INVALID, `${what}; give one of them a different id`);
       }
       service.set(claim.instanceId, claim);
     }

@@ -72,7 +72,10 @@ export class WatchService {
     else this.#flusher = this.#clock.timer(waitMs, () => this.#flush());
   }
 
-  /** Starts lists for watchers that no longer have to wait (see `WatchSet.catchUp`). Must be called at every tick. */
+  /**
+   * Starts sending lists to watchers that no longer have to wait (see `WatchSet.catchUp`). Must be called at every
+   * tick.
+   */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;
     this.#watches.catchUp(nowMs);
@@ -120,10 +123,7 @@ export class WatchService {
     this.#flusher = this.#clock.timer(0, () => this.#flush());
   }
 
-  /**
-   * While a watcher waits for this node to reach its client's log positions, a timer calls `catchUp` at the end of the
-   * waiting time.
-   */
+  /** If a watcher is waiting for this node to reach the client's log positions, schedules `catchUp` in `behindMs`. */
   #armCatchUp(): void {
     if (this.#catchUp !== undefined || !this.#watches.hasUncovered) return;
     this.#catchUp = this.#clock.timer(behindMs, () => {
@@ -139,7 +139,7 @@ function targetFrom(request: taskd.WatchRequest): WatchTarget {
   if (group !== '') checkName('group', group);
   if (service !== '') checkName('service', service);
   if (request.known.length > knownMax) {
-    const text = `a watch request has at most ${knownMax} log positions in "known", not ${request.known.length}`;
+    const text = `a watch request may have at most ${knownMax} log positions in "known", not ${request.known.length}`;
     throw new TaskdError(ErrorCode.INVALID, text);
   }
   const known = request.known.map(({ owner, incarnation, sequence }) => ({

@@ -41,7 +41,7 @@ export class RandomPicker implements Picker {
     const small: number[] = [];
     const large: number[] = [];
     for (let i = 0; i < count; i++) (shares[i]! < 1 ? small : large).push(i);
-    // Fill each column that is below full height from a column that is above it.
+    // Top up each underfull column from an overfull one.
     while (small.length > 0 && large.length > 0) {
       const poor = small.pop()!;
       const rich = large.at(-1)!;
@@ -51,7 +51,7 @@ export class RandomPicker implements Picker {
       large.pop();
       small.push(rich);
     }
-    // The remaining columns belong to their own candidates alone, apart from rounding errors.
+    // The remaining columns are full, apart from rounding errors, so they need no alias.
     for (const i of [...small, ...large]) shares[i] = 1;
     this.#chances = shares;
     this.#aliases = aliases;

@@ -8,9 +8,9 @@ export interface RosterListener {
 }
 
 /**
- * Assigns a small number, the *row*, to each candidate as long as it is listed. So pickers can store data about
- * candidates in arrays. Rows of candidates that are no longer listed are used again, so there are never more rows than
- * the longest list had candidates. A new list costs O(n).
+ * Assigns a small number, the *row*, to each candidate while it is listed, so that pickers can keep per-candidate data
+ * in arrays. A row is reused after its candidate leaves, so the number of rows never exceeds the length of the longest
+ * list. A new list costs O(n).
  */
 export class Roster {
   readonly #rows = new Map<string, number>();

@@ -2,7 +2,7 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, usable } from '../picker.js';
 import { SmoothRoundRobin } from './smooth-round-robin.js';
 
-/** The first list begins at a random point of its order: up to this many picks for each candidate are skipped. */
+/** To randomize the starting point, skip up to this many picks per candidate. */
 const startPicksEach = 4;
 
 /**

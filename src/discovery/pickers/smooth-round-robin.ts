@@ -1,11 +1,11 @@
 /**
- * When the turn counter reaches this, its effect is added to `#currents` and the counter starts again at 0. That costs
- * O(n). Rounding errors would begin only far above this number.
+ * When `#turns` reaches this value, `#rebase` folds it into `#currents` and resets it to 0, in O(n). The value is far
+ * too low to cause rounding errors.
  */
 const turnsMax = 2 ** 16;
 /**
- * Maximum lag or lead of a member at the start of a new order, in picks. Later, the order itself keeps it at about one
- * pick.
+ * Maximum lag or lead of a member at the start of a new order, in picks. From then on, the algorithm keeps the lag at
+ * about one pick.
  */
 const lagMax = 2;
 
@@ -16,24 +16,25 @@ const lagMax = 2;
  *   pick the member with the largest current (the first one if several are equal)
  *   its current -= sum of all weights
  *
- * After as many picks as the sum of the weights, each member was picked exactly weight_i times, evenly spread: the
+ * After as many picks as the sum of the weights, each member has been picked exactly weight_i times, evenly spread: the
  * weights 5, 1, 1 give a a b a c a a.
  *
  * In nginx, a pick costs O(n). Here it costs O(number of different weights). All members with the same weight form a
- * class. Their currents rise by the same amount, and never differ by more than the sum of the weights. So the member
- * that was just picked has the lowest current of its class. This makes each class a queue, and only the heads of the
- * queues are compared.
+ * class. Their `current` values rise by the same amount, and never differ by more than the sum of the weights. So the
+ * member that was just picked has the lowest `current` in its class. This makes each class a queue, and only the heads
+ * of the queues are compared.
  *
  * Members are the numbers from 0 to n - 1.
  */
 export class SmoothRoundRobin {
   readonly #weights: readonly number[];
   readonly #total: number;
-  /** The current of each member, without what it has gained in the last `#turns` picks. */
+  /** Each member's `current` value, excluding what it has gained in the last `#turns` picks. */
   readonly #currents: Float64Array;
   #turns = 0;
   /**
-   * By class: its weight, its members as a ring, the index of the head in this ring, the head, and the head's current.
+   * Indexed by class: the weight, a circular queue of the members, the head's index in that queue, the member at the
+   * head, and that member's `current` value.
    */
   readonly #classWeights: Float64Array;
   readonly #queues: readonly Int32Array[];
@@ -99,7 +100,7 @@ export class SmoothRoundRobin {
     return this.#weights.map((weight, member) => (this.#turns * weight + this.#currents[member]!) / this.#total);
   }
 
-  /** Moves the head of a class to the end of its class, because it was picked. */
+  /** Moves the member that was just picked to the back of its class's queue. */
   #advance(taken: number, member: number): void {
     const members = this.#queues[taken]!;
     const index = this.#headIndexes[taken]! + 1 === members.length ? 0 : this.#headIndexes[taken]! + 1;

@@ -2,7 +2,7 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, type PickOutcome, usable } from '../picker.js';
 import { zoneSplit } from './zone-split.js';
 
-/** The zones of this process and of all others that call the same candidates. */
+/** The zones of this process and of all other processes that call the same candidates. */
 export interface CallerZones {
   /** The zone of this process; empty if it has none. */
   readonly zone: string;
@@ -13,23 +13,23 @@ export interface CallerZones {
   counts?(): ReadonlyMap<string, number> | undefined;
 }
 
-/** Used as the zone of all candidates if zones don't matter. No real zone can have this name. */
+/** Placeholder zone for all candidates when zones are ignored. No real zone can have this name. */
 const anyZone = '*';
 
 interface Zone {
   readonly picker: Picker;
   candidates: readonly Candidate[];
-  /** A random number in [0, 1) selects the first zone whose `below` is above it. */
+  /** Cumulative probability. A random number r in [0, 1) selects the first zone with r < `below`. */
   below: number;
 }
 
 /**
  * `zone-first`: prefers candidates in the caller's own zone. If that zone has a larger share of the callers than of the
  * candidates' weight, some calls go to zones with spare capacity, by Envoy's formula (see `zoneSplit`). Unlike Envoy,
- * this picker prefers the zone even if there are only few candidates. If the caller has no zone, or its zone has no
+ * this picker prefers the zone even if there are only a few candidates. If the caller has no zone, or its zone has no
  * usable candidates, all zones are treated as one.
  *
- * Within a zone, another picker chooses. A pick costs O(zones) plus the other picker's cost.
+ * Each zone has an inner picker that chooses among its candidates. A pick costs O(zones) plus the inner pick.
  */
 export class ZoneFirstPicker implements Picker {
   readonly #random: Random;
@@ -95,8 +95,8 @@ export class ZoneFirstPicker implements Picker {
     const lists = new Map<string, Candidate[]>();
     for (const candidate of candidates) {
       const name = isHere ? (candidate.zone ?? '') : anyZone;
-      // A suspect may be chosen only if the whole list has no better candidate. The zone's picker sees only its own
-      // zone, so hide the other suspects from it.
+      // A suspect candidate may be picked only if no zone has a better one. An inner picker sees only its own zone and
+      // can't tell, so mark unusable candidates as disabled.
       const listed = isUsable.has(candidate) ? candidate : { ...candidate, isDisabled: true };
       const list = lists.get(name);
       if (list === undefined) lists.set(name, [listed]);

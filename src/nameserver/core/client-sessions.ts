@@ -13,7 +13,7 @@ export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
 /**
- * In a mass disconnect, at least `massMin` sessions are lost within `massMs`, and they are more than this share of the
+ * A mass disconnect is the loss, within `massMs`, of at least `massMin` sessions and more than `massPart` of all
  * sessions that hold instances (rules `massHold`, `silentMass`).
  */
 const massPart = 0.2;
@@ -87,7 +87,7 @@ export class ClientSessions {
     return session;
   }
 
-  /** A frame arrived. Returns true if the session was suspect until now. */
+  /** Call this when a frame arrives. Returns true if the session was suspect until now. */
   heard(session: ClientSession, liveMs: number): boolean {
     if (!session.isOpen) return false;
     session.heardMs = liveMs;

@@ -14,8 +14,8 @@ const digestMs = 2_000;
 const digestJitterMs = 200;
 
 /**
- * A log in which this node is behind the sender of a digest, so it must pull the log from that sender. `isWhole`: the
- * whole log is needed, not only the missing changes.
+ * A log that this node must pull from the sender of a digest, because the local copy lags behind. `isWhole`: the whole
+ * log is needed, not only the missing changes.
  */
 export interface LaggingLog {
   readonly owner: Owner;
@@ -27,8 +27,8 @@ export interface LaggingLog {
  * also contains its sender's position in each log. This node has caught up with a digest when its own copies of the
  * logs have reached these positions.
  *
- * Each beat contains a time stamp. A digest returns the stamp of the last beat that its sender received from this node.
- * So the digest was made after that time, even if it took long to arrive (rule `askGate`).
+ * Each beat contains a time stamp. A peer's digest echoes the stamp of the last beat it received from this node. That
+ * gives a lower bound for when the digest was made, however long it was in flight (rule `askGate`).
  */
 export class Digests {
   readonly #time: LiveTime;
@@ -89,7 +89,7 @@ export class Digests {
     return { owners, echoes, ready: this.#readiness.isSource, coldLeftMs: wireMs(this.#readiness.coldLeftMs) };
   }
 
-  /** Reads a beat of the peer `from`: the ages, and the stamp that the next digest must return. */
+  /** Reads a beat of the peer `from`: the ages, and the stamp that the next digest must echo. */
   takeBeat(from: Owner, beat: taskd.PeerBeat.$Properties): void {
     from.stamp = Math.max(from.stamp, beat.stamp ?? 0);
     for (const { owner, ageMs } of beat.ages ?? []) this.#learnAge(from, owner ?? '', ageMs ?? 0);
@@ -132,8 +132,7 @@ export class Digests {
   }
 
   /**
-   * Returns the live time since this node sent the last beat that the digest's sender had received. Returns infinity if
-   * the sender had received none.
+   * Returns the age, in live time, of the beat that the digest echoes, or infinity if it echoes no beat of this node.
    */
   unheardMs(digest: taskd.Digest.$Properties): number {
     return this.#time.nowMs - this.#echoed(digest.echoes ?? []);
@@ -145,8 +144,8 @@ export class Digests {
   }
 
   /**
-   * Returns the stamp of this node's last beat that the digest's sender had received. The digest was made after that
-   * time. Returns -infinity if the sender had received none.
+   * Returns this node's stamp as echoed in a digest, or -infinity if there is none. The digest was made after that
+   * time.
    */
   #echoed(echoes: readonly taskd.Echo.$Properties[]): number {
     for (const { node, boot, stamp } of echoes) {

@@ -4,10 +4,10 @@ import type { InstanceTable, KnownInstance } from './instance-table.js';
 export const ghostsMax = 200_000;
 
 /**
- * A ghost is a claim that is in no log any more, but stays visible for a while. Either its owner began a new
- * incarnation, or a higher claim replaced it that may not have arrived here yet. A ghost is dropped when a claim or
- * tombstone with the same version or a higher one is known (rule `ghostTomb`), even if that claim is hidden. Otherwise
- * the ghost would appear when the log with that claim begins a new incarnation.
+ * A ghost is a claim that is no longer in any log but stays visible for a while. Either its owner began a new
+ * incarnation, or it was replaced by a higher claim, which may not have arrived here yet. A ghost is dropped when a
+ * claim or tombstone with the same version or a higher one is known (rule `ghostTomb`), even if that claim is hidden.
+ * Otherwise the ghost would appear when the log with that claim begins a new incarnation.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;
@@ -42,8 +42,8 @@ export class Ghosts {
   }
 
   /**
-   * A hidden owner restarted, so this claim is in no log any more. Neither this claim nor a lower one can become a
-   * ghost, because the instance has moved to another node since then (rule `ghostHigh`).
+   * Call this for each claim that is dropped when a hidden owner restarts. Neither this claim nor a lower one can
+   * become a ghost, because the instance has moved to another node since then (rule `ghostHigh`).
    */
   raiseFloor(instance: KnownInstance, { version }: InstanceClaim): void {
     const { ghostFloor } = instance;

@@ -56,8 +56,8 @@ export class Identity {
   }
 
   /**
-   * The incarnation is durable, so this node's log is numbered again from 1. Returns false if a higher incarnation was
-   * chosen in the meantime.
+   * Call this when the incarnation is durable. Renumbers this node's log from 1. Returns false if a higher incarnation
+   * was chosen in the meantime.
    */
   stored(incarnation: number): boolean {
     if (!this.#incarnation.stored(incarnation)) return false;

@@ -1,31 +1,31 @@
 import type { Random } from '../../runtime/random.js';
 
-/** A starting node asks its peers which incarnations they know of it. It waits this long for their answers. */
+/** How long a starting node waits for its peers to report its earlier incarnations. */
 export const askMs = 500;
 export const askAgainMs = 100;
 /** Higher incarnations are refused. Real incarnations are start times in milliseconds, which are far lower. */
 export const incarnationMax: number = 2 ** 48;
 /**
- * Reports of a higher incarnation than this are ignored. Otherwise the reported node would have to choose an even
- * higher one, which might be above `incarnationMax`.
+ * Reported incarnations above this limit are ignored. Otherwise the reported node would have to choose an even higher
+ * one, which might be above `incarnationMax`.
  */
 export const hearsayMax: number = 2 ** 47;
 /**
- * A new incarnation is higher by a random number up to this. So two processes that start with the same knowledge
- * probably choose different incarnations (rule `incRandom`).
+ * Maximum random increment for a new incarnation. The randomness makes it unlikely that two processes choose the same
+ * incarnation (rule `incRandom`).
  */
 const riseMax = 1_024;
 /**
- * If peers report a higher incarnation more often than this within `raiseWindowMs`, another process must have this
- * node's id.
+ * If peers report a higher incarnation more often than this within `raiseWindowMs`, this node concludes that another
+ * process is using its id.
  */
 const raisesMax = 8;
 const raiseWindowMs = 60_000;
 
 /**
- * This node's incarnation: a number that is higher at each start. It is above the stored incarnation, above the highest
- * one that a peer knows, and above the wall clock in milliseconds (rules `incAsk`, `wallInc`). It is used only after
- * `stored` was called.
+ * This node's incarnation: a number that increases with each start. It is above the stored incarnation, above the
+ * highest one that a peer knows, and above the wall clock in milliseconds (rules `incAsk`, `wallInc`). It is used only
+ * after `stored` was called.
  *
  *   ASKING ──all peers answered, or 500 ms──▶ STORING ──stored──▶ CURRENT
  *                                                ▲───a peer knows a higher one───┘

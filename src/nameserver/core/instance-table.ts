@@ -27,15 +27,17 @@ export interface Tombstone {
   /** The log position at which the tombstone was first written, or undefined if it isn't known. */
   readonly origin: OwnerPosition | undefined;
   /**
-   * The log that contains the tombstone. Undefined for a kept tombstone, because its log was replaced or isn't known
-   * here.
+   * The log that contains the tombstone. Undefined if that log was replaced or is unknown to this node (a *kept*
+   * tombstone).
    */
   log: OwnerLog | undefined;
   /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
   hasHidden: boolean;
 }
 
-/** A claim that is in no log any more, shown as suspect for a while. Its client is probably moving to another node. */
+/**
+ * A claim that is no longer in any log, shown as suspect for a while. Its client is probably moving to another node.
+ */
 export interface Ghost {
   readonly claim: InstanceClaim;
   readonly owner: string;
@@ -48,7 +50,7 @@ export class KnownService {
   readonly group: string;
   readonly name: string;
   readonly instances: Map<string, KnownInstance> = new Map();
-  /** Hashes of the service's name. They are the start values for the hashes of its instances' ids. */
+  /** Hashes of the service's name. They seed the hashes of its instances' ids. */
   readonly hashA: number;
   readonly hashB: number;
   /** Number of visible instances. */
@@ -126,10 +128,7 @@ export class KnownInstance implements InstanceKey {
     return this.entries.length === 0 && this.tombstone === undefined && this.ghost === undefined && !this.isTouched;
   }
 
-  /**
-   * The claim that wins: the one with the highest version, and for equal versions the one of the highest owner id (rule
-   * `version`).
-   */
+  /** Returns the claim with the highest version. Ties go to the highest owner id (rule `version`). */
   best(): LogEntry | undefined {
     let best = this.entries[0];
     for (let i = 1; i < this.entries.length; i++) {

@@ -136,7 +136,7 @@ export class LogTable {
   }
 
   /**
-   * Replaces the state of a log by a snapshot. Returns false if the snapshot is outdated or there would be too many
+   * Replaces the state of a log with a snapshot. Returns false if the snapshot is outdated or there would be too many
    * entries.
    */
   install(log: OwnerLog, state: LogState, liveMs: number): boolean {

@@ -12,9 +12,9 @@ export const conflictGraceMs = 5_000;
 const heardMs = 2_000;
 
 /**
- * The merge of all logs, which is what clients see. For each instance, the claim with the highest version wins, and for
- * equal versions the one with the highest owner id. A tombstone hides the claims up to its version. Old claims of a
- * hidden owner are not shown. An instance is checked again only when something about it changes.
+ * The merge of all logs, which is what clients see. For each instance, the claim with the highest version wins. Ties go
+ * to the highest owner id. A tombstone hides the claims up to its version. Old claims of a hidden owner are not shown.
+ * An instance is checked again only when something about it changes.
  */
 export class MergedView {
   readonly #self: string;
@@ -40,7 +40,7 @@ export class MergedView {
     return this.#visibleCount;
   }
 
-  /** Decides again which claim of the instance is visible, if any. */
+  /** Recomputes which claim of the instance is visible, if any. */
   update(instance: KnownInstance, liveMs: number): void {
     const best = instance.best();
     if (best !== undefined && instance.ghost !== undefined) {

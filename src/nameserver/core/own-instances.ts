@@ -16,8 +16,8 @@ export class OwnInstances {
   readonly #logs: LogTable;
   readonly #sessions = new ClientSessions();
   /**
-   * Instances of this node that are hidden by a claim or tombstone of another process, and when this node noticed the
-   * conflict (rule `tombWait`).
+   * Local instances that are hidden by another process's claim or tombstone, each with the time at which this node
+   * noticed the conflict (rule `tombWait`).
    */
   readonly #notifiedMs = new Map<KnownInstance, number>();
 
@@ -131,8 +131,7 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // The versions are equal, and the claim of the other owner has won. A client ignores versions up to its own, so
-    // report a higher one.
+    // If the other owner won a tie, report a higher version, because a client ignores versions up to its own.
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));
@@ -143,7 +142,9 @@ export class OwnInstances {
     this.#end(instance, version, isEnded ? undefined : by);
   }
 
-  /** True while the client still has time to register with a higher version. The time starts at the first call. */
+  /**
+   * True while the client still has time to register with a higher version. The grace period starts at the first call.
+   */
   #hasTimeToReact(instance: KnownInstance): boolean {
     const toldMs = this.#notifiedMs.get(instance);
     if (toldMs === undefined) this.#notifiedMs.set(instance, this.#time.nowMs);
@@ -184,7 +185,7 @@ export class OwnInstances {
     if (session !== undefined && session.instances.size >= sessionInstancesMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `one connection registers at most ${sessionInstancesMax} instances; use another connection for the others`,
+        `a connection may register at most ${sessionInstancesMax} instances; use another connection for the others`,
       );
     }
     if (isNew && this.#logs.entries >= instancesMax) {

@@ -23,7 +23,7 @@ export const historyMax = 8_192;
 
 /**
  * This node's copy of one owner's log: its state at `sequence`, and the latest changes. Only the owner numbers the
- * changes, from 1 in each incarnation. So any node can pass on the log.
+ * changes, from 1 in each incarnation. The numbers are therefore the same everywhere, and any node can relay the log.
  */
 export class OwnerLog {
   readonly owner: string;
@@ -92,7 +92,7 @@ export class OwnerLog {
     return entry;
   }
 
-  /** Removes all entries, and sets another position. The caller must touch the instances of the old entries. */
+  /** Removes all entries, and moves to the given position. The caller must touch the instances of the old entries. */
   restart(incarnation: number, sequence: number): void {
     for (const instance of this.entries.keys()) instance.setEntry(this, undefined);
     this.entries.clear();

@@ -65,8 +65,8 @@ export class Owner {
   /** Like `digest`, but reported by a peer that recently caught up with this owner (rule `relayBack`). */
   relayed: Owner['digest'];
   /**
-   * True if no node heard from the owner for 20 s, so its log may be outdated here. False again when this node has
-   * caught up with the log (rule `hidMark`).
+   * True if no node heard from the owner for 20 s, so its log may be outdated here. Cleared when this node has caught
+   * up with the log (rule `hidMark`).
    */
   isStale = false;
   /** This node has all changes that the owner made before this time. */
@@ -161,7 +161,10 @@ export class Owners {
     return this.#time.nowMs < this.#time.resumedMs + resumeGraceMs;
   }
 
-  /** A frame from this owner arrived. Returns true if the owner had been silent. In that case, ask it for a digest. */
+  /**
+   * Call this when a frame from this owner arrives. Returns true if the owner had been silent. In that case, ask it for
+   * a digest.
+   */
   heard(owner: Owner): boolean {
     const wasSilent = owner.heardMs < this.#time.nowMs - silentMs;
     owner.heardMs = this.#time.nowMs;
@@ -206,8 +209,8 @@ export class Owners {
   }
 
   /**
-   * True if this node doesn't reach a majority. It reaches itself, and the peers that it hears from and that hear from
-   * it.
+   * True if this node can't reach a majority. The count includes this node and each peer with which it has two-way
+   * contact.
    */
   get isMinority(): boolean {
     const sinceMs = this.#time.nowMs - goneMs;
@@ -261,7 +264,7 @@ export class Owners {
     return { madeAfterMs, lowest };
   }
 
-  /** For every owner, this node has caught up with a digest that the owner made after this time. */
+  /** This node has all changes that any owner made before this time. */
   get caughtUpMs(): number {
     if (this.#owners.size < this.#configured) return Number.NEGATIVE_INFINITY;
     let caughtUpMs = Number.POSITIVE_INFINITY;
@@ -272,7 +275,7 @@ export class Owners {
   }
 
   /**
-   * Marks silent owners as gone, hides them later, and forgets them in the end. `expiresNothing`: hides no owner now
+   * Marks silent owners as gone, hides them later, and eventually forgets them. `expiresNothing`: don't hide any owner
    * (rule `freeze`). `isLoneExpiry`: there are two nodes, and this one may decide alone that the other is gone.
    */
   sweep(expiresNothing: boolean, isLoneExpiry: boolean): void {

@@ -44,7 +44,7 @@ export function changeFrom(message: taskd.Change.$Properties): Change {
     const { key, version } = endFrom(message.end);
     return { kind: 'end', key, version, movedBy };
   }
-  throw new TaskdError(ErrorCode.INVALID, 'a change is a put or an end');
+  throw new TaskdError(ErrorCode.INVALID, 'a change must contain either "put" or "end"');
 }
 
 export function changeMessage(change: Change): taskd.Change.$Properties {
@@ -60,7 +60,8 @@ export function endMessage(key: InstanceKey, version: InstanceVersion): taskd.In
 }
 
 /**
- * Encodes a tombstone that is sent separately from its log, so it contains the log position where it was first written.
+ * Encodes a tombstone that is sent separately from its log. The message includes the log position at which the
+ * tombstone was first written.
  */
 export function tombstoneMessage(instance: InstanceKey, tombstone: Tombstone): taskd.InstanceEnd.$Properties {
   const { version, origin } = tombstone;

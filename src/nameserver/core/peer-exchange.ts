@@ -110,7 +110,7 @@ export class PeerExchange {
       const { incarnation, sequence } = frame.deltaAck;
       from.receivedAck = { incarnation: incarnation ?? 0, sequence: sequence ?? 0 };
     } else if (frame.ownerLeave) {
-      // Ignore it if it arrived late and belongs to an incarnation that has already ended (rule `leaveInc`).
+      // Ignore a late `ownerLeave` from an incarnation that has already ended (rule `leaveInc`).
       if ((frame.incarnation ?? 0) >= Math.max(from.floor, from.log.incarnation)) this.#parts.owners.leave(from);
       this.#acknowledge(from);
     }
@@ -124,9 +124,9 @@ export class PeerExchange {
   }
 
   /**
-   * Asks a peer for the remains, which include the claims of this node's earlier incarnations. Called when the peer has
-   * told this node its highest incarnation. That frame may be lost, so this is also called when a digest shows that the
-   * peer doesn't know the current incarnation.
+   * Asks a peer for the remains, which include the claims of this node's earlier incarnations. Called on an
+   * `incarnationTold` frame. That frame may be lost, so this is also called when a digest shows that the peer doesn't
+   * know the current incarnation.
    */
   #pullRemains(from: Owner): void {
     if (this.#receiver.mayPull(remainsOf(from), from.id, this.#parts.time.nowMs, 0)) {
@@ -135,8 +135,8 @@ export class PeerExchange {
   }
 
   /**
-   * Call this when the connection to a peer is new, or when a frame to the peer couldn't be sent. Pulls that this node
-   * has sent to the peer may be lost, so they can be sent again, to any peer.
+   * Call this when the connection to a peer is new, or when a frame to the peer couldn't be sent. Forgets the in-flight
+   * pulls to that peer, which may be lost, so that they can be retried with any peer.
    */
   relinked(to: string): void {
     this.#receiver.forget(to);
@@ -155,7 +155,7 @@ export class PeerExchange {
     }
   }
 
-  /** Sends tombstones to the owners whose claims these tombstones hide (rule `tombSend`). */
+  /** Sends each tombstone to the owner of the claim that it hides (rule `tombSend`). */
   sendTombstones(contested: Iterable<KnownInstance>): void {
     const { owners, time } = this.#parts;
     const byOwner = new Map<string, taskd.InstanceEnd.$Properties[]>();
@@ -183,8 +183,8 @@ export class PeerExchange {
 
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
-    // The peer uses a lower incarnation than an earlier one of its own, so its log is refused. Probably the peer lost
-    // its disk, and didn't receive its highest incarnation when it started. So send that again (rule `floorSend`).
+    // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and failed to
+    // learn its previous incarnation at startup, so resend that number (rule `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -370,8 +370,8 @@ export class PeerExchange {
 }
 
 /**
- * Returns the key under which `SnapshotReceiver` keeps a pull of remains. It can't be a node id, because it contains a
- * line break.
+ * Returns the key under which `SnapshotReceiver` keeps a pull of remains. The line break keeps the key from colliding
+ * with a node id.
  */
 function remainsOf(from: Owner): string {
   return `\n${from.id}`;

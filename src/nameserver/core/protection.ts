@@ -1,8 +1,6 @@
 import type { KnownService } from './instance-table.js';
 
-/**
- * Services with fewer instances are never protected, because a single suspect instance would be half of such a service.
- */
+/** Minimum number of instances for protection. In a smaller service, one suspect instance is already half or more. */
 const protectedMin = 3;
 
 /**

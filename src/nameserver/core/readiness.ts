@@ -10,7 +10,7 @@ export const coldMs: number = 2 * removalMs;
 export const gateMs = 10_000;
 
 /**
- * Decides whether this node answers clients, and whether its answers are complete. If an instance is missing in a
+ * Decides whether this node answers clients, and whether its answers are complete. If an instance is missing from a
  * complete answer, it has ended.
  *
  *   STARTING ──incarnation stored──▶ NOT_READY ──gate opens──▶ READY ──clean stop──▶ LEAVING
@@ -19,10 +19,10 @@ export const gateMs = 10_000;
  * if none is ready (`gateCaught`), or after 10 s. Only digests that were made after the gate shut count, because older
  * ones may be outdated (`askGate`).
  *
- * If the gate opens without a ready peer, this node is cold for 30 s. If it opens because of a cold peer, this node is
- * cold for as long as that peer still is (`coldPass`). The gate shuts again after a pause of this process (`wakePull`),
- * when this node loses or regains a majority (`majGate`), and when it loses or regains its only reachable peer. While
- * the gate is shut, answers are incomplete.
+ * If the gate opens without a ready peer, this node is cold for 30 s. If it opens because of a cold peer, this node
+ * inherits the peer's remaining cold time (`coldPass`). The gate shuts again after a pause of this process
+ * (`wakePull`), when this node loses or regains a majority (`majGate`), and when it loses or regains its only reachable
+ * peer. While the gate is shut, answers are incomplete.
  */
 export class Readiness {
   readonly #time: LiveTime;
@@ -102,7 +102,7 @@ export class Readiness {
     this.#shut();
   }
 
-  /** True while the gate is shut. In this time, beats must ask for digests. */
+  /** True while the gate is shut. Meanwhile, beats must ask for digests. */
   get isGateShut(): boolean {
     return this.#isShut;
   }

@@ -189,7 +189,7 @@ export class RegistryCore {
     return this.#instances.find(key)?.session?.id === sessionId;
   }
 
-  /** Call this for every frame of a session. So it must be fast. */
+  /** Call this for every frame of a session. This is a hot path. */
   heard(sessionId: number, nowMs: number): void {
     this.#observe(nowMs);
     this.#own.heard(sessionId);
@@ -199,7 +199,7 @@ export class RegistryCore {
   /**
    * Handles a beat and returns the answer. `superseded`: claims that the client has lost and not yet registered with a
    * higher version. `isFrozen`: the client should move to a node that isn't frozen. `held`: number of instances that
-   * the session holds. A client that has registered a different number registers all of them again.
+   * the session holds. If the client's own count differs, it re-registers all its instances.
    */
   beat(sessionId: number, nowMs: number): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
     this.#observe(nowMs);
@@ -244,8 +244,8 @@ export class RegistryCore {
   }
 
   /**
-   * Call this if a frame couldn't be sent to a peer because there is no connection. Requests to this peer can then be
-   * sent to another one.
+   * Call this if a frame couldn't be sent to a peer because there is no connection. Pending pulls can then be retried
+   * with a different peer.
    */
   unsent(peer: string): void {
     this.#exchange.relinked(peer);
@@ -299,7 +299,7 @@ export class RegistryCore {
 
   /**
    * Returns the version of the instance's tombstone, or undefined if there is no tombstone. Without a tombstone, an
-   * invisible instance may only be unknown to this node.
+   * invisible instance may simply be unknown to this node.
    */
   endedVersion(key: InstanceKey): InstanceVersion | undefined {
     return this.#instances.find(key)?.tombstone?.version;

@@ -12,7 +12,8 @@ export type PeerMessage = taskd.PeerFrame.$Properties;
  * - `store`: make the incarnation durable, and then call `incarnationStored`. The core doesn't use the incarnation
  *   before this call.
  * - `end`: close the session's connection, so that its client registers again.
- * - `state`: the node became ready, cold, complete or frozen, or no longer is (see `viewState`). Tell all watchers.
+ * - `state`: one of the flags `isReady`, `isCold`, `isComplete` and `isFrozen` changed (see `viewState`). Tell all
+ *   watchers.
  * - `protection`: a service became protected, or is no longer protected (see protection.ts). Tell the watchers of this
  *   service.
  * - `wake`: call `flush` at this time, in monotonic ms. A newer `wake` replaces the previous one.

@@ -5,7 +5,7 @@ import { endFrom, entryFrom } from './peer-codec.js';
 import { windowChunks } from './snapshot-sender.js';
 import { tombstonesMax } from './tombstones.js';
 
-/** If a pull has made no progress for this long, it can be sent again, to any peer. */
+/** If a pull has made no progress for this long, it can be retried with any peer. */
 export const pullMs = 1_000;
 
 /** The state of a log or of the remains, as received in a snapshot. */
@@ -40,8 +40,8 @@ export type ChunkOutcome =
 const none: ChunkOutcome = { kind: 'none' };
 
 /**
- * The pulls that are still in progress, at most one for each log, and the chunks of snapshots that have arrived for
- * them. Snapshots that were not requested are ignored.
+ * Tracks in-flight pulls, at most one per log, and collects their snapshot chunks. Snapshots that were not requested
+ * are ignored.
  */
 export class SnapshotReceiver {
   readonly #pulls = new Map<string, PullProgress>();
@@ -63,7 +63,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Forgets the pulls that were sent to the peer `from`, because they may be lost. They can then be sent again, to any
+   * Forgets the pulls that were sent to the peer `from`, because they may be lost. They can then be retried with any
    * peer.
    */
   forget(from: string): void {

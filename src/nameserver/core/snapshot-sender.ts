@@ -6,9 +6,9 @@ import type { OwnerLog } from './owner-log.js';
 import { claimBytes, frameBytesAim, frameChangesMax, keyBytes, tombstoneMessage, wireMs } from './peer-codec.js';
 import type { Tombstones } from './tombstones.js';
 
-/** Number of chunks that are sent for each request of the receiver. */
+/** Number of chunks sent per request. */
 export const windowChunks = 4;
-/** Maximum number of snapshots that are being sent at the same time. A further snapshot replaces the oldest. */
+/** Maximum number of snapshots in flight. At the limit, a new snapshot evicts the oldest. */
 const sendingMax = 8;
 /** A snapshot is dropped if its receiver hasn't asked for more chunks for this long. */
 const idleMs = 10_000;

@@ -10,9 +10,9 @@ export const tombstoneMsMax: number = 24 * 60 * 60_000;
 export const tombstonesMax = 100_000;
 
 /**
- * The tombstones. A tombstone says that an instance has ended. It hides all claims (registrations) of the instance up
- * to a version. A hidden claim may still arrive here, or be visible on a peer. So a tombstone is kept until all of the
- * following is true, but for at most 24 h:
+ * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
+ * A hidden claim may still arrive here, or be visible on a peer. So a tombstone is kept until all of the following is
+ * true, but for at most 24 h:
  *
  * - For every owner, this node's copy of the log has reached a digest that the owner made after the tombstone (rule
  *   `tombGate`).
@@ -67,8 +67,8 @@ export class Tombstones {
   }
 
   /**
-   * Drops tombstones that aren't needed any more. `caughtUpMs`: for every owner, this node's copy of the log has reached
-   * a digest that the owner made after this time. `lowest`: for each log, the position that every peer has reached.
+   * Drops tombstones that aren't needed any more. `caughtUpMs`: this node has all changes that any owner made before
+   * this time. `lowest`: for each log, the position that every peer has reached.
    */
   sweep(liveMs: number, caughtUpMs: number, lowest: ReadonlyMap<string, OwnerPosition>): void {
     for (const instance of this.#withTombstone) {
@@ -84,8 +84,8 @@ export class Tombstones {
 
   /**
    * The instances whose tombstones must be in a snapshot of this log: the log's own tombstones, the kept ones (rule
-   * `keptShip`), and those that hide one of the log's entries (`hideShip`). Without a log, all instances with
-   * tombstones.
+   * `keptShip`), and those that hide one of the log's entries (`hideShip`). If `log` is omitted, yields all instances
+   * with tombstones.
    */
   *toSend(log?: OwnerLog): Iterable<KnownInstance> {
     for (const instance of this.#withTombstone) {
@@ -102,8 +102,8 @@ export class Tombstones {
 }
 
 /**
- * True if `has` is at or after the given position. Also true if `has` is undefined, because the log is no longer known
- * here.
+ * True if `has` is at or after the given position. Also true if `has` is undefined, which means that this node has
+ * forgotten the log.
  */
 function hasReached(has: OwnerPosition | undefined, { incarnation, sequence }: OwnerPosition): boolean {
   if (has === undefined) return true;
