@@ -49,7 +49,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   role: {
     flag: '--role <roles>',
     env: 'TASKD_ROLE',
-    help: `the roles of this process: ${roleNames.join(', ')}, or several with commas`,
+    help: `the roles of this process: ${roleNames.join(', ')}; separate multiple roles with commas`,
     commands: ['roles'],
   },
   listen: {
@@ -74,8 +74,8 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--security <mode>',
     env: 'TASKD_SECURITY',
     help:
-      'demand TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect then ' +
-      'controls the cluster) (default: auto)',
+      'require TLS and tokens: auto (if other machines can reach this server), on, or off (anyone who can connect ' +
+      'then controls the cluster) (default: auto)',
     commands: both,
   },
   tlsCert: {
@@ -105,7 +105,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   nameServers: {
     flag: '--name-servers <list>',
     env: 'TASKD_NAME_SERVERS',
-    help: 'all name servers, as host:port with commas between them; without this a name server runs alone',
+    help: 'comma-separated host:port of all name servers; if omitted, a name server runs alone',
     commands: ['roles'],
   },
   shards: {
@@ -135,13 +135,13 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   staticInstances: {
     flag: '--static-instances <file>',
     env: 'TASKD_STATIC_INSTANCES',
-    help: 'YAML file with instances that a name server lists although they never register',
+    help: 'YAML file of static instances, which a name server lists without registration',
     commands: both,
   },
   discoveryCache: {
     flag: '--discovery-cache <file>',
     env: 'TASKD_DISCOVERY_CACHE',
-    help: 'file with the last known servers, to start without name servers (default: discovery-cache in the data folder)',
+    help: 'cache of known servers, used at start if name servers are down (default: discovery-cache in the data folder)',
     commands: ['roles'],
   },
   alarms: {
@@ -177,7 +177,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   minFree: {
     flag: '--min-free <size>',
     env: 'TASKD_MIN_FREE',
-    help: 'refuse new records while less disk space than this is free, such as 2GiB or 5% (default: 5%, at most 10GiB)',
+    help: 'refuse new records while free disk space is below this, such as 2GiB or 5% (default: 5%, at most 10GiB)',
     commands: both,
   },
   scrubRate: {
@@ -195,7 +195,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   historySize: {
     flag: '--history-size <size>',
     env: 'TASKD_HISTORY_SIZE',
-    help: 'how much of each app a broker keeps in the history; the oldest runs go first (default: 1GiB)',
+    help: 'maximum size of the run history per app; the oldest runs are deleted first (default: 1GiB)',
     commands: both,
   },
   adminListen: {
@@ -225,8 +225,8 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
 };
 
 /**
- * Settings for processes that are a part of a cluster. `taskd standalone` refuses them with the reason. If it ignored
- * them, it would start another cluster than the user wants.
+ * Settings that only apply to members of a cluster. `taskd standalone` rejects them with an explanation, because
+ * ignoring them would start a separate cluster instead of joining the intended one.
  */
 export const partsOfClusters: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers']);
 

@@ -5,7 +5,7 @@ import type { DaemonConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
 import { CertificateError } from './security/own-certificate.js';
 
-/** A failed start. `line` has the cause and the remedy. */
+/** A failed start. `line` states the cause and how to fix it. */
 export interface StartFailure {
   readonly line: string;
   readonly exitCode: ExitCode;

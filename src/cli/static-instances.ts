@@ -49,7 +49,10 @@ interface InstanceSettings {
   readonly metadata?: Record<string, string>;
 }
 
-/** Reads the static instances in a YAML file. Throws INVALID if the file is wrong; the message names the line. */
+/**
+ * Reads the static instances in a YAML file. Throws INVALID if the file is invalid; the message includes the line
+ * number.
+ */
 export function readStaticInstances(path: string): InstanceClaim[] {
   return orInvalid(() => parseStaticInstances(readTextFile(path, bytesMax), path));
 }

@@ -13,10 +13,9 @@ import { NameServerClient } from './name-servers.js';
 import { Output, type Sink } from './output.js';
 import { newPatience, type Patience } from './patience.js';
 
-/** Runs the program `taskctl`. `argv` begins after the names of node and the script. */
+/** Runs the program `taskctl`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // It is no error if the reader of the output ends early, as in `taskctl … | head`. Other errors are reported, for
-  // example a full disk.
+  // Exit normally on a broken pipe, as in `taskctl … | head`. Report other errors, such as a full disk.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(ExitCode.OK);
     process.stderr.write(`taskctl: the output can't be written: ${error.message}\n`);
@@ -25,7 +24,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => {});
   const sink: Sink = {
     out: (text) => void process.stdout.write(text),
-    // Errors quote what the user has typed, perhaps a connection string in the wrong place.
+    // Redact tokens, because errors quote user input, which may include a misplaced connection string.
     err: (text) => void process.stderr.write(withoutTokens(text)),
   };
   const { clock, files } = nodeRuntime(silentLogger);
@@ -68,7 +67,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   });
 }
 
-/** This is short, so that the user soon sees why the broker doesn't accept a record. */
+/** Kept short, so that the user sees the error quickly if the broker doesn't accept a record. */
 const deliveryTimeoutMs = 10_000;
 
 /** Creates a client, and waits until a server has answered. */
@@ -82,7 +81,7 @@ async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
     await client.close();
     if (isTaskdError(cause, ErrorCode.UNKNOWN_METHOD))
       throw new TaskdError(ErrorCode.NOT_FOUND, cause.message, { cause });
-    // With other errors, a server has answered.
+    // These three codes mean that no server answered. Rethrow any other `TaskdError`.
     const isSilent = isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
     if (isTaskdError(cause) && !isSilent) throw cause;
     const why = cause instanceof Error ? cause.message : String(cause);

@@ -4,9 +4,9 @@ import { parseCommandLine } from './command-line.js';
 import { ConfigError, type DaemonConfig, readConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
 
-/** Runs the program `taskd`. `argv` begins after the names of node and the script. */
+/** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // If the reader of the output ends early, as in `taskd --help | head`, that is no error, and a server continues.
+  // Ignore a broken pipe, as in `taskd --help | head`. A server keeps running in that case.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
     writeError(`taskd: the output can't be written: ${error.message}\n`);
@@ -33,7 +33,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   await new Daemon(config).run();
 }
 
-/** Errors quote what the user has typed, perhaps a connection string in the wrong place. */
+/** Redacts tokens, because errors quote user input, which may include a misplaced connection string. */
 function writeError(text: string): void {
   process.stderr.write(withoutTokens(text));
 }

@@ -1,4 +1,4 @@
-/** Reads text files in the encodings and with the line breaks that editors use. */
+/** Reads text files, accepting the encodings and line endings of common editors. */
 import { fstatSync, openSync, readFileSync } from 'node:fs';
 import { InvalidArgumentError } from 'commander';
 
@@ -26,12 +26,12 @@ function tooLarge(name: string, bytesMax: number): string {
 
 /**
  * Decodes UTF-8 with or without a byte-order mark, and UTF-16, which PowerShell writes. All line breaks become `\n`.
- * Other encodings are rejected, because a guess could give wrong characters.
+ * Other encodings are rejected, because guessing the encoding could garble the text.
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
   const encoding = encodingOf(bytes);
   const text = encoding === 'utf-8' ? decodeUtf8(bytes, name) : decodeUtf16(bytes, encoding, name);
-  if (text.includes('\0')) throw new InvalidArgumentError(`${name} is not a text file: it has zero bytes`);
+  if (text.includes('\0')) throw new InvalidArgumentError(`${name} is not a text file: it contains NUL bytes`);
   return text.replace(/\r\n?/g, '\n');
 }
 

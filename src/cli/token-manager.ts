@@ -23,11 +23,11 @@ export interface NewToken {
   readonly connectionString: string;
 }
 
-/** The requests of `taskctl tokens`. Tests use another implementation. */
+/** The requests of `taskctl tokens`. Tests substitute their own implementation. */
 export interface TokenManager {
   issue(name: string, rights: readonly string[], expiresMs: number | undefined): Promise<NewToken>;
   list(): Promise<readonly TokenView[]>;
-  /** Revokes the tokens with this id or name, `afterMs` from now. Returns them. */
+  /** Revokes the tokens with this id or name, `afterMs` from now. Returns the affected tokens. */
   revoke(idOrName: string, afterMs?: number): Promise<readonly TokenView[]>;
 }
 
@@ -64,12 +64,12 @@ export class TokenClient implements TokenManager {
     return (await this.#askKeeper(revokeToken, { token: idOrName, afterMs })).tokens.map(tokenView);
   }
 
-  /** Asks one server after the other. Servers that don't manage tokens answer UNKNOWN_METHOD. */
+  /** Tries each server in turn. Servers that don't manage tokens answer UNKNOWN_METHOD. */
   async #askKeeper<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     const asked = new Set<string>();
     const failures: TaskdError[] = [];
     for (const find of [async () => this.#cluster.servers, this.#nameServers]) {
-      // If no name server returns a list of addresses, report the failures of the given servers.
+      // Ignore a failed address lookup. The errors from the configured servers are reported instead.
       for (const address of await find().catch(() => [])) {
         if (asked.has(formatAddress(address))) continue;
         asked.add(formatAddress(address));

@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander';
 
 /**
- * Replaces characters that look like ASCII: full-width characters of East Asian keyboards, typographic quotes and
+ * Converts look-alike characters to ASCII: full-width characters of East Asian keyboards, typographic quotes and
  * dashes, and no-break spaces. Removes invisible characters, which come from web pages. Also removes white space and a
  * pair of quotes around the text, because `docker --env-file` doesn't remove them.
  *
@@ -27,8 +27,8 @@ export const emptyProblem =
   'it is empty, perhaps because a variable is unset: to use the default, leave the setting out.';
 
 /**
- * Rejects text with U+FFFD. Node.js puts this character in place of argument bytes that are not UTF-8, so the original
- * text is lost.
+ * Rejects text that contains U+FFFD. Node.js substitutes this character for invalid UTF-8 in command-line arguments, so
+ * the original text is lost.
  */
 export function undamaged(text: string): string {
   if (!text.includes('\ufffd')) return text;
@@ -71,8 +71,8 @@ export function parseChoice<const T extends string>(values: readonly T[]): (text
 }
 
 /**
- * Returns a parser that also accepts `none`, which removes a setting. The result is then the text `none`, because
- * Commander would turn null into an empty text.
+ * Returns a parser that also accepts `none`, which removes a setting. The parser returns the string `none` rather than
+ * null, because Commander would turn null into an empty string.
  */
 export function orNone<T>(parse: (text: string) => T): (text: string) => T | 'none' {
   return (text) => (plainText(text).toLowerCase() === 'none' ? 'none' : parse(text));

@@ -7,8 +7,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 const foreign: ReadonlySet<string> = new Set(['TASKD_SERVER']);
 
 /**
- * If a Kubernetes namespace has a Service named `taskd`, these variables are set in all its containers. TASKD_PORT is
- * one of them and also a setting of taskd, but Kubernetes sets it to a URL.
+ * If a Kubernetes namespace has a Service named `taskd`, these variables are set in all its containers. Kubernetes also
+ * sets TASKD_PORT, which collides with a taskd setting. `serviceUrl` tells the two apart by value.
  */
 const serviceLinks =
   /^TASKD_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/;

@@ -57,7 +57,7 @@ function offsetOf(node: unknown): number | undefined {
   return isScalar(node) || isCollection(node) ? node.range?.[0] : undefined;
 }
 
-/** If other programs would read an unquoted value differently, returns a message that says how taskd reads it. */
+/** Returns a note on how taskd interprets an unquoted value, if other programs would interpret it differently. */
 export function doubtAbout(source: string): string | undefined {
   const asText = `${source} is the text "${source}"`;
   if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a truth value, or add quotes`;
@@ -95,7 +95,7 @@ export function explain({ code, message, pos: [offset] }: YAMLError, text: strin
   if (known !== undefined) return { offset, why: known };
   const isSecond = /^Unexpected flow-(?:map|seq)-start at node end/.test(message);
   const why = isSecond
-    ? 'a second value follows the first: write one list, with [ ] around all and commas between them'
+    ? 'a second value follows the first: write one list, with the values inside [ ] and separated by commas'
     : message.replace(/ at line \d+, column \d+:?[\s\S]*$/, '');
   return { offset, why };
 }

@@ -8,7 +8,7 @@ import { LosslessNumber } from 'lossless-json';
 import { type Document, isNode, LineCounter, parseDocument, Scalar, visit } from 'yaml';
 import { doubtAbout, explain, misreading } from './yaml-faults.js';
 
-/** An unquoted value. `value` is what YAML has made of `source`, perhaps a number or a boolean. */
+/** An unquoted value. `value` is `source` as parsed by YAML, for example a number or a boolean. */
 class Typed {
   readonly source: string;
   readonly value: unknown;
@@ -20,9 +20,8 @@ class Typed {
 }
 
 /**
- * Parses the value of one setting. Throws an `InvalidArgumentError` if the value is wrong. The caller puts the
- * setting's name before the error's message. If other programs would read the value differently, calls `note` with a
- * message that says how taskd reads it.
+ * Parses the value of one setting. Throws an `InvalidArgumentError` if the value is invalid; the caller prefixes the
+ * message with the setting's name. If the value is ambiguous, calls `note` to explain how taskd interprets it.
  */
 export type SettingReader = (value: unknown, note: (message: string) => void) => unknown;
 
@@ -31,7 +30,7 @@ export interface ListEntry {
   readonly settings: Readonly<Record<string, unknown>>;
   /** File, line and name, for messages: `jobs.yaml:12, job a/second`. */
   readonly place: string;
-  /** Messages about ambiguous values, which say how taskd reads them. */
+  /** Notes on how taskd interpreted ambiguous values. */
   readonly notes: readonly string[];
 }
 
@@ -47,8 +46,8 @@ export interface EntryKind {
 }
 
 /**
- * Reads the entries of `text`. Throws an `InvalidArgumentError` that names the file, the line, the entry and the
- * correction.
+ * Reads the entries of `text`. On invalid input, throws an `InvalidArgumentError` with the file, the line, the entry
+ * and a suggested fix.
  */
 export function readYamlList(text: string, path: string, kind: EntryKind): ListEntry[] {
   const lines = new LineCounter();
@@ -124,20 +123,20 @@ export function one<T>(parse: (text: string) => T): SettingReader {
 }
 
 /**
- * Returns a reader for lists. Instead of a YAML list, the file may contain one text with commas, as on the command
+ * Returns a reader for lists. Instead of a YAML list, the file may contain a comma-separated string, as on the command
  * line.
  */
 export function several<T>(parse: (text: string) => T): SettingReader {
   return (value) => (Array.isArray(value) ? value : textOf(value).split(',')).map((each) => parse(textOf(each)));
 }
 
-/** A reader for mappings from names to texts. */
+/** A reader for mappings from names to strings. */
 export const texts: SettingReader = (value) => {
-  if (!isMapping(value)) throw new InvalidArgumentError('it is a mapping, such as { engine: postgres }.');
+  if (!isMapping(value)) throw new InvalidArgumentError('it must be a mapping, such as { engine: postgres }.');
   return Object.fromEntries(
     Object.entries(value).map(([key, each]) => {
       if (each !== null) return [key, textOf(each)];
-      throw new InvalidArgumentError(`${JSON.stringify(key)} has no value: write "" for an empty text.`);
+      throw new InvalidArgumentError(`${JSON.stringify(key)} has no value: write "" for an empty string.`);
     }),
   );
 };
@@ -165,7 +164,7 @@ function jsonScalar({ source, value }: Typed, note: (message: string) => void): 
   if (typeof value === 'boolean') return value;
   if (typeof value === 'string' && !/^-?(?:NaN|Infinity)$/.test(value)) return value;
   if (/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(source)) return new LosslessNumber(source);
-  // 01234 and +49301234 are probably a postal code and a telephone number.
+  // Reject values such as 01234 (a postal code) or +49301234 (a phone number), which were probably meant as strings.
   const digits = /^([-+]?)0*(\d+)$/.exec(source);
   if (digits !== null) {
     const number = `${digits[1] === '-' ? '-' : ''}${digits[2]}`;

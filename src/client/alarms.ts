@@ -5,7 +5,7 @@ import type { Schedulers } from './schedulers.js';
 
 const testDeadlineMs = 30_000;
 
-/** An alarm that lasts. */
+/** An active alarm. */
 export interface Alarm {
   /** `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`. */
   readonly kind: string;
@@ -28,23 +28,23 @@ export interface Alarm {
 
 export interface AlarmReceiver {
   readonly name: string;
-  /** Why the last message could not be delivered. Empty: it was. */
+  /** Why the last message could not be delivered. Empty if delivery succeeded. */
   readonly error: string;
   /** 0 if `error` is empty. */
   readonly failingSinceMs: number;
-  /** Number of beginnings and ends of alarms that were not sent yet. */
+  /** Number of unsent notifications (an alarm started or ended). */
   readonly waiting: number;
 }
 
 export interface AlarmList {
   /** Newest first. */
   readonly alarms: readonly Alarm[];
-  /** Number of further alarms. The list contains only the newest ones. */
+  /** Number of older alarms omitted from `alarms`. */
   readonly more: number;
   readonly receivers: readonly AlarmReceiver[];
 }
 
-/** Shows the alarms that last, and tries their receivers. */
+/** Lists active alarms and tests their receivers. */
 export class Alarms {
   readonly #schedulers: Schedulers;
 
@@ -69,7 +69,7 @@ export class Alarms {
     };
   }
 
-  /** Sends a trial message. Resolves when it was delivered, and otherwise rejects with the reason. */
+  /** Sends a test message. Resolves once it is delivered, or rejects with the delivery error. */
   async test(receiver: string): Promise<void> {
     await this.#schedulers.ask(undefined, testReceiver, { receiver }, testDeadlineMs, testDeadlineMs);
   }

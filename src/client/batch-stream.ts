@@ -1,6 +1,6 @@
 /**
- * Splits the payload of a fetch into batches while it arrives in parts. If a batch lies completely in one part, it is
- * checked in place. If it spans several parts, it is copied into a buffer of its own.
+ * Splits the payload of a fetch into batches as its parts arrive. If a batch fits within one part, it is checked in
+ * place. If it spans several parts, it is copied into a buffer of its own.
  *
  * ```
  * between two batches ──header complete──► inside a batch

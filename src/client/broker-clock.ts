@@ -1,6 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 
-/** A point in time, by both clocks of this process. */
+/** A point in time, read from both the wall clock and the monotonic clock of this process. */
 export interface Moment {
   readonly wallMs: number;
   readonly monoMs: number;
@@ -9,22 +9,22 @@ export interface Moment {
 interface Sample {
   readonly brokerMs: number;
   readonly monoMs: number;
-  /** The broker's clock may have been read this much earlier or later. */
+  /** Uncertainty of `monoMs` in either direction: half the round-trip time. */
   readonly errorMs: number;
 }
 
-/** Smaller differences between the clocks are ignored. */
+/** Clock skew up to this value is ignored. */
 const agreeMs = 20;
-/** With a greater difference, one of the clocks is wrong, and the broker must be asked again. */
+/** Skew above this value means that one of the clocks is wrong, so the broker's time must be sampled again. */
 const doubtMs = 1_000;
-/** If the brokers' clock is further ahead than this, it is probably the wrong one. */
+/** If the brokers' clock is ahead by more than this, `delayFrom` trusts the local clock instead. */
 const aheadMsMax = 2 * 3_600_000;
-/** An answer counts for this long while there is doubt. */
+/** How long a sample stays fresh when the skew exceeds `doubtMs`. */
 const freshMs = 500;
 
 /**
- * The brokers' clock, as far as this client knows it from their answers. A client whose own clock is wrong uses it for
- * positions and delays, because brokers compare these with their own clock.
+ * Estimates the brokers' clock from their responses. Brokers evaluate start positions and delays against their own
+ * clock, so the client uses this estimate when the local clock disagrees.
  */
 export class BrokerClock {
   readonly #clock: Clock;
@@ -38,7 +38,10 @@ export class BrokerClock {
     return { wallMs: this.#clock.wallMs(), monoMs: this.#clock.monotonicMs() };
   }
 
-  /** A broker has answered a request that was sent at `askedMs` (monotonic). Older brokers don't send `brokerMs`. */
+  /**
+   * Records the broker's time from the response to a request sent at `askedMs` (monotonic). Older brokers don't send
+   * `brokerMs`.
+   */
   heard(brokerMs: number | null | undefined, askedMs: number): void {
     if (!brokerMs) return;
     const nowMs = this.#clock.monotonicMs();
@@ -48,20 +51,20 @@ export class BrokerClock {
     const isSame =
       known !== undefined &&
       Math.abs(known.brokerMs + monoMs - known.monoMs - brokerMs) <= errorMs + known.errorMs + agreeMs;
-    // A quick answer says more than a slow one, unless the broker's clock was changed since.
+    // Keep the sample with the shorter round trip, which is more accurate, unless the broker's clock has jumped.
     if (isSame && known.errorMs <= errorMs)
       this.#sample = { ...known, brokerMs: known.brokerMs + monoMs - known.monoMs, monoMs };
     else this.#sample = { brokerMs, monoMs, errorMs };
   }
 
-  /** True if the clocks differ and the broker hasn't been asked just now. */
+  /** True if the skew exceeds `doubtMs` and the last sample is older than `freshMs`. */
   get isDoubtful(): boolean {
     const now = this.now();
     if (this.#sample === undefined || now.monoMs - this.#sample.monoMs <= freshMs) return false;
     return Math.abs(this.at(now) - now.wallMs) > doubtMs;
   }
 
-  /** Returns what the brokers' clock showed at a moment. If the clocks agree, this is the moment's own `wallMs`. */
+  /** Converts a moment to the brokers' time. Returns `wallMs` unchanged if the clocks agree. */
   at({ wallMs, monoMs }: Moment): number {
     if (this.#sample === undefined) return wallMs;
     const { brokerMs, errorMs, monoMs: heardMs } = this.#sample;
@@ -70,8 +73,8 @@ export class BrokerClock {
   }
 
   /**
-   * Returns the time to which a delay that begins at this moment must be added. A broker's clock that is years ahead
-   * doesn't count, because the record would wait for years once that clock is right.
+   * Returns the base time for a delay that starts at `moment`. Falls back to the local clock if the brokers' clock is
+   * more than `aheadMsMax` ahead. Otherwise the record could wait for years after their clock is corrected.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

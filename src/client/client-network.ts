@@ -39,8 +39,8 @@ export interface ClientOptions {
    */
   readonly deliveryTimeoutMs?: number;
   /**
-   * Absolute path of a file in which the client keeps the addresses of brokers and schedulers. With it, the client can
-   * start while no name server answers. Each process needs its own file. Default: no file.
+   * Absolute path of a file in which the client keeps the addresses of brokers and schedulers. The file lets the client
+   * start even if no name server is reachable. Each process needs its own file. Default: no file.
    */
   readonly discoveryCache?: string;
 }
@@ -66,7 +66,7 @@ export interface NodeInfo {
   readonly metadata: Readonly<Record<string, string>>;
 }
 
-/** The part of the topic directory that clients of jobs use. @internal */
+/** The part of the topic directory that `TaskdClient` uses for runs and topic management. @internal */
 export type TopicSource = Pick<TopicDirectory, 'create' | 'ask' | 'forgetNamed'>;
 
 /** Everything that a client needs from its environment. @internal */

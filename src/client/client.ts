@@ -161,8 +161,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Closes the consumers and producers, then the connections. Consumers wait for their handlers, up to
-   * `closeTimeoutMs`. It waits up to 5 seconds until pending records and submissions are stored. Pending queries reject
-   * with CANCELLED. If a consumer's handler calls this method, the promise resolves before that handler has ended.
+   * `closeTimeoutMs`. Pending records and submissions get up to 5 seconds to be stored. Pending queries reject with
+   * CANCELLED. If a consumer's handler calls this method, the promise resolves before that handler has ended.
    */
   async close(): Promise<void> {
     const caller = callingHandler();

@@ -8,7 +8,7 @@ import type { Schedulers } from './schedulers.js';
 import type { ShardLog } from './shard-log.js';
 
 /**
- * Dead letters among the runs: runs that used up their attempts. Their state is DEAD, or TIMED_OUT if the last attempt
+ * Manages runs that have exhausted their attempts (dead letters). Their state is DEAD, or TIMED_OUT if the last attempt
  * timed out.
  */
 export class DeadLetters {

@@ -4,7 +4,7 @@
  *   WAITING ── replaying ──► (in doubt) ── replayed ──► GONE          WAITING ── purged ──► GONE
  * ```
  * A replay copies dead letters to the retry topic. Before the first copy, it writes a *replaying* mark to disk, with
- * the current end offset of the retry topic. So no copy has a lower offset than this one.
+ * the current end offset of the retry topic. Every copy is stored at or after that offset.
  *
  * If a replay was interrupted, the next replay finds a *replaying* mark without a *replayed* one. It then searches the
  * retry topic for copies, beginning at the offset in the mark. So no dead letter is lost or copied twice.
@@ -99,8 +99,8 @@ export class Marks {
   }
 
   /**
-   * Returns the offset of the mark whose replay may copy this dead letter. If several replays have marked it, this is
-   * the first mark that has not expired.
+   * Returns the offset of the first unexpired *replaying* mark for this dead letter. Only the replay that wrote that
+   * mark may copy the dead letter.
    */
   holder(offset: number, nowMs: number): number | undefined {
     return this.open.get(offset)?.marks.find(({ atMs }) => atMs > nowMs - replayMs)?.offset;

@@ -31,8 +31,8 @@ const listedMax = 10_000;
 const perSecondMax = 100_000;
 
 /**
- * Dead letters of consumer groups: records that the consumers of a group could not process within their attempts. Each
- * group has its own dead-letter topics, `dlq.GROUP.TOPIC`. They keep records for 30 days.
+ * Dead letters of consumer groups: records that the consumers of a group could not process in the allowed number of
+ * attempts. Each group has its own dead-letter topics, `dlq.GROUP.TOPIC`. They keep records for 30 days.
  */
 export class DeadRecords {
   readonly #network: BrokerNetwork;
@@ -147,8 +147,8 @@ export class DeadRecords {
   }
 
   /**
-   * The group's dead-letter topics that match the filter. Without a topic in the filter, these are all that a client with
-   * a token may read. Rejects with FORBIDDEN if it may read none of them.
+   * The group's dead-letter topics that match the filter. If the filter specifies no topic, the result is limited to
+   * topics that the client's token may read. Rejects with FORBIDDEN if the token may read none of them.
    */
   async #topics(group: string, filter: DeadFilter): Promise<DeadTopic[]> {
     checkName(group, 'the group');

@@ -52,8 +52,8 @@ export class DeadReplay {
     this.#clock = network.runtime.clock;
     this.#topic = topic;
     this.#perSecond = perSecond;
-    // This replay must have stopped sending before its marks expire, because another replay may then copy the same dead
-    // letters.
+    // Use a short delivery timeout, so that sending stops before this replay's marks expire. Once they expire, another
+    // replay may copy the same dead letters.
     this.#producer = new TopicProducer(network, { deliveryTimeoutMs: replayMs / 4 });
     this.#retries = new RetryTopics(network, this.#producer, group);
     this.#leaders = new LeaderCaller(network);

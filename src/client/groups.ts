@@ -160,8 +160,8 @@ export class Groups {
   }
 
   /**
-   * Assigns a partition to another member of the group. It stays there until the group's assignor has a reason to move
-   * it.
+   * Assigns a partition to another member of the group. The assignment lasts until the group's assignor moves the
+   * partition again.
    */
   async move(name: string, topic: string, partition: number, memberId: string): Promise<void> {
     checkName(name, 'the group');

@@ -18,7 +18,8 @@ export interface JobChange {
   /** Pauses or resumes the job, as `jobs.pause` and `jobs.resume` do, after the other settings were changed. */
   readonly paused?: boolean;
   /**
-   * The `version` of the job that you want to change. If the job has another version, the call rejects with CONFLICT.
+   * The `version` of the job that you want to change. If the job has a different version, the call rejects with
+   * CONFLICT.
    */
   readonly expectedVersion?: number;
 }
@@ -44,8 +45,8 @@ const definitionNames: OptionNames<DefinitionChange> = {
 const changeNames: OptionNames<JobChange> = { ...definitionNames, paused: true, expectedVersion: true };
 
 /**
- * Splits a change into its parts. `definition` is undefined if the change has no setting for it. Throws INVALID for an
- * unknown option.
+ * Splits a change into its parts. `definition` is undefined if the change leaves the job's definition untouched. Throws
+ * INVALID for an unknown option.
  */
 export function jobChange(change: JobChange): {
   readonly definition: DefinitionChange | undefined;

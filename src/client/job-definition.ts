@@ -15,7 +15,7 @@ export const priorityMax = 9;
 export const attemptsMax = 100;
 export const retryDelaysMax = 32;
 const dayMs = 86_400_000;
-/** Maximum wait before a further attempt. */
+/** Maximum delay before a retry. */
 export const retryDelayMsMax: number = 7 * dayMs;
 export const timeoutMsMax: number = 7 * dayMs;
 /** How far ahead a run may be scheduled. */
@@ -25,8 +25,8 @@ export interface Retry {
   /** Total number of attempts, 1 to 100. Default 14. */
   readonly attemptsMax?: number;
   /**
-   * Waits before the 2nd, 3rd … attempt in milliseconds, each at most 7 days. The last wait is also used before all
-   * further attempts. By default the waits grow from 1 s to 4 h.
+   * Delays before successive retries, in milliseconds, each at most 7 days. The last delay is reused for any remaining
+   * retries. By default, the delays grow from 1 s to 4 h.
    */
   readonly delaysMs?: readonly number[];
 }
@@ -57,8 +57,8 @@ export interface JobDefinition extends Work {
   /** True: the job does not fire until `jobs.resume` is called. */
   readonly paused?: boolean;
   /**
-   * The `version` of the job that you want to replace. If the job has another version, the call rejects with CONFLICT.
-   * 0: the job must not exist yet.
+   * The `version` of the job that you want to replace. If the job has a different version, the call rejects with
+   * CONFLICT. 0: the job must not exist yet.
    */
   readonly expectedVersion?: number;
 }
@@ -113,7 +113,7 @@ const workRemedies = {
 };
 const onlyJobs = 'only jobs have it, see jobs.put';
 const submissionRemedies = { ...workRemedies, cron: onlyJobs, zone: onlyJobs, paused: onlyJobs, job: 'see jobs.run' };
-const onlyRuns = 'a job has cron; for a single run see runs.submit';
+const onlyRuns = 'jobs are scheduled with cron; for a single run see runs.submit';
 export const jobRemedies: Readonly<Record<string, string>> = {
   ...workRemedies,
   delayMs: onlyRuns,
@@ -246,7 +246,7 @@ export function runSubmit(appId: number, submission: Submission, clock?: Clock):
   if (traceparent !== '' && !isTraceparent(traceparent)) {
     throw invalid(`traceparent is ${shown(traceparent)}: give the value of this header, or omit it`);
   }
-  // Spreading the fields would take much longer.
+  // Copy the fields explicitly, because object spread is much slower.
   const { processor, arguments: given, retry, timeoutMs, priority } = workFields(submission);
   return {
     appId,

@@ -1,6 +1,9 @@
 import { taskd } from '../wire/generated/messages.js';
 
-/** `format-1`: the cron rules of the first release. They still apply to jobs that were stored under them. */
+/**
+ * `format-1`: the cron rules of the first release. They still apply to jobs that were saved while those rules were in
+ * effect.
+ */
 export type JobDialect = 'format-1' | 'cron' | 'quartz';
 
 /** A job at the time of the scheduler's answer. */

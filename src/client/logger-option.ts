@@ -35,7 +35,7 @@ function checkLogger(logger: unknown): AnyLogger {
 
 /**
  * Writes taskd's log lines to the program's own logger. pino and bunyan expect the fields first, winston and the
- * console expect the message first. pino and bunyan are recognised by a function `child` and no function `log`.
+ * console expect the message first. pino and bunyan are recognised by having a `child` method but no `log` method.
  */
 class AdaptedLogger implements Logger {
   readonly #logger: AnyLogger;

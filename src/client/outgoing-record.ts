@@ -49,7 +49,7 @@ const otherNamesMax = 1_000;
 /**
  * Throws INVALID if `record` is not an object, or if the name of a field looks misspelt. Without this check, the record
  * would be stored without its value, or delivered without its delay. Other unknown fields are ignored, so that records
- * from a consumer can be sent on.
+ * from a consumer can be forwarded.
  */
 function checkRecord(record: OutgoingRecord): void {
   if (typeof record !== 'object' || record === null || Array.isArray(record) || ArrayBuffer.isView(record)) {
@@ -76,7 +76,7 @@ export function newRecord(record: OutgoingRecord): NewRecord {
   if (key !== undefined) made.key = bytesOf(key, 'the key');
   if (value !== undefined) made.value = bytesOf(value, 'the value');
   if (headers !== undefined) {
-    if (typeof headers !== 'object' || headers === null) throw invalid('headers are an object of names and values');
+    if (typeof headers !== 'object' || headers === null) throw invalid('headers must be an object of names and values');
     made.headers = Object.entries(headers).map(([name, of]) => ({ name, value: bytesOf(of, `header "${name}"`) }));
   }
   const problem = recordProblem(made);

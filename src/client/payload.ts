@@ -1,6 +1,6 @@
 /**
  * Arguments and results of runs are stored as bytes. Clients and workers convert values by the same rule: a
- * `Uint8Array` is stored unchanged, `undefined` becomes zero bytes, and anything else becomes JSON in UTF-8.
+ * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else becomes JSON in UTF-8.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { runArgumentsBytesMax } from '../base/limits.js';
@@ -42,7 +42,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
   return Buffer.from(text, 'utf8');
 }
 
-/** Decodes JSON bytes; zero bytes give `undefined`. Throws INVALID if the bytes are not JSON. */
+/** Decodes JSON bytes; an empty payload gives `undefined`. Throws INVALID if the bytes are not JSON. */
 export function decodePayload(bytes: Uint8Array, what: string): unknown {
   return parsePayload(payloadText(bytes), what);
 }
@@ -64,7 +64,8 @@ export function parsePayload(text: string, what: string): unknown {
 }
 
 /**
- * The value of a run's result: parsed JSON, `undefined` for zero bytes, or the bytes themselves if they are not JSON.
+ * The value of a run's result: parsed JSON, `undefined` for an empty payload, or the bytes themselves if they are not
+ * JSON.
  */
 export function resultValue(result: Uint8Array): unknown {
   try {

@@ -5,13 +5,13 @@ import { Compression } from '../batch/body.js';
 
 export interface ProducerOptions {
   /**
-   * A batch of this size, in bytes, no longer waits for `lingerMs`. It grows further if it can't be sent yet, because
-   * earlier batches are unacknowledged. Default 64 KiB.
+   * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. If unacknowledged batches hold it
+   * back, it keeps growing. Default 64 KiB.
    */
   readonly batchBytes?: number;
   /**
-   * How long a batch waits for more records while another batch of its partition is unacknowledged. If there is no
-   * unacknowledged batch, it is sent immediately. In milliseconds, 0 to 5. Default 2.
+   * How long a batch waits for more records while another batch of its partition is unacknowledged. If all earlier
+   * batches are acknowledged, the batch is sent immediately. In milliseconds, 0 to 5. Default 2.
    */
   readonly lingerMs?: number;
   /** Maximum time from the call until its promise settles, retries included. Default 2 minutes. */
@@ -33,7 +33,7 @@ const producerOptions: OptionNames<ProducerOptions> = {
   compression: true,
 };
 
-/** The options after checks, with defaults. */
+/** The validated options, with defaults applied. */
 export interface ProducerSettings {
   readonly batchBytes: number;
   readonly lingerMs: number;
@@ -46,7 +46,7 @@ const kib = 1024;
 const mib = 1024 * kib;
 const compressions: Readonly<Record<string, Compression>> = { none: Compression.NONE, gzip: Compression.GZIP };
 
-/** Throws INVALID for an invalid option, with the allowed values. */
+/** Throws INVALID for an invalid option. The message lists the allowed values. */
 export function producerSettings(options: ProducerOptions): ProducerSettings {
   checkOptions(options, 'the producer', producerOptions);
   const name = options.compression ?? 'none';

@@ -14,15 +14,15 @@ export interface HistoryFilter {
   /** Default: all final states. */
   readonly states?: readonly RunState[];
   readonly job?: string;
-  /** Id of the worker that had the run last. */
+  /** Id of the worker that last held the run. */
   readonly worker?: string;
   /** Only runs that ended at this time or later, in milliseconds since 1970. */
   readonly sinceMs?: number;
   /** Only runs that ended before this time. */
   readonly untilMs?: number;
   /**
-   * A part of the run's id, job, processor or error, or of its arguments or result. Capital letters match small ones.
-   * Only the first 1,024 bytes of each are searched.
+   * Case-insensitive substring of the run's id, job, processor, error, arguments or result. Only the first 1,024 bytes
+   * of each field are searched.
    */
   readonly text?: string;
 }
@@ -35,7 +35,7 @@ export interface HistoryPageOptions extends HistoryFilter {
 }
 
 export interface HistoryPage {
-  /** The newest first, without arguments and results. May be empty although there are more runs. */
+  /** Newest first, without arguments and results. May be empty even if more pages follow. */
   readonly runs: readonly Run[];
   /** Pass it as `before` to get the next page. Undefined: there are no more runs. */
   readonly next: string | undefined;
@@ -84,7 +84,9 @@ export async function* historyRuns(brokers: Ask, filter: HistoryFilter): AsyncGe
   } while (before !== undefined);
 }
 
-/** Returns a run that its shard has forgotten, or undefined if the history doesn't have it either. @internal */
+/**
+ * Looks up a run that its shard no longer holds. Returns undefined if the run isn't in the history either. @internal
+ */
 export async function runFromHistory(brokers: Ask, id: string): Promise<Run | undefined> {
   let before: number | null = null;
   do {
@@ -111,7 +113,7 @@ async function search(brokers: Ask, request: Search): Promise<taskd.SearchHistor
     return await brokers.ask(searchHistory, request);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the broker is of an older release, which has no history of runs: update it';
+    const message = 'the broker runs an older release, which has no history of runs: update it';
     throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
   }
 }

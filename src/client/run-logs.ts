@@ -9,7 +9,7 @@ import type { Schedulers } from './schedulers.js';
 const waitMsMax = 30_000;
 const pauseMs = 300;
 
-/** Where a line comes from. `cut`: the line says that others are missing here. */
+/** Where a line comes from. A `cut` line marks a place where lines were dropped. */
 export type RunLogSource = 'log' | 'stdout' | 'stderr' | 'progress' | 'cut';
 
 export interface RunLogLine {
@@ -24,7 +24,7 @@ export interface RunLogLine {
 }
 
 export interface RunLogPage {
-  /** Empty: there are no more lines now. */
+  /** Empty if there are currently no more lines. */
   readonly lines: readonly RunLogLine[];
   /** Pass it as `after` to get the next page. */
   readonly next: string;
@@ -40,7 +40,7 @@ export interface RunLogOptions {
 export interface RunLogPageOptions {
   /** `next` of the previous page. Default: begin with the first line. */
   readonly after?: string;
-  /** If there are no lines yet, wait for some for up to this long, at most 30 s. Default 0. */
+  /** How long to wait if there are no lines yet, at most 30 s. Default 0. */
   readonly waitMs?: number;
 }
 
@@ -78,7 +78,7 @@ export async function logPage(
     const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs });
     const lines = (answer.parts as taskd.RunLogPart[]).flatMap(linesOf);
     next = answer.next;
-    // Other pages are empty if a large part of the log has no lines of this run.
+    // The server returns an empty page when a long stretch of the log has no lines for this run. Skip such pages.
     if (lines.length > 0 || answer.complete || (answer.atEnd && clock.monotonicMs() >= endMs)) {
       return { lines, next: String(next), isComplete: answer.complete };
     }
@@ -89,13 +89,13 @@ async function ask(
   schedulers: Schedulers,
   request: taskd.ReadRunLogsRequest.$Properties & { shard: number; waitMs: number },
 ): Promise<taskd.ReadRunLogsResponse> {
-  // The server answers within half of the deadline.
+  // Double the wait time, because the server waits for at most half of the deadline.
   const deadlineMs = 2 * request.waitMs + 10_000;
   try {
     return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the scheduler is of an older release, which stores no log lines of runs: update it';
+    const message = 'the scheduler runs an older release, which stores no log lines of runs: update it';
     throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
   }
 }

@@ -49,9 +49,9 @@ export interface Run {
   /** Set only by `runs.get` and `runs.result`; empty in lists. */
   readonly arguments: Uint8Array;
   readonly result: Uint8Array;
-  /** The full size of the arguments. Only set if the history has just the first 8 KiB of them. */
+  /** The full size of the arguments. Set only if the history truncated them to 8 KiB. */
   readonly argumentsBytes?: number;
-  /** The same for the result. */
+  /** The full size of the result. Set only if the history truncated it to 8 KiB. */
   readonly resultBytes?: number;
 }
 
@@ -112,7 +112,7 @@ export function runOf(view: taskd.RunView): Run {
   };
 }
 
-/** The protocol's number of a state. Throws INVALID for an unknown name. @internal */
+/** Returns the wire value of a state. Throws INVALID for an unknown name. @internal */
 export function stateNumber(state: RunState): taskd.RunState {
   if (Object.hasOwn(stateNumbers, state)) return stateNumbers[state];
   const names = Object.keys(stateNumbers).join(', ');

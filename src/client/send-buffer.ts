@@ -1,6 +1,6 @@
 /**
- * Limits the memory of a producer. It admits calls while there is room and lets the others wait. It also reports when
- * all earlier calls are finished, for `flush`. Pure; time is a parameter.
+ * Limits the memory of a producer. It admits calls while there is room and queues the rest. It also reports when all
+ * earlier calls are finished, for `flush`. Pure; time is a parameter.
  *
  * ```
  *  arrive ──room, and no call waits──▶ admitted ──leave──▶ over
@@ -10,8 +10,8 @@
  *             └──timeout or close──▶ refused
  * ```
  *
- * At most `bytesMax` bytes are admitted, and a fixed number of bytes may wait. So a program that never awaits its sends
- * gets BUSY instead of running out of memory. A call that is larger than `bytesMax` is admitted alone.
+ * At most `bytesMax` bytes are admitted, and at most `waitingBytesMax` are queued. So a program that never awaits its
+ * sends gets BUSY instead of running out of memory. A call that is larger than `bytesMax` is admitted alone.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { BufferedCall } from './buffered-call.js';
@@ -75,7 +75,7 @@ export class SendBuffer {
     }
   }
 
-  /** All records of an admitted call have an outcome. */
+  /** Frees the space of an admitted call. Call this once all of its records have an outcome. */
   leave(call: BufferedCall): void {
     this.#bytes -= call.bytes;
     let admitted = 0;
@@ -100,7 +100,7 @@ export class SendBuffer {
     for (const callback of this.#roomWaiters.splice(0)) callback();
   }
 
-  /** Calls `over` once all calls that have arrived so far have an outcome. This may be immediately. */
+  /** Calls `over` once all calls that have arrived so far have an outcome. The callback may run synchronously. */
   whenOver(over: () => void): void {
     const last = this.#groups[this.#groups.length - 1]!;
     if (this.#groups.length === 1 && last.left === 0) over();
@@ -111,13 +111,13 @@ export class SendBuffer {
     }
   }
 
-  /** Calls `callback` once a new call would be admitted without waiting. This may be immediately. */
+  /** Calls `callback` once a new call would be admitted without waiting. The callback may run synchronously. */
   whenRoom(callback: () => void): void {
     this.#roomWaiters.push(callback);
     this.#notifyRoom();
   }
 
-  /** If nothing else is admitted, a call of any size has room. */
+  /** An empty buffer admits a call of any size. */
   #hasRoom(bytes: number): boolean {
     return this.#bytes === 0 || this.#bytes + bytes <= this.#bytesMax;
   }

@@ -14,7 +14,7 @@ export function outcomeIsOpen(error: TaskdError): boolean {
   }
 }
 
-/** True if the broker has not stored the batch, and a repeat can't succeed. */
+/** True if the broker has not stored the batch, and a retry can't succeed. */
 export function isFinal(error: TaskdError): boolean {
   return error.retry === Retry.NEVER && error.code !== ErrorCode.NOT_SENT && !outcomeIsOpen(error);
 }
@@ -28,7 +28,7 @@ export function outcomeUnknown(cause: TaskdError): TaskdError {
 /**
  * The error for records that were not stored within the delivery timeout. `problem` is the broker's last error, for
  * these records or for earlier ones. If `problem` proves that nothing was stored, the new error has the same code and
- * retry advice. Otherwise its code is DEADLINE, or STORAGE_FULL if the hint of `problem` says so.
+ * retry advice. Otherwise its code is DEADLINE, or STORAGE_FULL if `problem.hint` is STORAGE_FULL.
  */
 export function timedOut(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const message = `the broker did not store the records within the delivery timeout of ${timeoutMs} ms`;
@@ -58,7 +58,7 @@ export function refusedBefore(error: TaskdError): TaskdError {
   return new TaskdError(error.code, message, { cause: error });
 }
 
-/** The error for records whose sequences the broker does not accept, although all earlier records were acknowledged. */
+/** The error for records rejected as out of sequence even though all earlier records were acknowledged. */
 export function outOfStep(error: TaskdError): TaskdError {
   const message = `the broker has lost its state of this producer: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });

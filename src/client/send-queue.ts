@@ -1,6 +1,6 @@
 /**
  * The state machine of the idempotent producer, for one partition. It groups records into batches, and decides when a
- * batch is sent, repeated or failed. It has no clock, sockets or promises: `producer.ts` sends the batches.
+ * batch is sent, retried or failed. It has no clock, sockets or promises: `producer.ts` sends the batches.
  *
  * ```
  *  open ──full, linger over, or idle──────▶ ready ──gets sequences──▶ in flight ──ok──▶ acknowledged
@@ -11,17 +11,18 @@
  *
  * - *open*: the batch collects records. It is sealed when it is full or its linger time is over. If the partition has
  *   no unacknowledged batch (*idle*), it is sealed immediately.
- * - *ready*: the batch is sealed, but has no sequences yet.
+ * - *ready*: the batch is sealed, but has no sequence numbers yet.
  * - The window has five batches: the oldest unacknowledged batch and the four after it. Later batches must wait. The
- *   broker remembers the last five batches of a producer, so it recognises every repeat.
- * - Batches are sent in order, and a repeated batch keeps its sequences. While a batch waits for its retry, no new
- *   batch is sent.
+ *   broker remembers the last five batches of a producer, so it recognises every duplicate.
+ * - Batches are sent in order, and a retried batch keeps its sequence numbers. While a batch waits for its retry, no
+ *   new batch is sent.
  * - If the answer to an attempt is lost, the broker may have stored the batch. If such a batch fails later, its error
  *   is OUTCOME_UNKNOWN.
  * - *Reset*: the queue starts a new epoch, because it can't continue the sequences of the old one. Either a batch has
  *   hit the delivery timeout or was rejected permanently, or the broker has lost the state of this producer. Batches
  *   that may have been stored fail as OUTCOME_UNKNOWN. Other batches fail only if they have timed out. The rest become
- *   ready again and get new sequences, beginning with 0. The broker rejects batches of the old epoch that arrive late.
+ *   ready again and get new sequence numbers, starting at 0. The broker rejects batches of the old epoch that arrive
+ *   late.
  */
 import { assert, ErrorCode, type TaskdError } from '../base/errors.js';
 import { producerWindowBatches } from '../base/limits.js';
@@ -67,12 +68,15 @@ export interface QueuedBatch<T> {
   readonly parts: readonly Part<T>[];
   readonly createdMs: number;
   state: 'ready' | 'inFlight' | 'waiting' | 'done';
-  /** Position in the order in which the queue's batches got their sequences. */
+  /** The batch's position in send order, assigned together with its sequence numbers. */
   index: number;
   attempts: number;
   retryAtMs: number;
   maybeAppended: boolean;
-  /** The last error of this batch. Sequence errors are not stored here, because they have another cause. */
+  /**
+   * The last error of this batch. Sequence errors are not stored here, because they are only a symptom of an earlier
+   * failure.
+   */
   problem: TaskdError | undefined;
 }
 
@@ -84,13 +88,13 @@ export interface Failure<T> {
 
 const epochMax = 0xffff;
 /**
- * How far a batch may grow beyond `batchBytes`. Only five batches can be in flight, so when the broker answers slowly,
- * each batch must carry more records.
+ * A batch may grow to this multiple of `batchBytes`. Only five batches can be in flight, so when the broker answers
+ * slowly, each batch must carry more records.
  */
 const growth = 16;
 /**
- * The same with compression. It is lower because compression blocks the event loop: 256 KiB take a little over a
- * millisecond.
+ * The growth factor for compressed batches. It is lower because compression blocks the event loop: 256 KiB take a
+ * little over a millisecond.
  */
 const compressedGrowth = 4;
 const backoffFirstMs = 10;
@@ -109,7 +113,7 @@ export class SendQueue<T> {
   #builder: BatchBuilder | undefined;
   #open: { parts: Part<T>[]; batchClass: BatchClass; createdMs: number; wallMs: number } | undefined;
   #ready: QueuedBatch<T>[] = [];
-  /** Batches that have sequences but no outcome yet, in order. */
+  /** Batches that have sequence numbers but no outcome yet, in order. */
   #sent: QueuedBatch<T>[] = [];
   #producerId = 0;
   #epoch = 0;
@@ -152,7 +156,7 @@ export class SendQueue<T> {
   }
 
   identify(producerId: number, epoch: number): void {
-    assert(this.#sent.length === 0, 'a queue changes its id only while nothing is sent');
+    assert(this.#sent.length === 0, 'the producer id must not change while sent batches are pending');
     this.#producerId = producerId;
     this.#epoch = epoch;
     this.#nextSequence = 0;
@@ -211,7 +215,7 @@ export class SendQueue<T> {
   acknowledged(batch: QueuedBatch<T>, nowMs: number): boolean {
     if (batch.state !== 'inFlight') return false;
     this.#settle(batch, nowMs);
-    // The batch was sent only once, and this is the answer. So all its bytes were sent, and the buffer can be reused.
+    // Recycle the buffer only if the batch was sent once. Then the acknowledgement proves that no write still uses it.
     if (batch.attempts === 1) this.#memory.recycle(batch.bytes);
     return true;
   }
@@ -242,8 +246,8 @@ export class SendQueue<T> {
   /**
    * Fails batches that have hit the delivery timeout. Also performs a pending reset if no batch is in flight any more.
    *
-   * If a batch was never sent, its error names the cause of the delay: the last error of the oldest batch that was
-   * sent, or `heldUpBy` if there is none.
+   * If a batch was never sent, its error includes the cause of the delay. That cause is the last error of the oldest
+   * batch in `#sent`, or `heldUpBy` if `#sent` is empty.
    */
   expire(nowMs: number, heldUpBy?: TaskdError): Failure<T>[] {
     const before = nowMs - this.#options.deliveryTimeoutMs;
@@ -387,7 +391,7 @@ export class SendQueue<T> {
     this.#sent = [];
     this.#ready = [...again, ...this.#ready];
     this.#settledMs = nowMs;
-    // The id may be from another data folder, and then it stays unknown in every epoch. So get a new one.
+    // Request a new producer id. If the old id came from a different data folder, a new epoch would not help.
     if (this.#resetting?.code === ErrorCode.UNKNOWN_PRODUCER) this.#producerId = 0;
     else this.#raiseEpoch();
     this.#resetting = undefined;

@@ -58,7 +58,7 @@ type JsonObject<T> = {
  */
 export type ResultValue<R> = IsAny<R> extends true ? unknown : R extends Uint8Array ? unknown : Json<R>;
 
-/** The type of the value of a run of processor `P`; `unknown` if the processor is not known. */
+/** The result type for runs of processor `P`; `unknown` if the processor is not known. */
 export type ValueOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] extends [never]
   ? unknown
   : ResultValue<T[P]['result']>;

@@ -70,9 +70,9 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks a topic up by name. If it does not exist, the broker creates it or, depending on its configuration, the call
-   * rejects with NOT_FOUND. `verb` is what the caller will do with the topic. If the caller's token doesn't allow this,
-   * the call rejects with FORBIDDEN.
+   * Looks a topic up by name. If the topic does not exist, the broker creates it when auto-creation is on; otherwise
+   * the call rejects with NOT_FOUND. `verb` is what the caller will do with the topic. If the caller's token doesn't
+   * allow this, the call rejects with FORBIDDEN.
    */
   async named(
     name: string,
@@ -128,7 +128,7 @@ export class TopicDirectory {
     const metadata = this.#byId.get(topicId);
     if (metadata === undefined) return;
     this.#byId.delete(topicId);
-    // Otherwise `locate` would conclude that the last answer didn't contain the topic.
+    // Drop the timestamp too, or `locate` would report NOT_FOUND without a new lookup.
     this.#answeredMs.delete(topicId);
     if (this.#byName.get(metadata.name) === metadata) this.#byName.delete(metadata.name);
   }
@@ -157,9 +157,8 @@ export class TopicDirectory {
   }
 
   /**
-   * Asks the brokers one after another until one answers. If none answers, it pauses and starts again. At the deadline
-   * it rejects with the last error. It rejects immediately if the error is permanent. Use it only for methods that may
-   * be repeated.
+   * Tries each broker in turn until one answers, with backoff between rounds. Rejects with the last error at the
+   * deadline, or immediately on a permanent error. The method must be safe to retry.
    */
   async ask<Q, A, QIn, AIn>(
     method: Method<Q, A, QIn, AIn>,
@@ -227,7 +226,7 @@ export class TopicDirectory {
         isComplete = topicIds.every((id) => found.get(id)?.leaders.includes(undefined) === false);
         for (const listener of [...this.#listeners]) listener();
       } catch (error) {
-        // Move these topics to the end, so that the next request begins with others.
+        // Move these topics to the end, so that the next request starts with different topics.
         for (const id of topicIds) if (this.#missing.delete(id)) this.#missing.add(id);
         this.#runtime.logger.debug({ error, topics: topicIds.length }, 'a topic lookup failed');
       }

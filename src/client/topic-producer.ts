@@ -56,9 +56,9 @@ const pendingBytesMax = 16 * 1024 * 1024;
 /** Maximum number of cached topics. When it is reached, the oldest entry is removed. */
 const targetsMax = 8_192;
 const closeWaitMs = 5_000;
-/** Smaller changes of the broker's clock are not the reason for a refused delay. */
+/** A rejected delayed record is retried only if the broker's clock has jumped by at least this much. */
 const clockChangeMs = 1_000;
-/** A topic in use is looked up again after this time, because it may have got more partitions. */
+/** A topic in use is looked up again after this time, because it may have gained partitions. */
 const recheckMs = 60_000;
 
 /**
@@ -114,7 +114,7 @@ export class TopicProducer {
       const delay = isDelayed(record) ? record : undefined;
       if (delay !== undefined) {
         deliverAtOf(delay, topics.clock.delayFrom(since));
-        // The lookup of the topic also tells what the broker's clock shows now.
+        // Force a topic lookup, because the response includes the broker's current time.
         if (topics.clock.isDoubtful) topics.forgetNamed(topic);
       }
       const wanted = { made, partition: record.partition, delay, since };
@@ -145,7 +145,7 @@ export class TopicProducer {
     const error = failed.reason as TaskdError;
     const stored = outcomes.filter(({ status }) => status === 'fulfilled').length;
     if (stored === 0 || error.code === ErrorCode.OUTCOME_UNKNOWN) throw error;
-    const message = `${stored} of ${records.length} records were stored, the others not: ${error.message}`;
+    const message = `${stored} of ${records.length} records were stored, but the rest failed: ${error.message}`;
     throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { cause: error });
   }
 
@@ -239,7 +239,7 @@ export class TopicProducer {
     const { topicId } = target.metadata;
     let metadata = topics.known(topicId);
     if (metadata !== undefined && partition !== undefined && partition >= metadata.partitions) {
-      // The topic may have got more partitions since the last lookup.
+      // The topic may have gained partitions since the last lookup.
       topics.forget(topicId);
       metadata = undefined;
     }
@@ -264,8 +264,8 @@ export class TopicProducer {
   }
 
   /**
-   * Stores a record in a delay level. If the broker refuses the level, its clock may have been changed just now. In that
-   * case, asks for its time and sends the record again.
+   * Stores a record in a delay level. The broker may reject the level because its clock has just jumped. After a
+   * rejection, this method fetches the broker's time and retries once if the clock did jump.
    */
   async #delay(
     target: { readonly topicId: number; readonly partition: number },

@@ -111,7 +111,7 @@ export class Topics {
   }
 
   /**
-   * Takes effect immediately, also for existing records. Rejects with NOT_FOUND, INVALID, or FORBIDDEN for taskd's own
+   * Takes effect immediately, even for existing records. Rejects with NOT_FOUND, INVALID, or FORBIDDEN for taskd's own
    * topics.
    */
   async alter(name: string, change: TopicChange): Promise<TopicInfo> {
@@ -145,7 +145,7 @@ export class Topics {
  */
 function check(config: TopicConfig, partitions: number | undefined): void {
   if (partitions !== undefined && !(Number.isSafeInteger(partitions) && partitions >= 1 && partitions < 2 ** 32)) {
-    throw new TaskdError(ErrorCode.INVALID, `a topic has at least 1 partition, not ${shown(partitions)}`);
+    throw new TaskdError(ErrorCode.INVALID, `a topic must have at least 1 partition, not ${shown(partitions)}`);
   }
   const problem = topicConfigProblem(config, 1);
   if (problem !== undefined) throw new TaskdError(ErrorCode.INVALID, problem);

@@ -11,9 +11,9 @@ const batchesPerTurn = 64;
 const checkMs = 1_000;
 
 /**
- * A `TaskLog` that keeps its batches in memory, for tests and for trying out a shard without a disk. Its records exist
- * as long as this object, even if the shard that appended them is gone. Appended records become readable at the end of
- * the turn, in the order of the calls.
+ * A `TaskLog` that keeps its batches in memory, for tests and for trying out a shard without a disk. Its records live
+ * as long as this object does, even if the shard that appended them is gone. Appended records become readable at the
+ * end of the turn, in the order of the calls.
  */
 export class MemoryTaskLog implements TaskLog {
   readonly #clock: Clock;

@@ -14,8 +14,9 @@ export interface CommittedBatch {
 export interface LogReader {
   batch(batch: CommittedBatch): void;
   /**
-   * A check of the log's end is complete. It began at `beganMs` on the monotonic clock, and all records that were
-   * committed before that time have been passed to `batch`. Called at least every second while the log can be reached.
+   * Called when the reader has caught up with the end of the log. The check for new records began at `beganMs` on the
+   * monotonic clock, and all records that were committed before that time have been passed to `batch`. Called at least
+   * every second while the log can be reached.
    */
   caughtUp(nextOffset: number, beganMs: number): void;
   /**
@@ -24,7 +25,7 @@ export interface LogReader {
    */
   lost(logStart: number, error: TaskdError): void;
   /**
-   * A check of the log failed, and is repeated until it succeeds. After STORAGE_FAILED, it can't succeed until an
+   * A check of the log failed, and will be retried until it succeeds. After STORAGE_FAILED, it can't succeed until an
    * operator has repaired the log. May be called repeatedly.
    */
   trouble?(error: TaskdError): void;
@@ -37,9 +38,9 @@ export interface LogSubscription {
 }
 
 /**
- * A coordinator's access to the log of one partition. One implementation is for a broker in the same process, one for a
- * broker in another process, and one keeps its records in memory, for tests. All implementations must pass the
- * conformance suite in test/conformance/task-log.ts.
+ * A coordinator's access to the log of one partition. There are three implementations: for a broker in the same
+ * process, for a remote broker, and an in-memory log for tests. All implementations must pass the conformance suite in
+ * test/conformance/task-log.ts.
  */
 export interface TaskLog {
   /**

@@ -8,9 +8,9 @@ import { candidatesOf } from './instance-candidate.js';
 import { RoundRobinPicker } from './pickers/round-robin-picker.js';
 
 /**
- * Decides in which order to ask the instances of one of taskd's own services, for requests that any instance can
- * answer. Each request begins with a different instance (weighted round robin), so that a client spreads its requests.
- * Instances that failed recently are asked last.
+ * Orders the instances of a taskd service for requests that any instance can answer. Each request begins with a
+ * different instance (weighted round robin), so that a client spreads its requests. Instances that failed recently are
+ * asked last.
  */
 export class AskOrder {
   readonly #balancer: Balancer;
@@ -37,8 +37,8 @@ export class AskOrder {
   }
 
   /**
-   * Reports that the instance at this address answered, or failed with `error`. Only a missing answer counts against
-   * the instance, not an error that it returned.
+   * Reports that the instance at this address answered, or failed with `error`. Only connection failures and timeouts
+   * count against the instance; error responses don't.
    */
   report(address: Address, error?: unknown): void {
     const id = this.#ids.get(formatAddress(address));

@@ -9,8 +9,8 @@ export interface BalancerOptions {
   readonly slowStart?: Partial<SlowStartOptions>;
   readonly outliers?: Partial<OutlierOptions>;
   /**
-   * If the share of healthy candidates is smaller than this, unhealthy ones are tried, and used if they answer. Default
-   * 0.5; 0 turns this off.
+   * Panic threshold. If the fraction of healthy candidates falls below it, unhealthy candidates are probed, and used if
+   * they answer. Default 0.5; 0 turns this off.
    */
   readonly panicBelow?: number;
 }
@@ -19,11 +19,11 @@ const panicBelowDefault = 0.5;
 /** During slow start, a weight rises in this many steps. Each step needs a new list for the picker. */
 const slowStartSteps = 32;
 /**
- * During a panic, about one of this many picks goes to an unhealthy candidate that hasn't answered yet. In long lists,
- * several of them are tried at the same time: one for each `picksPerTrial` candidates that are in use.
+ * During a panic, about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy candidate that hasn't
+ * answered yet. Long lists allow concurrent trials, one per `picksPerTrial` candidates in use.
  */
 const picksPerTrial = 10;
-/** Maximum delay until an answer changes the picker's list, for each candidate in the list. */
+/** During a panic, rebuilding the picker's list after a call result is deferred by up to this long per candidate. */
 const answerDelayMs = 0.1;
 /** After this time, an unhealthy candidate that didn't answer is tried again. */
 const trialAgainMs = 30_000;
@@ -35,12 +35,12 @@ interface CandidateEntry {
   listedMs: number;
   /** Number of the last list that contained the candidate. */
   listNumber: number;
-  /** True if the candidate is suspect or ejected. The other fields matter only then. */
+  /** True if the candidate is suspect or ejected. The fields below apply only to unhealthy candidates. */
   isUnhealthy: boolean;
   /** True if its last call since the panic began has succeeded. */
   hasAnswered: boolean;
   triedMs: number;
-  /** True if the candidate is in the picker's list only to find out whether it answers, and wasn't picked yet. */
+  /** True if the candidate has been enabled for a trial but not picked yet. */
   isOnTrial: boolean;
 }
 
@@ -84,7 +84,7 @@ export class Balancer implements Picker {
   /** Candidates that are not disabled. */
   #enabledCount = 0;
   #isPanicking = false;
-  /** True if no candidate is healthy or has answered during the panic. Then all unhealthy ones are used. */
+  /** True if no candidate is healthy or has answered during the panic. All unhealthy candidates are then used. */
   #isLastResort = false;
   /** Number of picks until unhealthy candidates are tried. */
   #picksToTrial = picksPerTrial;
@@ -157,7 +157,7 @@ export class Balancer implements Picker {
       entry.isOnTrial = false;
       entry.triedMs = this.#clock.monotonicMs();
       this.#trials--;
-      // In a long list, each change is expensive. So begin the next trials only when half of these have begun.
+      // Rebuilding a long list is expensive, so schedule new trials only once half of the current trials have started.
       if (this.#trials * 2 > this.#trialsMax) return;
       this.#picksToTrial = picksPerTrial;
     } else if (this.#picksToTrial === 0 || --this.#picksToTrial > 0) return;
@@ -174,7 +174,7 @@ export class Balancer implements Picker {
     if (!isOk) return;
     this.#outliers.readmit(id, nowMs);
     if (!this.#isLastResort) return;
-    // Until now, all candidates failed. So the reason was probably not the candidates.
+    // Every candidate was failing until now, so the fault was probably elsewhere. Readmit them all.
     this.#isLastResort = false;
     for (const [each, other] of this.#entries) {
       this.#outliers.readmit(each, nowMs);
@@ -278,7 +278,9 @@ export class Balancer implements Picker {
   }
 }
 
-/** Adds the missing numbers. Throws INVALID for an unknown option, and for a value that is not a number. */
+/**
+ * Fills in defaults for omitted options. Throws INVALID for an unknown option, and for a value that is not a number.
+ */
 function withDefaults<O extends { readonly [K in keyof O]: number }>(
   given: { readonly [K in keyof O]?: O[K] | undefined } = {},
   what: string,

@@ -11,7 +11,7 @@ const writeMs = 5_000;
 /** Enough for about 100,000 instances. A larger file is not written. */
 const bytesMax = 64 * 1024 * 1024;
 
-/** Throws INVALID if this isn't the absolute path of a file. */
+/** Throws INVALID if `path` isn't the absolute path of a file. */
 export function checkCachePath(path: string): void {
   if (typeof path === 'string' && path.startsWith('/') && !path.endsWith('/') && !path.includes('\0')) return;
   throw new TaskdError(

@@ -10,7 +10,7 @@ import { targetKey, type WatchTarget } from './watch-target.js';
 
 const magic = 0x544b_4431;
 const headBytes = 8;
-/** Maximum number of lists. If there are more, the list that changed longest ago is dropped. */
+/** Maximum number of lists. Beyond this limit, the least recently updated list is evicted. */
 export const cachedListsMax = 1_000;
 
 interface CachedList {
@@ -36,7 +36,7 @@ export class CachedLists {
     }
   }
 
-  /** Adds lists from an earlier process. If there is already a list for the same target, it is newer, so it stays. */
+  /** Adds lists from an earlier process. Existing lists take precedence, because they are newer. */
   addOlder(older: CachedLists): void {
     const newer = [...this.#lists.values()];
     this.#lists.clear();

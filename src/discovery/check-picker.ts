@@ -23,7 +23,7 @@ export interface PickerTraits {
   readonly picksById?: boolean;
 }
 
-/** A clock whose time the checks set. Its timers never fire, because pickers don't need any. */
+/** A fake clock that the checks advance manually. Its timers never fire, because pickers don't need any. */
 class CheckClock implements Clock {
   ms = 0;
 
@@ -83,7 +83,7 @@ class Trial {
     this.#call(`done("${id}")`, () => this.#picker.done?.(id, { latencyMs, isOk }));
   }
 
-  /** A call that succeeds. Returns the id of the picked candidate. */
+  /** Simulates a successful call. Returns the id of the picked candidate. */
   call(key: string | undefined, list: readonly Candidate[]): string {
     const picked = this.pick(key, list);
     this.clock.ms += 5;
@@ -224,7 +224,7 @@ const checkKeys: Rule = (make, traits) => {
   const list = Array.from({ length: 50 }, (_, i) => candidate(`c${i}`));
   const before = new Map(Array.from({ length: 200 }, (_, i) => [`key ${i}`, trial.call(`key ${i}`, list)]));
   const again = list.map((each) => ({ ...each }));
-  // Use the keys in another order. Otherwise a round robin could repeat its picks by chance.
+  // Use the keys in reverse order. Otherwise a round robin could repeat its picks by chance.
   for (const [key, id] of [...before].reverse()) {
     const now = trial.call(key, again);
     if (now !== id) trial.fail(`"${key}" went to ${id}, then to ${now}, although nothing had changed`);

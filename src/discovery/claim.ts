@@ -11,27 +11,28 @@ export interface InstanceVersion {
 export type Supersession = 'stale' | 'again' | 'duplicate';
 
 /**
- * Maximum number of times in a minute that a claim raises its version above a reported one. If this isn't enough,
- * another live process must be using the same instance id.
+ * How many times per minute a claim may raise its version after being superseded. Beyond this limit, the claim assumes
+ * that another live process is using the same instance id.
  */
 const raisesMax = 3;
 const raiseWindowMs = 60_000;
 
-/** The versions that this process has used. All its claims share it. */
+/** The versions that this process has used. Shared by all of its claims. */
 export interface UsedVersions {
   /** The start time of the process in milliseconds, so it is higher after each restart. */
   incarnation: number;
   /**
-   * The last counter. It begins with a random number below 2^20. This distinguishes two processes that register the same
-   * id and started in the same millisecond. With equal versions, name servers couldn't tell these processes apart.
+   * The last counter value used. It starts at a random number below 2^20, to distinguish two processes that start in
+   * the same millisecond and register the same id. With equal versions, name servers couldn't tell these processes
+   * apart.
    */
   counter: number;
 }
 
 /**
- * Assigns the versions of one registration. Pure. Each version is higher than all earlier ones of this process. So after
- * a move to another connection or name server, the new registration replaces the old one without a gap. And a new
- * registration has a higher version than a late deregistration of the same instance.
+ * Assigns the versions of one registration. Pure. Each version is higher than all earlier ones of this process. So
+ * after a move to another connection or name server, the new registration replaces the old one without a gap. A delayed
+ * deregistration can't remove a newer registration of the same instance either.
  *
  *   IDLE ──nextVersion──▶ CLAIMED ──superseded──▶ IDLE (register again, above the version that was seen)
  *                                └──superseded more than 3 times a minute──▶ DUPLICATE
@@ -59,8 +60,8 @@ export class Claim {
   }
 
   /**
-   * Returns the version with which to deregister the instance. Later claims of this process begin above it, even if this
-   * claim had to raise its incarnation.
+   * Returns the version with which to deregister the instance. Later claims of this process use higher versions, even
+   * if this claim had to raise its incarnation.
    */
   lastVersion(): InstanceVersion {
     this.#used.incarnation = Math.max(this.#used.incarnation, this.#incarnation);

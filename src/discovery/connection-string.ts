@@ -1,11 +1,12 @@
 /**
- * The line that gives another machine access to a cluster:
+ * A connection string gives another machine access to a cluster:
  *
  *     taskd://TOKEN@host1:7400,host2:7400?ca=sha256:HASH
  *
- * HASH is the SHA-256 hash of the public key of the cluster's certificate authority. If the servers have certificates of
- * their operator, `ca` can also be the path of a PEM file with the authorities to trust, or `system`, which is the same
- * as no `ca`: then the authority must be one that Node.js trusts. In both cases, the certificate must name the host.
+ * HASH is the SHA-256 hash of the public key of the cluster's certificate authority. If the operator supplies the
+ * server certificates, `ca` can instead be the path of a PEM file with the authorities to trust, or `system` for the
+ * authorities that Node.js trusts. Omitting `ca` means `system`. With a file or `system`, the certificate must match
+ * the host name.
  */
 import { withoutTokens } from '../base/secrets.js';
 import type { Credentials } from '../runtime/net.js';
@@ -29,10 +30,7 @@ export function isConnectionString(text: string): boolean {
   return text.trimStart().toLowerCase().startsWith(scheme);
 }
 
-/**
- * Returns what is wrong with a text that was meant as a connection string but doesn't begin like one. Returns undefined
- * for any other text.
- */
+/** Explains the mistake if `text` looks like a badly copied connection string. Otherwise returns undefined. */
 export function copyProblem(text: string): string | undefined {
   if (/^\s*(?:export\s+|set\s+|\$env:)?TASKD_\w+\s*=/i.test(text)) {
     return 'it is the whole line that taskd printed: use only the part between the quotes, which begins with taskd://';
@@ -68,7 +66,7 @@ export function parseConnectionString(text: string): ClusterEntry | string {
   if (authority !== undefined && more.length === 0) {
     return { servers, credentials: { token, authority: authority.toLowerCase() } };
   }
-  // The paths of files have a dot or a slash in them, so that a hash without its beginning is not taken for one.
+  // Require a dot or a slash, so that a hash without its `sha256:` prefix is not mistaken for a file path.
   const [, file] = /^ca=((?!sha256:).*[./\\].*)$/i.exec([query, ...more].join('?')) ?? [];
   if (file !== undefined) return { servers, credentials: { token, authority: file } };
   return 'after the ? there must be ca=sha256: and 64 hexadecimal digits, ca=FILE or ca=system: was the end cut off?';

@@ -43,8 +43,8 @@ export interface DiscoveryOptions {
   /** The zone in which this program runs. The picker `zone-first` prefers instances in the same zone. */
   readonly zone?: string;
   /**
-   * Absolute path of a file for the latest lists of watched services. With this file, the program can start while no
-   * name server answers. Each process needs its own file. Default: no file.
+   * Absolute path of a file for the latest lists of watched services. With this file, the program can start even if no
+   * name server is reachable. Each process needs its own file. Default: no file.
    */
   readonly cachePath?: string;
   /**

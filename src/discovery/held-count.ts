@@ -1,6 +1,5 @@
 /**
- * Minimum time between two connections that are closed because of a wrong number. The comparison itself may be wrong,
- * and must not close connections again and again.
+ * Minimum interval between reconnects caused by a count mismatch, so that false positives can't cause a reconnect loop.
  */
 const againMs = 30_000;
 
@@ -13,15 +12,15 @@ export class HeldCount {
   #changedMs = Number.NEGATIVE_INFINITY;
   #foundMs = Number.NEGATIVE_INFINITY;
 
-  /** Call this when a request is sent that may change the number. Updates of registered instances don't. */
+  /** Call this when sending a request that may change the instance count. Updates don't change the count. */
   changed(nowMs: number): void {
     this.#changedMs = nowMs;
   }
 
   /**
-   * Compares the number of instances in the answer to a heartbeat (`held`) with the expected one. Returns true if the
-   * connection must be closed, so that everything is registered again. A name server handles requests in order. So the
-   * numbers must be equal if all requests were sent before the heartbeat and are answered.
+   * Compares the instance count in a heartbeat response (`held`) with `expected`. Returns true if the caller must
+   * reconnect and register everything again. A name server handles requests in order, so the counts must match if all
+   * requests were sent before the heartbeat and have been answered.
    */
   isWrong(held: number, expected: number, beatSentMs: number, nowMs: number): boolean {
     if (held === expected || beatSentMs <= this.#changedMs || nowMs - this.#foundMs < againMs) return false;

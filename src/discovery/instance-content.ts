@@ -55,8 +55,8 @@ export class InstanceContent {
   }
 
   /**
-   * Call this when a name server has refused the last request permanently. Returns false if the request contained no
-   * updates of accepted content. Then the instance itself is refused.
+   * Call this when a name server has refused the last request permanently. Rolls back the updates in that request.
+   * Returns false if there is nothing to roll back, which means that the registration itself was refused.
    */
   refused(error: Error): boolean {
     const accepted = this.#accepted;
@@ -87,7 +87,7 @@ function changed(before: InstanceFields, changes: InstanceChanges): InstanceFiel
 /**
  * Returns a checked copy of the instance, with all defaults. Programs in plain JavaScript may give numbers as text (a
  * port from the environment) and text as numbers (a version in the metadata). Their meaning is clear, so they are
- * converted. Throws INVALID for everything else that a name server would not get as it was given.
+ * converted. Throws INVALID for any other value that would not reach the name server unchanged.
  */
 function fieldsOf(given: NewInstance): InstanceFields {
   const instance = {
@@ -110,7 +110,7 @@ function fieldsOf(given: NewInstance): InstanceFields {
 
 function textOf(value: unknown, what: string): string {
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
-  if (typeof value !== 'string') throw invalid(`${what} is ${shown(value)}: give a text`);
+  if (typeof value !== 'string') throw invalid(`${what} is ${shown(value)}: give a string`);
   if (/\p{Cs}/u.test(value)) throw invalid(`${what} has half a character (a lone surrogate): it was cut`);
   return value;
 }
@@ -129,7 +129,7 @@ function listOf<T>(value: Iterable<T>, what: string): readonly T[] {
 
 function textsOf(value: Readonly<Record<string, unknown>>): Record<string, string> {
   if (typeof value !== 'object' || Symbol.iterator in value) {
-    throw invalid(`metadata is ${shown(value)}: give an object with texts, such as { version: '2.3' }`);
+    throw invalid(`metadata is ${shown(value)}: give an object with string values, such as { version: '2.3' }`);
   }
   return Object.fromEntries(
     Object.entries(value).map(([key, each]) => [textOf(key, 'a key in metadata'), textOf(each, `metadata.${key}`)]),

@@ -28,7 +28,7 @@ export interface NewInstance {
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
-/** An instance as the registry reports it. Immutable: a change makes another object. */
+/** An instance as the registry reports it. Immutable: a change creates a new object. */
 export interface Instance {
   readonly namespace: string;
   readonly group: string;

@@ -1,5 +1,5 @@
 /**
- * The session with a name server. Decides which name server this process uses, and when it changes to another one.
+ * The session with a name server. Decides which name server this process uses, and when to switch servers.
  *
  *   WAITING ──random wait──▶ TRYING ──the server answers a beat──▶ UP
  *   TRYING ──no answer within 1 s, or NOT_READY──▶ WAITING for the next server
@@ -25,7 +25,7 @@ import { beat, listNodes } from '../wire/methods.js';
 import { firstWaitMs, ServerOrder } from './server-order.js';
 
 export const beatMs = 3_000;
-/** The session ends if the name server sends nothing during this many beats. */
+/** The session ends if the name server sends nothing for this many beats. */
 const unansweredMax = 2;
 /**
  * Time limit for connecting to a name server, and then for its first answer. A live name server needs only
@@ -35,7 +35,7 @@ const tryMs = 1_000;
 
 /** The callbacks of a session. None of them is called in the session's constructor. */
 export interface SessionListener {
-  /** A name server answers over this connection, which can be used until `down`. */
+  /** A session is established. `connection` can be used until `down` is called. */
   up(connection: OwnConnection): void;
   /** The session has ended. The client is looking for another name server. */
   down(): void;
@@ -55,7 +55,7 @@ export class NameServerSession {
   readonly #listener: SessionListener;
   readonly #order: ServerOrder;
   #connection: OwnConnection | undefined;
-  /** Number of the name server to which `#connection` leads. */
+  /** Index in `#servers` of the current name server. */
   #server = 0;
   #next: { readonly server: number; readonly atMs: number; readonly timer: Timer } | undefined;
   #beatTimer: Timer | undefined;

@@ -45,8 +45,8 @@ export function parseServers(servers: Servers | undefined): ClusterEntry {
 }
 
 /**
- * Like `parseServers`, but only for text. `where` names the source of the text at the start of an error message. Throws
- * INVALID if the text is invalid.
+ * Like `parseServers`, but only for text. `where` is a prefix for error messages that identifies the source of the
+ * text. Throws INVALID if the text is invalid.
  */
 export function parseServerText(text: string, where: string): ClusterEntry {
   if (!isConnectionString(text)) return { servers: textAddresses(text, where), credentials: undefined };

@@ -6,15 +6,15 @@ export interface OutlierOptions {
   /** Maximum length of an ejection in milliseconds. Default 300,000. */
   readonly ejectionMsMax: number;
   /**
-   * Maximum share of the candidates that are ejected at the same time. One candidate may always be ejected. Beyond this
-   * share, a candidate is ejected only after four times as many failed calls. Default 0.1.
+   * Maximum share of the candidates that are ejected at the same time. One candidate may always be ejected. Once this
+   * share is reached, further ejections require 4 × `errorsInRow` consecutive failures. Default 0.1.
    */
   readonly shareMax: number;
 }
 
 /**
- * Beyond the maximum share, this many times as many errors eject a candidate. An overloaded candidate answers some calls,
- * so it doesn't get there. A dead one does.
+ * Once `shareMax` is reached, the error threshold is multiplied by this factor. A dead candidate still reaches the
+ * higher threshold, but an overloaded candidate doesn't, because some of its calls succeed.
  */
 const patience = 4;
 
@@ -40,9 +40,9 @@ interface History {
  *
  *   IN ──5 errors in a row──▶ OUT ──30 s × number of ejections, at most 300 s──▶ IN, without errors
  *
- * If a tenth of the candidates are OUT, and at least one, a further candidate needs 20 errors in a row. Results that
- * arrive while a candidate is OUT are ignored.
- * For every 30 s that a candidate is IN, its number of ejections decreases by one. (In Envoy, this takes 10 s.)
+ * Once a tenth of the candidates (at least one) are OUT, ejecting another takes 20 errors in a row. Results that arrive
+ * while a candidate is OUT are ignored. For every 30 s that a candidate is IN, its number of ejections decreases by
+ * one. (In Envoy, this takes 10 s.)
  */
 export class Outliers {
   readonly #options: OutlierOptions;
@@ -79,12 +79,12 @@ export class Outliers {
     return nextMs;
   }
 
-  /** Ends the ejections whose time is over. */
+  /** Readmits candidates whose ejection has expired. */
   advance(nowMs: number): void {
     for (const id of this.#ejected) if (this.#histories.get(id)!.untilMs <= nowMs) this.readmit(id, nowMs);
   }
 
-  /** Ends an ejection. Its time need not be over. */
+  /** Readmits a candidate, even if its ejection has not expired yet. */
   readmit(id: string, nowMs: number): void {
     const history = this.#histories.get(id);
     if (history?.isEjected !== true) return;
@@ -95,7 +95,7 @@ export class Outliers {
   }
 
   /**
-   * Notes the result of a call. `count` is the number of all candidates. Returns true if this result ejects the
+   * Notes the result of a call. `count` is the total number of candidates. Returns true if this result ejects the
    * candidate.
    */
   record(id: string, isOk: boolean, nowMs: number, count: number): boolean {

@@ -35,7 +35,7 @@ export interface Picker {
   pickAll?<C extends Candidate>(key: string | undefined, candidates: readonly C[]): readonly C[];
   /**
    * Reports that the call to a picked candidate has ended. Call it at most once for each pick. Strategies that count
-   * calls in flight need exactly one call for each pick. Ids of candidates that are not listed any more are ignored.
+   * calls in flight need exactly one `done` per pick. Ids of candidates that are not listed any more are ignored.
    */
   done?(id: string, outcome: PickOutcome): void;
 }

@@ -5,7 +5,7 @@ import { describeError } from './failure.js';
 import type { OpenPartition, TopicPartition } from './open-partition.js';
 import { within } from './waiting.js';
 
-/** Calls the callbacks of a consumer's options. Their errors are reported and have no other effect. */
+/** Invokes the callbacks passed in a consumer's options. Their errors are reported and have no other effect. */
 export class Callbacks {
   readonly #runtime: Runtime;
   readonly #settings: ConsumerSettings;
@@ -25,8 +25,8 @@ export class Callbacks {
   }
 
   /**
-   * Calls `onAssigned`, and waits for it for at most `releaseTimeoutMs`. So a callback that never resolves does not
-   * block its partitions.
+   * Calls `onAssigned` and waits up to `releaseTimeoutMs`, so that a callback that never resolves can't block its
+   * partitions.
    */
   async assigned(partitions: readonly OpenPartition[]): Promise<void> {
     const { clock } = this.#runtime;

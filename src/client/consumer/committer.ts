@@ -1,6 +1,6 @@
 /**
- * Commits the progress of partitions. Only one request is sent at a time, for all partitions that have advanced. A
- * commit that is called in the meantime waits for the next request, which includes all progress until then.
+ * Commits the progress of partitions. At most one request is in flight, covering all partitions that have advanced.
+ * Calls to `commit` in the meantime are coalesced into the next request.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { commitPartitionsMax } from '../../base/limits.js';
@@ -75,8 +75,8 @@ export class Committer {
       const { work } = partition;
       if (work === undefined || partition.isOver) continue;
       const offset = work.doneEnd;
-      // A commit without a note removes the stored note (see `crash-guard.ts`). So it is also needed when the offset is
-      // unchanged but no record remains to be handled.
+      // Committing without a note clears the stored note (see `crash-guard.ts`). Once no records are left to handle,
+      // commit to clear the note even if the offset is unchanged.
       const isNoteOver = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
       if (offset === partition.committedEnd && !isNoteOver) continue;
       moved.push({ partition, offset });

@@ -41,7 +41,7 @@ export type ConsumerState = 'new' | 'running' | 'closing' | 'closed';
 
 /** Time limit for one lookup of the partitions' offsets. */
 const positionsMs = 10_000;
-/** Pause before a failed lookup is repeated. */
+/** Delay before retrying a failed lookup. */
 const againMs = 500;
 /** Minimum time limit for leaving the group, and for a commit while a partition is released. */
 const commitLeastMs = 500;
@@ -61,7 +61,7 @@ export class ConsumerDriver {
   readonly #session: GroupSession<OpenPartition> | undefined;
   readonly #committer: Committer | undefined;
   readonly #crashGuard: CrashGuard | undefined;
-  /** By name of a retry topic: the topic whose records it holds. */
+  /** Maps the name of each retry topic to its source topic. */
   readonly #retryTopics = new Map<string, string>();
   readonly #from: StartPosition;
   /** Set if the consumer has no group. */
@@ -72,7 +72,7 @@ export class ConsumerDriver {
   #ended: { readonly resolve: () => void; readonly reject: (error: unknown) => void } | undefined;
   #failure: { readonly error: unknown } | undefined;
   #closing: Promise<void> | undefined;
-  /** Called once the member holds no more partitions, while it closes. */
+  /** Called during shutdown, once the member holds no more partitions. */
   #allGone: (() => void) | undefined;
 
   /** `producer` stores records in retry topics. It is closed with the consumer. */
@@ -204,7 +204,7 @@ export class ConsumerDriver {
   /** Resolves when the consumer has been closed; rejects if it failed. */
   run(call: (handling: Handling) => unknown): Promise<void> {
     if (this.#state !== 'new') {
-      return Promise.reject(new TaskdError(ErrorCode.CONFLICT, 'a consumer can run only once: make another one'));
+      return Promise.reject(new TaskdError(ErrorCode.CONFLICT, 'a consumer can run only once: create a new one'));
     }
     this.#state = 'running';
     this.#call = call;
@@ -247,7 +247,7 @@ export class ConsumerDriver {
 
   /**
    * Starts to consume newly assigned partitions. Partitions of known topics start together. If a topic is unknown, its
-   * lookup is repeated in the background.
+   * lookup is retried in the background.
    */
   async #take(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     const ids = [...new Set(holdings.map(({ topicId }) => topicId))];
@@ -260,7 +260,7 @@ export class ConsumerDriver {
   }
 
   /**
-   * Starts to consume partitions of one topic. Repeats the lookup of the topic until it succeeds, or until none of the
+   * Starts to consume partitions of one topic. Retries the topic lookup until it succeeds, or until none of the
    * partitions belongs to this member any more.
    */
   async #takeLater(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
@@ -330,7 +330,7 @@ export class ConsumerDriver {
     const limitMs = isClosing ? this.#settings.closeTimeoutMs : this.#settings.releaseTimeoutMs;
     if (partition !== undefined) {
       const { clock } = this.#network.runtime;
-      // The remaining time is for the last commits.
+      // Reserve the last part of the time limit for the final commits.
       const drainEndMs = clock.monotonicMs() + limitMs * 0.85;
       const endMs = clock.monotonicMs() + limitMs * 0.9;
       const drained = this.#consumption.drain(partition, limitMs, isClosing ? 'closing' : 'revoked');
@@ -354,7 +354,7 @@ export class ConsumerDriver {
     if (this.#core.heldCount === 0) this.#allGone?.();
   }
 
-  /** Commits the progress. Repeats a failed commit until `endMs`. */
+  /** Commits the progress. Retries a failed commit until `endMs`. */
   async #commitUntil(endMs: number, holding: Holding<OpenPartition>): Promise<void> {
     if (!this.#settings.autoCommit) return;
     const { clock } = this.#network.runtime;
@@ -383,8 +383,8 @@ export class ConsumerDriver {
   #refused(partition: OpenPartition, error: TaskdError): void {
     this.#callbacks.trouble(error, partition);
     const { holding } = partition;
-    // The log has lost its last records, but the partition still belongs to this member. The reader gets the same error
-    // and handles it as the option `outOfRange` says.
+    // The log has lost its tail, but this member still owns the partition, so keep it. The reader gets the same error
+    // and applies the `outOfRange` option.
     if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE) return;
     if (holding === undefined || holding.isGone) return;
     this.#core.refused(holding, this.#network.runtime.clock.monotonicMs());

@@ -53,7 +53,7 @@ export interface ConsumerOptions {
    * s.
    */
   readonly sessionTimeoutMs?: number;
-  /** When a partition moves to another member, its handlers have this time to finish. Default 60 s. */
+  /** When a partition moves to another member, its handlers have this long to finish. Default 60 s. */
   readonly releaseTimeoutMs?: number;
   /**
    * How many records are handled at the same time, within the limit `concurrency`:
@@ -75,8 +75,8 @@ export interface ConsumerOptions {
   /** Time between automatic commits. Default 1 s. */
   readonly commitIntervalMs?: number;
   /**
-   * Time limit for a handler, in milliseconds. After it the handler's signal is aborted. If the handler still runs 10
-   * seconds later, its record counts as failed. Default: no limit.
+   * Time limit for a handler, in milliseconds. When it expires, the handler's signal is aborted. If the handler is
+   * still running 10 seconds later, its record counts as failed. Default: no limit.
    */
   readonly handlerTimeoutMs?: number;
   /**
@@ -104,7 +104,7 @@ export interface ConsumerOptions {
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => unknown;
   /**
    * Called with partitions that this consumer has lost. Another member may be processing them already, beginning at the
-   * last committed offset. Without a group: their topic was deleted.
+   * last committed offset. Without a group, partitions are lost only when their topic is deleted.
    */
   readonly onLost?: (partitions: readonly TopicPartition[]) => unknown;
   /**
@@ -150,7 +150,7 @@ const consumerRemedies = { topic: "write topics: ['orders']", groupId: 'did you 
 
 type Callbacks = Pick<ConsumerOptions, 'onAssigned' | 'onRevoked' | 'onLost' | 'onDataLoss' | 'onTrouble'>;
 
-/** The options after checks, with defaults. */
+/** The validated options, with defaults applied. */
 export interface ConsumerSettings {
   readonly group: string;
   readonly topics: readonly string[];
@@ -182,7 +182,7 @@ const yearMs = 365 * dayMs;
 const topicsMax = 256;
 const concurrencyMax = 10_000;
 
-/** Throws INVALID for an invalid option, with the allowed values. */
+/** Throws INVALID for an invalid option. The message lists the allowed values. */
 export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   checkOptions(options, 'the consumer', consumerOptions, consumerRemedies);
   const { group = '', topics, stopAtEnd = false, retry, instanceId = '' } = options;

@@ -8,7 +8,7 @@ export type RecordHeaders = Readonly<Record<string, Buffer>>;
 export class ConsumerRecord {
   /**
    * The topic in which the record was first stored. When a record is delivered again, `topic`, `partition` and `offset`
-   * still name the original record, not its copy in the retry topic.
+   * still refer to the original record, not its copy in the retry topic.
    */
   readonly topic: string;
   readonly partition: number;
@@ -47,7 +47,7 @@ export class ConsumerRecord {
     this.#rawHeaders = fields.headers;
   }
 
-  /** Headers by name. If a name occurs several times, the last value counts. */
+  /** Headers by name. If a name occurs several times, the last value wins. */
   get headers(): RecordHeaders {
     if (this.#headers === undefined) {
       const headers: Record<string, Buffer> = Object.create(null) as Record<string, Buffer>;

@@ -18,7 +18,7 @@ export interface ConsumerStats {
   readonly state: ConsumerState;
   /** Number of running handlers. */
   readonly running: number;
-  /** How long the oldest running handler has been running. If this only grows, the handler is stuck. */
+  /** How long the oldest running handler has been running. If this keeps growing, the handler is stuck. */
   readonly oldestHandlerMs: number;
   /** Bytes of records in memory. */
   readonly bufferedBytes: number;
@@ -26,7 +26,7 @@ export interface ConsumerStats {
   readonly handled: number;
   /** Number of failed attempts. */
   readonly failed: number;
-  /** How often the log had no record at the next offset, so that the consumer continued at another one. */
+  /** Number of times the consumer reset its position because the next offset was out of range. */
   readonly resets: number;
   readonly partitions: readonly PartitionStats[];
 }
@@ -49,8 +49,8 @@ export interface PartitionOffset extends TopicPartition {
 /**
  * Consumes topics, as a member of a group or alone. Each record is delivered at least once: its offset is committed
  * only after its handler has returned, or after the record was copied to a retry topic. After a crash, records that
- * were processed since the last commit are delivered again. Call one of `run`, `runBatch` and `records`, and only once.
- * `close` ends the consumer.
+ * were processed since the last commit are delivered again. Start the consumer with a single call to `run`, `runBatch`
+ * or `records`. `close` ends the consumer.
  */
 export class Consumer {
   readonly #network: BrokerNetwork;
@@ -60,7 +60,8 @@ export class Consumer {
   #isClosed = false;
 
   /**
-   * Throws INVALID for an invalid option, with the allowed values. `ended` is called once the consumer has ended.
+   * Throws INVALID for an invalid option. The message lists the allowed values. `ended` is called once the consumer has
+   * ended.
    * @internal
    */
   constructor(network: BrokerNetwork, options: ConsumerOptions, ended: (consumer: Consumer) => void = () => {}) {
@@ -148,7 +149,7 @@ export class Consumer {
 
   /**
    * Starts no more handlers for these partitions until `resume` is called. Without `partitions`, pauses the whole
-   * consumer. Running handlers continue. The pause of a single partition ends when the partition is revoked.
+   * consumer. Running handlers continue. An individually paused partition loses its paused state when it is revoked.
    */
   pause(partitions?: readonly TopicPartition[]): void {
     this.#pause(partitions, true);
@@ -209,8 +210,8 @@ export class Consumer {
   }
 
   /**
-   * If `caller` is a running handler of this consumer, returns a promise. It resolves once all handlers that still run
-   * are waiting for `close`. For any other `caller`, returns undefined.
+   * If `caller` is a running handler of this consumer, returns a promise that resolves once all remaining handlers are
+   * waiting for `close`. For any other `caller`, returns undefined.
    * @internal
    */
   othersEnd(caller: object | undefined): Promise<void> | undefined {
@@ -221,7 +222,7 @@ export class Consumer {
   #run(batches: boolean, call: (handling: Handling) => unknown): Promise<void> {
     if (this.#driver !== undefined || this.#isClosed) {
       const message = this.#isClosed ? 'the consumer is closed' : 'a consumer can run only once';
-      return Promise.reject(new TaskdError(ErrorCode.CONFLICT, `${message}: make another one`));
+      return Promise.reject(new TaskdError(ErrorCode.CONFLICT, `${message}: create a new one`));
     }
     const producer = this.#settings.hasRetries ? new TopicProducer(this.#network) : undefined;
     this.#driver = new ConsumerDriver(this.#network, this.#settings, producer, batches);

@@ -7,9 +7,9 @@
  * ```
  *   (no note) ── taken ──► "began 1" ── process ended, taken again ──► "began 2" ── again ──► examined
  * ```
- * An examined partition is handled record by record, while the consumer handles nothing else. Before each record, the
- * note "alone N" is committed; N counts the attempts with this record. After `aloneMax` crashes, the record becomes a
- * dead letter.
+ * While a partition is being examined, the consumer handles its records one at a time and pauses all other partitions.
+ * Before each record, the note "alone N" is committed; N counts the attempts with this record. After `aloneMax`
+ * crashes, the record becomes a dead letter.
  */
 import type { Clock } from '../../runtime/clock.js';
 import type { Committer } from './committer.js';
@@ -58,7 +58,10 @@ export class CrashGuard {
     if (notes.length > 0) await this.#committer.commitExactly(notes, deadlineMs);
   }
 
-  /** Examines the partition if its note says so. Call it when the partition is open, before records are added. */
+  /**
+   * Examines the partition if its note indicates repeated crashes. Call it when the partition is open, before records
+   * are added.
+   */
   opened({ partition, note }: Taken): void {
     const { began, alone } = parse(note);
     if (began < beganMax && alone === 0) return;
@@ -94,8 +97,8 @@ export class CrashGuard {
       }
       while (!isOver() && work.runningCount > 0) await elapse(this.#clock, lookMs);
       if (work.runningCount > 0) {
-        // This record takes long, so let the other partitions continue. If one of their records crashes the process,
-        // this record must not be blamed. So replace the note "alone".
+        // This record is slow, so let the other partitions resume. Replace the "alone" note first, so that this record
+        // isn't blamed if a different record crashes the process.
         const note = `began ${beganMax}`;
         await this.#committer.commitExactly([{ partition, offset: work.doneEnd, note }], examinationMs);
         return;

@@ -2,8 +2,8 @@ import { describeThrown } from '../../base/thrown.js';
 
 /**
  * The history of a failed record: where it was first stored, and its errors. Its copies in retry and dead-letter topics
- * carry this history as JSON, in the header `taskd.failure`. It is a single header, so that the record may have 63
- * others.
+ * carry this history as JSON, in the header `taskd.failure`. Using a single header leaves 63 for the record's own
+ * headers.
  */
 export const failureHeader = 'taskd.failure';
 
@@ -28,7 +28,7 @@ export interface Failure {
   readonly isValueLeftOut?: true;
 }
 
-/** Maximum number of characters that are kept of an error's text. */
+/** Error messages are truncated to this many characters. */
 const errorLengthMax = 500;
 
 /** The history after another failed attempt. `before` is the record's history so far. */

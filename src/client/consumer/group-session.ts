@@ -55,7 +55,7 @@ const backoffMaxMs = 2_000;
 const leaveMs = 3_000;
 /** The event loop counts as blocked after this time: two heartbeat intervals. */
 const stallMs = 2_000;
-/** Number of pushes that the coordinator may send in advance. Each push that arrives permits one more. */
+/** Flow-control window for the coordinator's pushes. One credit is returned for each push received. */
 const pushCredit = 64;
 
 /** Errors that rejoining can't fix. */
@@ -111,7 +111,7 @@ export class GroupSession<W> {
     this.perform();
   }
 
-  /** The coordinator has rejected a commit because it does not know this member. */
+  /** Rejoins the group. Call this when a commit fails with UNKNOWN_MEMBER. */
   unknown(): void {
     if (this.#isClosed) return;
     this.#core.fenced(this.#runtime.clock.monotonicMs());
@@ -185,10 +185,7 @@ export class GroupSession<W> {
     }
   }
 
-  /**
-   * A handler that computes for a long time blocks this event loop, so the session can't send heartbeats. Another
-   * thread sends them in the meantime.
-   */
+  /** Arranges for another thread to send `beat` whenever a CPU-bound handler blocks this event loop. */
   async #watch(beat: taskd.GroupBeat.$Properties): Promise<void> {
     const json = JSON.stringify(beat);
     if (json === this.#watched) return;

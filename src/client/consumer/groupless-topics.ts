@@ -51,8 +51,8 @@ export class GrouplessTopics {
   /** With `stopAtEnd`: the end offset of each partition when reading began. */
   readonly #ends = new Map<OpenPartition, number>();
   /**
-   * Where to continue if a topic disappears and comes back with the same id, because the broker had another data folder
-   * in the meantime. By partition key.
+   * Offsets to resume from, by partition key, if a topic disappears and returns with the same id. That happens when the
+   * broker temporarily runs with a different data folder.
    */
   readonly #left = new Map<number, number>();
 

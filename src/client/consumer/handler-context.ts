@@ -7,7 +7,7 @@ import type { Task } from './work-queue.js';
 /** Why a handler's signal was aborted. */
 export type AbortCause = 'timed-out' | 'revoked' | 'lost' | 'closing';
 
-/** The reason of an aborted `context.signal`; `context.signal.throwIfAborted()` throws it. */
+/** The abort reason of `context.signal`; `context.signal.throwIfAborted()` throws it. */
 export class HandlingStopped extends Error {
   override readonly name = 'HandlingStopped';
   readonly why: AbortCause;
@@ -26,7 +26,7 @@ export interface HandlerContext {
    */
   readonly signal: AbortSignal;
   /**
-   * Retries the record later, as if the handler had thrown. Takes effect when the handler returns. `reason` is a text,
+   * Retries the record later, as if the handler had thrown. Takes effect when the handler returns. `reason` is a string
    * or the error that the handler has caught.
    */
   retry(reason?: unknown): void;
@@ -60,7 +60,7 @@ export class Handling {
   readonly records: readonly ConsumerRecord[];
   /** When the handler received the records. Infinity until then. */
   startedMs: number;
-  /** How often the time limit was extended because the event loop was blocked. */
+  /** How many times the time limit was extended because the event loop was blocked. */
   extensions = 0;
   /** The handler has settled, or the consumer no longer waits for it. */
   isOver = false;

@@ -1,13 +1,13 @@
 /**
- * Calls the handler for the records that the work queue hands out, and follows each call until its end:
+ * Calls the handler for the records that the work queue hands out, and tracks each call to completion:
  * ```
  *   called ── returns ─────────────────────────────► done
  *     │ ├──── throws, or asks for a retry ► moving ► done, once the record is stored in a retry or dead-letter topic
  *     │ └──── time limit ──► signal aborted ── 10 s ──► as if it had thrown; the handler is no longer waited for
  *     └─ partition revoked or lost, or closing ──► signal aborted; if it throws then, the record is delivered again
  * ```
- * A handler that takes long occupies one of the `concurrency` slots. Later records of its key or partition wait for it.
- * All other work continues, including heartbeats.
+ * A slow handler occupies one of the `concurrency` slots. Later records of its key or partition wait for it. All other
+ * work continues, including heartbeats.
  */
 import { isTaskdError, TaskdError } from '../../base/errors.js';
 import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
@@ -40,15 +40,15 @@ export interface RunnerEvents {
   readonly moveUp: ((record: ConsumerRecord, reason: string, verdict: Verdict) => Promise<void>) | undefined;
   /** The handler has thrown, and `moveUp` is undefined. */
   failed(thrown: unknown, record: ConsumerRecord): void;
-  /** A failed record can't be copied yet, or a handler takes long. The runner continues by itself. */
+  /** A failed record can't be copied yet, or a handler is slow. The runner keeps going. */
   trouble(message: string, record: ConsumerRecord, cause?: unknown): void;
 }
 
 /** How long the runner waits for a handler after aborting its signal at the time limit. */
 const stopGraceMs = 10_000;
 /**
- * If the timer of a time limit fires this much too late, the event loop was blocked. The time limit is then extended by
- * the delay.
+ * A handler timeout that fires late by more than this indicates a blocked event loop. The timeout is then extended by
+ * that delay.
  */
 const blockedMs = 100;
 const extensionsMax = 10;
@@ -61,7 +61,7 @@ const sweepMs = 5_000;
  */
 const callerGraceMs = 500;
 const callerLookMs = 10;
-/** After this time, pause starting handlers, so that the event loop can send commits and heartbeats. */
+/** Yield to the event loop after starting handlers for this long, so that commits and heartbeats can be sent. */
 const pumpMs = 20;
 const moveBackoffFirstMs = 100;
 const moveBackoffMaxMs = 10_000;
@@ -141,13 +141,13 @@ export class HandlerRunner {
     }
   }
 
-  /** Stops the time limit while the records wait for the program's `for await` loop. */
+  /** Suspends the handler timeout while the records wait for the program's `for await` loop. */
   hold(handling: Handling): void {
     handling.startedMs = Number.POSITIVE_INFINITY;
     this.#timers.cancel(handling.timer);
   }
 
-  /** The program receives the records now, so the time limit begins. */
+  /** Starts the handler timeout. Call this when the program receives the records. */
   begin(handling: Handling): void {
     handling.startedMs = this.#runtime.clock.monotonicMs();
     this.#limit(handling, this.#handlerTimeoutMs);
@@ -262,8 +262,8 @@ export class HandlerRunner {
   }
 
   /**
-   * Copies each record to a retry or dead-letter topic. Its offset counts as done only after that. Failed attempts are
-   * repeated while the partition belongs to this consumer.
+   * Copies each record to a retry or dead-letter topic. A record counts as done only once its copy is stored. Failed
+   * copies are retried for as long as this consumer owns the partition.
    */
   async #moveAll(
     handling: Handling,

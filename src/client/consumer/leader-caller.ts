@@ -14,7 +14,7 @@ const looksMax = 10;
 const retryFirstMs = 20;
 const retryMaxMs = 1_000;
 
-/** Finds the leaders of partitions and sends them requests. Temporary errors are repeated. */
+/** Finds the leaders of partitions and sends them requests. Requests are retried after temporary errors. */
 export class LeaderCaller {
   readonly #network: BrokerNetwork;
   #isClosed = false;
@@ -86,8 +86,7 @@ export class LeaderCaller {
   }
 
   /**
-   * Sends a request to the group's coordinator, and repeats it after temporary errors. Only for methods that may be
-   * repeated.
+   * Sends a request to the group's coordinator, and retries after temporary errors. The method must be safe to retry.
    */
   askCoordinator<Q, A, QIn, AIn>(
     group: string,

@@ -17,9 +17,9 @@
  *   its handlers runs and its progress is committed.
  * - No handler starts while the session is *in doubt*. In this state, the coordinator may have removed the member and
  *   assigned its partitions to others. The member joins again, and continues after the next push.
- * - The session is in doubt if the last confirmed heartbeat (or join) was sent longer ago than the session timeout. The
- *   coordinator counts the same timeout, but from the time at which it received this heartbeat. So the member always
- *   stops first. It also subtracts 2 % from the timeout, because clocks run at different speeds.
+ * - The session is in doubt once the session timeout has elapsed since the member sent its last confirmed heartbeat (or
+ *   join). The coordinator measures the same timeout from when it received that heartbeat, so the member always stops
+ *   first. The member also shortens its timeout by 2 % to allow for clock drift.
  * - The session is also in doubt if its stream was lost more than half a second ago. The coordinator removes a member
  *   one second after its connection has closed.
  * - A push with a lower epoch than the previous push is ignored.
@@ -70,7 +70,7 @@ export interface MemberPush {
   readonly assigned: readonly PartitionId[];
   readonly heartbeatMs: number;
   readonly sessionTimeoutMs: number;
-  /** Highest number of a heartbeat that the coordinator has received. */
+  /** Highest heartbeat number that the coordinator has received. */
   readonly heard: number;
 }
 
@@ -80,7 +80,7 @@ interface SentBeat {
 }
 
 const heartbeatMsMin = 50;
-/** The member shortens the session timeout by this share, because clocks run at different speeds. */
+/** The member shortens the session timeout by this fraction to allow for clock drift. */
 const clockMargin = 0.02;
 /**
  * No handler starts once the stream has been lost for this long. The coordinator waits twice as long, because it may
@@ -88,8 +88,8 @@ const clockMargin = 0.02;
  */
 const strandedMs = 500;
 /**
- * Maximum number of unconfirmed heartbeats to remember. Forgetting the oldest ones is safe, because it can only make
- * the doubt begin too early.
+ * Maximum number of unconfirmed heartbeats to remember. Dropping the oldest is safe. At worst, the session is
+ * considered in doubt earlier than necessary.
  */
 const unheardMax = 64;
 
@@ -214,7 +214,7 @@ export class MemberCore<W> {
   /** The driver has released a partition: none of its handlers runs, and its progress is committed. */
   released(holding: Holding<W>, nowMs: number): void {
     if (holding.isGone) return;
-    assert(holding.isReleasing, 'only what is being released can be released');
+    assert(holding.isReleasing, 'released() requires a holding that is being released');
     this.#forget(holding);
     // The partition may have been assigned to this member again in the meantime.
     this.#takeAssigned();

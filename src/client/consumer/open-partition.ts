@@ -9,7 +9,7 @@ export interface TopicPartition {
   readonly partition: number;
 }
 
-/** A consumer's state of one partition. @internal */
+/** The consumer's state for one partition. @internal */
 export class OpenPartition implements TopicPartition {
   /** Name of the topic. For a retry topic, this is the name of the retry topic itself. */
   readonly topic: string;
@@ -20,7 +20,7 @@ export class OpenPartition implements TopicPartition {
   /** Undefined until the start offset is known. */
   work: PartitionWork<ConsumerRecord> | undefined;
   reader: PartitionReader | undefined;
-  /** The group's committed offset, which is that of the next record to consume; -1 if there is none. */
+  /** The group's committed offset (the next record to consume); -1 if there is none. */
   committedEnd = -1;
   /** The note that is stored with the committed offset (see `crash-guard.ts`). */
   note = '';

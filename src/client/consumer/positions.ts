@@ -26,20 +26,20 @@ export function checkPosition(given: unknown, what: string): Position {
 }
 
 /**
- * Returns `given` if it is an array of partition numbers, or undefined for all partitions. Throws INVALID for an
- * invalid or repeated number. `what` is the option's name for the message.
+ * Validates and returns an array of partition numbers. Undefined is allowed and means all partitions. Throws INVALID
+ * for an invalid or duplicate number. `what` is the option's name for the message.
  * @internal
  */
 export function checkPartitions(given: unknown, what: string): readonly number[] | undefined {
   if (given === undefined) return undefined;
   const isRight = Array.isArray(given) && given.every((each) => Number.isSafeInteger(each) && each >= 0);
   if (isRight && new Set(given).size === given.length) return given;
-  throw new TaskdError(ErrorCode.INVALID, `${what} is an array of different partition numbers, such as [0, 2]`);
+  throw new TaskdError(ErrorCode.INVALID, `${what} must be an array of distinct partition numbers, such as [0, 2]`);
 }
 
 /**
  * Where a consumer starts in a partition without a committed offset. 'latest' stands for the time at which the consumer
- * started, also for partitions that it gets later. So partitions that are created later are read from their beginning.
+ * started, even for partitions assigned later. So partitions that are created later are read from their beginning.
  * @internal
  */
 export class StartPosition {

@@ -12,8 +12,8 @@ export interface ReadRange {
 
 /**
  * Reads the current records of a topic, each partition in order, and awaits `visit` for each record. Resolves at the
- * end, or once `visit` has returned false. Skips batches in an invalid format, and lost records if an operator has
- * accepted the loss. Rejects if other records were lost.
+ * end, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost, unless an operator
+ * has accepted the loss.
  */
 export async function readTopic(
   network: BrokerNetwork,

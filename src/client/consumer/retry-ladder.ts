@@ -12,7 +12,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 
-/** Retention of dead-letter topics, unless it is changed. */
+/** Default retention of dead-letter topics. */
 export const deadLettersKeptMs: number = 30 * 86_400_000;
 
 export function retryTopicName(group: string, topic: string): string {
@@ -26,7 +26,7 @@ export function deadTopicName(group: string, topic: string): string {
 /**
  * Returns the names of all topics that may hold the group's retries for `topic`. New retries go to the first one. If
  * the group's name has dots, there is a second topic, named as in the first release of taskd. Two groups can share this
- * second topic, so each group ignores records of the other one.
+ * second topic, so each group ignores the other's records.
  */
 export function retryTopicNames(group: string, topic: string): readonly string[] {
   const name = retryTopicName(group, topic);
@@ -34,8 +34,8 @@ export function retryTopicNames(group: string, topic: string): readonly string[]
 }
 
 /**
- * As `retryTopicNames`, but for dead letters. With an empty `topic`, returns the prefixes of the names of all the
- * group's dead-letter topics.
+ * As `retryTopicNames`, but for dead letters. With an empty `topic`, returns the name prefixes of the group's
+ * dead-letter topics.
  */
 export function deadTopicNames(group: string, topic: string): readonly string[] {
   const name = deadTopicName(group, topic);
@@ -43,9 +43,9 @@ export function deadTopicNames(group: string, topic: string): readonly string[] 
 }
 
 /**
- * Returns the group as it appears in the names of its topics. If it has dots, it is preceded by a dot and the number of
- * dots: group a.b and topic c give `retry..1.a.b.c`. Without this number, group a.b with topic c and group a with topic
- * b.c would share a topic. Don't change this format, because existing topics are named by it.
+ * Encodes a group name for use in topic names. A name that contains N dots gets the prefix `.N.`, so group a.b and
+ * topic c give `retry..1.a.b.c`. Without this number, group a.b with topic c and group a with topic b.c would share a
+ * topic. Don't change this format, because the names of existing topics depend on it.
  */
 function namePart(group: string): string {
   const dots = group.split('.').length - 1;
@@ -55,9 +55,9 @@ function namePart(group: string): string {
 const retryOrDeadName = /^(?:retry|dlq)\.(?:\.([1-9]\d*)\.(.*)|[^.]+\.(.+))$/;
 
 /**
- * Returns the topic whose retries or dead letters are stored in the topic `name`, or undefined if `name` is not a retry
- * or dead-letter topic. Names from the first release are ambiguous: `retry.a.b.c` is read as group a and topic b.c,
- * although it may belong to group a.b and topic c.
+ * Returns the source topic of the retry or dead-letter topic `name`, or undefined for any other kind of topic. Names
+ * from the first release are ambiguous: `retry.a.b.c` is read as group a and topic b.c, although it may belong to group
+ * a.b and topic c.
  */
 export function retriedTopic(name: string): string | undefined {
   const [, dots, groupAndTopic, topic] = retryOrDeadName.exec(name) ?? [];
@@ -85,6 +85,6 @@ export function checkRetryNames(group: string, topic: string): void {
     throw new TaskdError(ErrorCode.INVALID, `the retry topic "${name}" would have ${length}: ${remedy}`);
   }
   if (legalName.test(name)) return;
-  const allowed = 'a name has letters, digits, ".", "_" and "-"';
+  const allowed = 'names may contain only letters, digits, ".", "_" and "-"';
   throw new TaskdError(ErrorCode.INVALID, `${JSON.stringify(name)} can't be a retry topic (${allowed}): ${remedy}`);
 }

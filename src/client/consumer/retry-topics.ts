@@ -48,7 +48,7 @@ export class RetryTopics {
   /**
    * Copies the record to the retry topic for its next attempt, or to the dead-letter topic after the last one. The copy
    * is on disk when this resolves; only then may the original's offset be committed. Rejects with a `TaskdError`. The
-   * call may be repeated, but a repeat after OUTCOME_UNKNOWN may store a second copy.
+   * call may be retried, but a retry after OUTCOME_UNKNOWN may store a second copy.
    */
   async moveUp(record: ConsumerRecord, error: string, verdict: Verdict): Promise<Moved> {
     const { clock } = this.#network.runtime;
@@ -72,8 +72,8 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // The copy needs an additional header, but the record has already reached the maximum size or number of headers, or
-    // the handler has changed it. To keep its partition moving, store a dead letter, if necessary without the value.
+    // The copy was rejected. Either the failure header pushed it over the size or header limit, or the handler modified
+    // the record. To keep the partition moving, store a dead letter, without the value if necessary.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };
@@ -111,7 +111,7 @@ export class RetryTopics {
         if (isTaskdError(error, ErrorCode.QUOTA) && partitions > 1) {
           // The limit on partitions is reached. A topic with one partition is enough to store the record.
           await topics.ask(createTopic, { ...request, partitions: 1 });
-          // ALREADY_EXISTS: the topic has fewer partitions, because `origin` has got more since. That does no harm.
+          // Ignore ALREADY_EXISTS. It only means that `origin` has gained partitions since this topic was created.
         } else if (!isTaskdError(error, ErrorCode.ALREADY_EXISTS)) throw error;
       }
       this.#made.add(name);

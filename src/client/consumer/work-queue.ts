@@ -14,9 +14,9 @@
  * - The `doneEnd` of a partition is the offset to commit: all records below it are done. The queue also remembers which
  *   higher records are done, for at most `aheadMax` records of a partition. So if one handler never ends, its partition
  *   stops after this number of records.
- * - A *stopped* partition hands out only records below the highest started one. When these are done, all started
- *   records lie below `doneEnd`, so the next member processes none of them again. A *dropped* partition hands out
- *   nothing.
+ * - A *stopped* partition hands out only records below `startedMax`, the highest offset started so far. Once they are
+ *   done, every started record is below `doneEnd`, so the next member reprocesses nothing. A *dropped* partition hands
+ *   out nothing.
  */
 import { assert } from '../../base/errors.js';
 
@@ -83,7 +83,7 @@ export class PartitionWork<R> {
   /** Highest offset whose handling has started; -1 if there is none. */
   startedMax = -1;
   runningCount = 0;
-  /** Bytes of the records that wait or run. */
+  /** Bytes of the records that are queued or running. */
   bytes = 0;
   isPaused = false;
   isStopped = false;
@@ -138,7 +138,7 @@ export class WorkQueue<R> {
     return this.#runningCount;
   }
 
-  /** Bytes of all records that wait or run. */
+  /** Bytes of all records that are queued or running. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -175,7 +175,7 @@ export class WorkQueue<R> {
     this.#enqueue(work);
   }
 
-  /** All records below `end` were added. The remaining offsets below `end` have no record. */
+  /** Advances `fetchedEnd` to `end`, past offsets with no record. Add all records below `end` first. */
   skipTo(work: PartitionWork<R>, end: number): void {
     if (!work.isStopped && !work.isDropped && end > work.fetchedEnd) work.fetchedEnd = end;
   }
@@ -235,7 +235,7 @@ export class WorkQueue<R> {
     this.#runningCount--;
     const before = work.doneEnd;
     for (const task of tasks) {
-      assert(task.state === TaskState.RUNNING, 'only what runs can be finished');
+      assert(task.state === TaskState.RUNNING, 'only running tasks can be finished');
       work.runningCount--;
       this.#forget(task, isDone ? TaskState.DONE : TaskState.DROPPED);
       const { next } = task;
@@ -252,10 +252,7 @@ export class WorkQueue<R> {
     return work.doneEnd > before;
   }
 
-  /**
-   * From now on, hands out only the records below the highest started one. If the partition is paused, it is dropped
-   * instead.
-   */
+  /** From now on, hands out only the records below `startedMax`. If the partition is paused, it is dropped instead. */
   stop(work: PartitionWork<R>): void {
     if (work.isStopped) return;
     work.isStopped = true;

@@ -1,9 +1,8 @@
 import { type Candidate, isEnabled, type Picker, usable } from '../picker.js';
 
 /**
- * `broadcast`: `pickAll` returns all candidates that aren't disabled, including suspects. `pick` returns one usable
- * candidate after another, in the order of the list, and ignores their weights. So n picks reach each of n candidates
- * once.
+ * `broadcast`: `pickAll` returns all candidates that aren't disabled, including suspects. `pick` cycles through the
+ * usable candidates in list order and ignores their weights. So n picks reach each of n candidates once.
  */
 export class BroadcastPicker implements Picker {
   #lastList: readonly Candidate[] | undefined;

@@ -24,14 +24,14 @@ const pointsMax = 2 ** 20;
  * proportion to their weight. Slow start and ejection don't change the mean, so they only move keys of the affected
  * candidate. If a new candidate changes the mean by 1 %, about 1 % of the other candidates' keys move too.
  *
- * Needs `done` for every pick. O(points) for a new list with changes, O(1) for a pick. A pick that passes candidates at
- * their limit takes more steps: at most 5 on average, by the paper's bound for independent points.
+ * Needs `done` for every pick. O(points) for a new list with changes, O(1) for a pick. A pick that skips fully loaded
+ * candidates takes more steps: at most 5 on average, by the paper's bound for independent points.
  */
 export class ConsistentHashPicker implements Picker {
   readonly #random: Random;
   readonly #roster: Roster = new Roster();
   readonly #ring: HashRing = new HashRing();
-  /** By row. */
+  /** Indexed by `Roster` row. */
   readonly #candidates: (Candidate | undefined)[] = [];
   readonly #active: number[] = [];
   /** Weights by row; 0 if the candidate is not on the ring. */

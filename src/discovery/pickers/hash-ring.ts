@@ -26,14 +26,15 @@ function spread(hash: number): number {
  * more points, some keys move to it, and all other keys stay where they are. If it gets fewer points, only its own keys
  * move.
  *
- * Owners are small integers. A change copies all points. A look-up is O(1), because a table says where to start.
+ * Owners are small integers. A change copies all points. A look-up is O(1), because the `#starts` table gives the index
+ * at which to start searching.
  */
 export class HashRing {
   #points: Float64Array = new Float64Array(0);
-  /** For each value of a position's highest bits: the index of the first point at or after it. */
+  /** Index of the first point at or after the start of each bucket. A position's top bits select its bucket. */
   #starts: Uint32Array = new Uint32Array(1);
   #startBits = 0;
-  /** By owner. */
+  /** Indexed by owner. */
   readonly #counts: number[] = [];
   readonly #seeds: number[] = [];
   readonly #stepSeeds: number[] = [];

@@ -7,14 +7,14 @@ import { Roster } from './roster.js';
 const virtualTimeMax = 2 ** 30;
 
 /**
- * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. If several candidates are
- * equal, virtual time decides, as in `LeastDispatched`. So under little load, candidates take turns in proportion to
- * their weights. O(log n) for a pick and for an answer, O(n log n) for a new list.
+ * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Ties are broken by
+ * virtual time, as in `LeastDispatched`. So under light load, candidates take turns in proportion to their weights.
+ * O(log n) for a pick and for an answer, O(n log n) for a new list.
  */
 export class LeastActivePicker implements Picker {
   readonly #random: Random;
   readonly #roster: Roster = new Roster();
-  /** By row. */
+  /** Indexed by `Roster` row. */
   readonly #candidates: (Candidate | undefined)[] = [];
   readonly #active: number[] = [];
   readonly #loads: number[] = [];

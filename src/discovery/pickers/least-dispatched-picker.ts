@@ -5,16 +5,16 @@ import { Roster } from './roster.js';
 
 /**
  * `least-dispatched`: picks the candidate with the fewest picks relative to its weight. The picks are spread as evenly
- * as by a weighted round robin. A candidate that is new or returns gets no extra picks to catch up. O(n) for a new
- * list, O(log n) for a pick.
+ * as by a weighted round robin. A new or returning candidate gets no extra picks to catch up. O(n) for a new list,
+ * O(log n) for a pick.
  */
 export class LeastDispatchedPicker implements Picker {
   readonly #random: Random;
   readonly #order: LeastDispatched = new LeastDispatched();
   readonly #roster: Roster = new Roster();
-  /** By row: the candidate's member in `#order`. */
+  /** Maps a `Roster` row to the candidate's member number in `#order`. */
   readonly #members: number[] = [];
-  /** By member. */
+  /** Indexed by member number. */
   readonly #candidates: (Candidate | undefined)[] = [];
   #lastList: readonly Candidate[] | undefined;
 

@@ -7,7 +7,7 @@ const virtualTimeMax = 2 ** 30;
 /**
  * Picks the member with the fewest dispatches for its weight, by virtual time as in start-time fair queueing (Goyal,
  * Vin, Cheng, 1996). Every member has a key, and V is the virtual time. The ready member with the lowest key is picked.
- * Then both change:
+ * Then V and that member's key are updated:
  *
  *   V = max(its key, V);  its key = V + 1 / weight
  *
@@ -25,7 +25,7 @@ const virtualTimeMax = 2 ** 30;
  * Members are small integers in a binary heap: O(log n) for a pick, and nothing is allocated.
  */
 export class LeastDispatched {
-  /** By member. */
+  /** Indexed by member number. */
   readonly #keys: number[] = [];
   readonly #weights: number[] = [];
   readonly #free: number[] = [];
@@ -43,7 +43,7 @@ export class LeastDispatched {
    * random phases, callers that start together don't all begin with the same member.
    */
   add(weight: number, phase = 0): number {
-    assert(weight > 0, 'a weight is above 0');
+    assert(weight > 0, 'weight must be positive');
     const member = this.#free.pop() ?? this.#keys.length;
     this.#keys[member] = this.#virtualTime + phase / weight;
     this.#weights[member] = weight;
@@ -56,7 +56,7 @@ export class LeastDispatched {
   }
 
   setWeight(member: number, weight: number): void {
-    assert(weight > 0, 'a weight is above 0');
+    assert(weight > 0, 'weight must be positive');
     this.#weights[member] = weight;
   }
 

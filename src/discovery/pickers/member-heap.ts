@@ -1,9 +1,9 @@
 const notInHeap = -1;
 
 /**
- * A binary heap of small integers, its members. It stores the position of each member, so that it takes only O(log n)
- * to add or remove a member, or to move one whose key has changed. The caller stores the keys and compares two members
- * in `isBefore`.
+ * A binary heap of small integers, called members. Adding a member, removing it, or moving it after a key change takes
+ * O(log n), because the heap tracks each member's position. The caller stores the keys and compares two members in
+ * `isBefore`.
  */
 export class MemberHeap {
   readonly #isBefore: (a: number, b: number) => boolean;

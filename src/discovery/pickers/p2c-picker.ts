@@ -12,7 +12,7 @@ const decayMs = 10_000;
 const failureMs = 1_000;
 /** Assumed latency of a candidate that was called but has never answered: higher than all measured ones. */
 const unknownMs = 60_000;
-/** Below this, latencies count as equal, and the calls in flight decide. */
+/** Latencies are clamped to this minimum, so very fast candidates are compared by their calls in flight. */
 const latencyMsMin = 0.05;
 const noAnswerYet = -1;
 
@@ -26,7 +26,7 @@ export class P2cPicker implements Picker {
   readonly #random: Random;
   readonly #clock: Clock;
   readonly #roster: Roster = new Roster();
-  /** By row. */
+  /** Indexed by `Roster` row. */
   readonly #active: number[] = [];
   /** Peak EWMA, or `noAnswerYet`. */
   readonly #latencyMs: number[] = [];

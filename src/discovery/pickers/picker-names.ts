@@ -21,10 +21,7 @@ export interface PickerDeps {
   readonly callers?: CallerZones;
 }
 
-/**
- * Creates a picker. Called once for each service that is called, because a picker remembers the candidates of one
- * service.
- */
+/** Creates a picker. Called once per target service, because a picker remembers the candidates of one service. */
 export type PickerFactory = (deps: PickerDeps) => Picker;
 
 export const defaultPicker = 'p2c';
