@@ -4,12 +4,13 @@
  *
  * All watchers of a service share one journal with the names of the changed instances. Each watcher has its own
  * position in the journal. An instance's state is read only when it is sent, so a slow watcher skips older states and
- * gets the latest one. If a watcher has more pending changes than its last list had instances, plus 1,024, it gets the
- * whole list again. So the memory depends on the number of watched instances, not on the number of changes.
+ * gets the latest one. If a watcher's backlog exceeds the size of its last list by more than 1,024 changes, the whole
+ * list is resent instead. Memory use therefore depends on the number of watched instances, not on the number of
+ * changes.
  *
- * While this node's view is incomplete (cold, frozen or behind), an instance that is missing in a list may still be
- * alive. So watchers get the whole list again when the view is complete. They also get it after an instance disappeared
- * without a tombstone, because clients remove such an instance only if a complete list doesn't contain it.
+ * While this node's view is incomplete (cold, frozen or behind), an instance that is missing from a list may still be
+ * alive. So watchers get the whole list again when the view is complete. The same applies if an instance disappears
+ * without a tombstone, because clients keep that instance until a complete list omits it.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';
@@ -45,7 +46,7 @@ interface Read {
   readonly message: taskd.Instance.$Properties | undefined;
   /** Approximate size of the encoded instance. */
   readonly bytes: number;
-  /** True if the instance has ended. False if it is visible, or if it may only be unknown to this node. */
+  /** True if the instance is known to have ended, rather than just being missing from this node's view. */
   readonly hasEnded: boolean;
 }
 
@@ -107,8 +108,8 @@ export class WatchSet {
   }
 
   /**
-   * True while a client has seen log positions that this node hasn't reached. In this time, `catchUp` must be called
-   * regularly.
+   * True while a client has seen log positions that this node hasn't reached. Call `catchUp` regularly while this is
+   * true.
    */
   get hasUncovered(): boolean {
     return this.#uncovered.size > 0;
@@ -190,7 +191,7 @@ export class WatchSet {
 
   /**
    * Starts the list of each watcher that no longer has to wait. A watcher waits until this node has reached its
-   * client's log positions, or until its waiting time is over.
+   * client's log positions, or until `behindMs` has passed.
    */
   catchUp(nowMs: number): void {
     if (this.#uncovered.size === 0) return;
@@ -401,8 +402,8 @@ export class WatchSet {
   }
 
   /**
-   * Returns true if an invisible instance has ended. While the view is incomplete, only a tombstone proves this, and it
-   * must cover the latest version that was sent to watchers.
+   * Returns true if an invisible instance has ended. While the view is incomplete, this requires a tombstone at least
+   * as new as the last version sent to watchers.
    */
   #hasEnded(key: InstanceKey): boolean {
     if (!this.#state.isComplete) {

@@ -25,8 +25,7 @@ export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
 /** Maximum delay of the first list while this node hasn't reached the client's log positions (rule `vector`). */
 export const behindMs = 500;
 /**
- * A node that gives complete answers ignores the client's log positions if it hasn't reached them after this time (rule
- * `behindEnd`).
+ * After this timeout, a node with a complete view stops waiting to reach the client's log positions (rule `behindEnd`).
  */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
@@ -54,7 +53,7 @@ export class Watcher {
   /** True if the state of the view must be sent, even if no instance has changed. */
   isStateDue = false;
   /**
-   * True if the client needs a complete list later. The last list was incomplete, or an instance disappeared that may
+   * True if the client needs a complete list later, because the last list was incomplete or a missing instance may
    * still be alive.
    */
   needsCompleteList = false;
@@ -84,7 +83,7 @@ export class Watcher {
     return this.#isWaiting;
   }
 
-  /** True if the client gets lists although this node hasn't reached its log positions. */
+  /** True if this node is serving the client even though it hasn't reached the client's log positions. */
   get isBehind(): boolean {
     return this.#isBehind;
   }
@@ -98,7 +97,7 @@ export class Watcher {
     return this.journal.end - this.position;
   }
 
-  /** True if the whole list is smaller than the pending changes, so it should be sent again. */
+  /** True if the backlog of changes is so large that resending the whole list is cheaper. */
   get needsNewList(): boolean {
     return !this.#isWaiting && this.pendingChanges > changesMaxBase + this.#listedCount;
   }
@@ -146,7 +145,7 @@ export class Watcher {
     return sent.has(name) ? 'remove' : 'skip';
   }
 
-  /** Notes that the instance was sent to the client, or its removal if `isShown` is false. */
+  /** Records that the client was sent the instance (`isShown` is true) or its removal (false). */
   noteSent(name: string, isShown: boolean): void {
     if (isShown) this.#sent?.add(name);
     else this.#sent?.delete(name);

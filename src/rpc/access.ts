@@ -24,15 +24,15 @@ export type Verb = (typeof verbs)[number];
 const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
 
 /**
- * By the role of a method: a token may call the method if it has a right with one of these verbs. Undefined: every
- * token may call the method. Empty: only administrators and servers of the cluster may.
+ * Maps each method role to the verbs that grant access; any one of them is enough. Undefined allows every token. An
+ * empty list allows only administrators and servers of the cluster.
  */
 const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   none: undefined,
   observer: undefined,
   submitter: ['submit', 'manage', 'work'],
   worker: ['work'],
-  // The first verb is the usual one. Consumers store the records that they could not process.
+  // Error messages suggest the first verb. `consume` is included because consumers write retries and dead letters.
   producer: ['produce', 'consume'],
   consumer: ['consume'],
   member: ['register'],
@@ -40,7 +40,7 @@ const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   admin: [],
 };
 
-/** The documentation writes these words where a real right has a name. */
+/** Placeholders for error messages when the real name is unknown. They match the documentation. */
 const sampleNames: Readonly<Record<Verb, string>> = {
   manage: 'APP',
   submit: 'APP',
@@ -61,7 +61,7 @@ function nameIn(read: () => unknown): string | undefined {
   }
 }
 
-/** True if `text` is a right of the table above. */
+/** True if `text` is one of the rights in the table above. */
 export function isRight(text: string): boolean {
   const [verb, name, ...more] = text.split(':');
   if (name === undefined) return wholeRights.has(text);
@@ -73,7 +73,7 @@ export function isClusterName(name: string): boolean {
   return name.startsWith('taskd.') || name.startsWith('__');
 }
 
-/** Returns why a right has no effect, or undefined if it has one. */
+/** If `right` has no effect, returns the reason. Otherwise returns undefined. */
 export function uselessRight(right: string): string | undefined {
   const name = right.slice(right.indexOf(':') + 1);
   if (!isClusterName(name)) return undefined;
@@ -125,7 +125,7 @@ export class Principal {
   /**
    * Returns an error if the token has no right for this method, otherwise undefined. Only the verbs of the rights are
    * checked here. The method's handler must check whether the token has the right for the requested app, topic or
-   * service. `read` returns the call's request, in which the error looks for the name.
+   * service. `read` decodes the request, so that the error message can include that name.
    */
   refusal(method: Method, read: () => unknown): TaskdError | undefined {
     const wanted = verbsOf[method.role];

@@ -58,7 +58,7 @@ export class AddressCaller implements Caller {
     this.#backoff = new Backoff(runtime.random, backoffFirstMs, backoffMaxMs);
   }
 
-  /** The current connection, and earlier ones that still finish their calls after a GOAWAY. */
+  /** The current connection, and earlier ones that are still finishing their calls after a GOAWAY. */
   get connections(): ReadonlySet<RpcConnection> {
     return this.#alive;
   }

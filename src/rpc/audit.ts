@@ -1,6 +1,6 @@
 /**
- * The audit log of servers that check tokens. Each administrative call gets a log line. Refused calls get one too, but
- * their lines are rate-limited. The lines never contain a secret.
+ * The audit log of servers that check tokens. Each administrative call gets a log line. Refused calls are logged too,
+ * subject to a rate limit. The lines never contain a secret.
  */
 import { errorCodeName, isTaskdError, type TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
@@ -77,7 +77,7 @@ function subjectOf(request: object): Subject {
   return Object.fromEntries(naming.flatMap((key) => (isLogged(fields[key]) ? [[key, fields[key]]] : [])));
 }
 
-/** A text that is too long for a name is not logged. It could be a secret that was pasted by mistake. */
+/** Omits strings longer than `nameLengthMax`, which could be secrets pasted by mistake. */
 function isLogged(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0 && value.every(isLogged);
   return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;

@@ -2,7 +2,7 @@ import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { queuedCallsMax } from '../base/limits.js';
 import type { PendingCall } from './pending-call.js';
 
-/** Calls that wait to be sent, first in, first out. If the queue is full, a new call fails with BUSY. */
+/** A FIFO queue of calls waiting to be sent. If the queue is full, a new call fails with BUSY. */
 export class CallQueue {
   #calls: (PendingCall | undefined)[] = [];
   #head = 0;
@@ -13,7 +13,7 @@ export class CallQueue {
     return this.#calls.length - this.#head;
   }
 
-  /** No queued call has an earlier deadline. Infinity if the queue is empty. */
+  /** A lower bound on the deadlines of the queued calls. Infinity if the queue is empty. */
   get earliestDueMs(): number {
     return this.#earliestDueMs;
   }

@@ -35,7 +35,7 @@ export interface StreamEvents<A> {
 }
 
 export interface ClientStream {
-  /** Allows the server this many more pushes. */
+  /** Lets the server send `pushes` more messages on this stream. */
   credit(pushes: number): void;
   /** Tells the server to stop. `end` is not called afterwards. */
   cancel(): void;
@@ -43,8 +43,8 @@ export interface ClientStream {
 
 /**
  * Calls the methods of one server. All errors are `TaskdError`s. Besides the server's own errors, there are:
- * - NOT_SENT: the call was not sent. It is safe to repeat.
- * - CONNECTION_LOST: the call was sent, but its outcome is unknown. Repeat it only if the method is idempotent.
+ * - NOT_SENT: the call was not sent. It is safe to retry.
+ * - CONNECTION_LOST: the call was sent, but its outcome is unknown. Retry it only if the method is idempotent.
  * - DEADLINE: no answer arrived in time. The outcome is unknown.
  * - DRAINING: the server is shutting down. A queued call was not sent; an open stream has ended.
  * - BUSY: too many calls are already queued. This one was not sent.
@@ -53,7 +53,10 @@ export interface Caller {
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>>;
   /** Sends a oneway: a message without an answer. Without a connection, the message is silently dropped. */
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void;
-  /** Opens a stream that allows `credit` pushes. If opening fails, `events.end` receives the error. */
+  /**
+   * Opens a stream on which the server may initially push `credit` messages. If opening fails, `events.end` receives
+   * the error.
+   */
   open<Q, A, QIn, AIn>(
     method: Method<Q, A, QIn, AIn>,
     request: QIn,

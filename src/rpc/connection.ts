@@ -20,7 +20,7 @@ export interface ClientIdentity {
   readonly clientId: string;
   /** `client`, `worker`, `broker`, `scheduler`, `nameserver`, or a name chosen by the user. */
   readonly kind: string;
-  /** Servers that other hosts can reach demand credentials. Without credentials, the connection is not encrypted. */
+  /** Required by servers that are reachable from other hosts. Without credentials, the connection is not encrypted. */
   readonly credentials?: Credentials | undefined;
 }
 
@@ -63,7 +63,7 @@ export function pendingStream<Q, A, QIn, AIn>(
   );
 }
 
-/** A connection to a server after its hello. Created by `dial`. */
+/** A connection to a server that has completed the hello handshake. Created by `dial`. */
 export class RpcConnection implements OwnConnection {
   readonly server: ServerInfo;
   readonly remote: Address;

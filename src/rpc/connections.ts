@@ -8,7 +8,7 @@ import { type ClientIdentity, type DialShare, dial, type ServerInfo } from './co
 import { RpcStats } from './stats.js';
 
 /**
- * Calls with large answers use a connection of their own, `bulk`. So a 16 MiB fetch never delays a heartbeat or a small
+ * Calls with large answers use a separate `bulk` connection, so that a 16 MiB fetch never delays a heartbeat or a small
  * call.
  */
 export type ConnectionKind = 'calls' | 'bulk';
@@ -45,7 +45,7 @@ export class Connections {
     return caller;
   }
 
-  /** Returns what the server at this address has said about itself, or undefined if there is no connection. */
+  /** Returns the `ServerInfo` from the hello handshake with `address`, or undefined if there is no connection. */
   serverAt(address: Address): ServerInfo | undefined {
     const connections = this.#callers.get(`calls ${formatAddress(address)}`)?.connections ?? [];
     return [...connections].at(-1)?.server;

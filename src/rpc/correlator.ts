@@ -2,9 +2,9 @@
  * The client's end of a connection: sends calls and matches answers to them.
  *
  * Each call in flight has a slot in a fixed array. Its correlation id consists of the slot's index and a generation,
- * which grows each time the slot is used. So a late answer never matches a newer call in the same slot. The slot that
- * has been free for longest is used next, so that a correlation id repeats as late as possible. If no slot is free,
- * calls wait in a bounded queue. Their deadlines apply there, too.
+ * which grows each time the slot is used. So a late answer never matches a newer call in the same slot. Free slots are
+ * reused in FIFO order, to delay the reuse of a correlation id as long as possible. If no slot is free, calls wait in a
+ * bounded queue. Queued calls can time out too.
  *
  * All deadlines share one timer. It is set to the earliest deadline, and checks all slots when it fires.
  *
@@ -27,7 +27,7 @@ import { fromErrorInfo } from './error-info.js';
 import type { PendingCall } from './pending-call.js';
 import type { RpcStats } from './stats.js';
 
-/** Minimum time between two checks of the deadlines. So a call may fail this much later than its deadline. */
+/** Minimum interval between deadline sweeps. Timeouts can be late by up to this amount. */
 const sweepMsMin = 5;
 const noBytes = new Uint8Array(0);
 
@@ -103,7 +103,7 @@ export class Correlator extends Handler {
     this.#write(Kind.ONEWAY, method.id, 0, method.request, request, payload, 0, 0);
   }
 
-  /** Allows a stream more pushes. */
+  /** Lets the server send `pushes` more messages on this stream. */
   credit(call: PendingCall, pushes: number): void {
     if (call.isDone) return;
     if (call.correlation === 0) call.credit += pushes;
@@ -245,7 +245,7 @@ export class Correlator extends Handler {
       return undefined;
     }
     if (call.method.id !== frame.method) {
-      throw new TaskdError(ErrorCode.MALFORMED, `an answer for another method than ${call.method.name}`);
+      throw new TaskdError(ErrorCode.MALFORMED, `${call.method.name}: the answer is for a different method`);
     }
     return call;
   }

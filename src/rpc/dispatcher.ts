@@ -26,22 +26,24 @@ import type { Route, Routes } from './routes.js';
 import type { RpcStats } from './stats.js';
 
 /**
- * Maximum number of running handlers per peer. The handler of a cancelled call may continue after the slot is free. So
- * there may be more handlers than slots.
+ * Maximum number of running handlers per peer. This exceeds the number of slots, because the handler of a cancelled
+ * call may keep running after its slot is freed.
  */
 const runningMax = 2 * inFlightCallsMax;
-/** Limits on the calls that a peer cancels. */
+/** Rate limit for a peer's cancellations. */
 const cancelBurst = 20_000;
 const cancelsPerSecond = 2_000;
-/** A peer may send one CREDIT frame per push, and this many more. */
+/** Number of CREDIT frames a peer may send in addition to one per push. */
 const spareCredits = 1_000;
-/** Limits on a peer's invalid requests. */
+/** Rate limit for a peer's invalid requests. */
 const faultBurst = 200;
 const faultsPerSecond = 7;
-/** The clock is read once per this many requests. */
+/** Number of requests between clock readings. */
 const requestsPerLook = 32;
 const busyRetryMs = 100;
-const tooMuchUnread = `more than ${unreadAnswerBytesMax} bytes of answers wait for this peer (unreadAnswerBytesMax): read them first`;
+const tooMuchUnread =
+  `more than ${unreadAnswerBytesMax} bytes of answers are queued for this peer ` +
+  '(unreadAnswerBytesMax): read them first';
 
 export class Dispatcher extends Handler {
   readonly peer: PeerConnection;
@@ -242,7 +244,7 @@ export class Dispatcher extends Handler {
       return;
     }
     const before = this.#slots[slot];
-    // A client reuses a slot only when it no longer waits for the previous call, even if no CANCEL arrived.
+    // Treat the reuse of a slot as an implicit CANCEL, since the client must have abandoned the previous call.
     if (before !== undefined) {
       this.#countCancel();
       this.#giveUp(before);
@@ -269,7 +271,7 @@ export class Dispatcher extends Handler {
     this.#looksLeft--;
     const dueMs = this.#arrivedMs + (request.deadlineMs || method.deadlineMs);
     if (dueMs <= this.#nowMs) {
-      // Earlier requests of this chunk took so long that the caller has stopped waiting for this one.
+      // Drop the request. Its deadline passed while earlier requests in this chunk were being handled.
       this.#stats.expired++;
       return;
     }
@@ -331,7 +333,9 @@ export class Dispatcher extends Handler {
 
   #countCancel(): void {
     if (this.#cancels.take(this.clock.monotonicMs())) return;
-    const text = `more than ${cancelBurst} cancelled calls in a short time, or more than ${cancelsPerSecond} per second for long`;
+    const text =
+      `more than ${cancelBurst} cancelled calls in a short time, ` +
+      `or a sustained rate above ${cancelsPerSecond} per second`;
     throw new TaskdError(ErrorCode.QUOTA, text);
   }
 
@@ -348,7 +352,7 @@ export class Dispatcher extends Handler {
 
   #credit(frame: Frame): void {
     if (--this.#credits < 0) {
-      const text = `more than ${spareCredits} CREDIT frames beyond one for each push: grant several pushes with one`;
+      const text = `more than ${spareCredits} CREDIT frames beyond one for each push: grant several pushes per frame`;
       throw new TaskdError(ErrorCode.QUOTA, text);
     }
     const entry = this.#slots[slotOf(frame.correlation)];
@@ -356,7 +360,7 @@ export class Dispatcher extends Handler {
     entry.grant(frame.decode(taskd.Credit).pushes);
   }
 
-  /** Called when the handler has ended `call`. Returns true if the caller still waits for the answer. */
+  /** Called when the handler has ended `call`. Returns true if the caller is still waiting for the answer. */
   #finish(call: InboundCall): boolean {
     this.#running--;
     const slot = slotOf(call.correlation);
@@ -407,8 +411,8 @@ export class Dispatcher extends Handler {
   }
 
   /**
-   * Limits the answers that wait for a peer that doesn't read. Only fetches answer with a payload. They have their own
-   * limits, so their answers aren't counted here.
+   * Writes an answer, limiting how much is queued for a peer that isn't reading. Answers with a payload are exempt,
+   * because they all come from fetches, which have their own limits.
    */
   #writeAnswer(call: InboundCall, message: unknown, payload: readonly Piece[] | undefined): void {
     const { method, correlation } = call;
@@ -416,8 +420,8 @@ export class Dispatcher extends Handler {
       this.#write(Kind.RES, method.id, correlation, method.answer, message, payload);
       return;
     }
-    // Too many answers wait: send BUSY instead. If the method isn't idempotent, the caller must learn the outcome, so
-    // the answer is sent anyway.
+    // If too many answers are queued, send BUSY instead. If the method isn't idempotent, the caller must learn the
+    // outcome, so the answer is sent anyway.
     if (this.#unreadBytes > unreadAnswerBytesMax && method.idempotent) {
       this.#busy(method, correlation, tooMuchUnread);
       return;

@@ -30,13 +30,13 @@ export function toErrorInfo(error: unknown, runtime: Runtime, where: string): ta
   runtime.logger.error({ errorId: id, where, stack }, 'a handler failed');
   return {
     code: ErrorCode.INTERNAL,
-    message: `the server failed at ${where}; its log has the reason under ${id}`,
+    message: `the server failed at ${where}; search its log for error id ${id}`,
     retry: Retry.NEVER,
     hint: id,
   };
 }
 
-/** Converts an error from a peer. Codes and retry values that this version doesn't know stay numbers. */
+/** Converts an error from a peer. Unknown error codes and retry values are passed through unchanged. */
 export function fromErrorInfo(info: taskd.ErrorInfo.$Properties): TaskdError {
   return new TaskdError((info.code ?? ErrorCode.INTERNAL) as ErrorCode, info.message ?? '', {
     retry: (info.retry || Retry.NEVER) as Retry,

@@ -5,7 +5,7 @@
  * - waiting: the hello was sent, directly after the preface. It contains the client's token, if the client has one.
  * - open: the server accepted the hello, and the next handlers are active.
  *
- * Today's servers never send an `authChallenge`. A client that receives one disconnects with UNAUTHENTICATED.
+ * Current servers never send an `authChallenge`. A client that receives one disconnects with UNAUTHENTICATED.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { inFlightCallsMax } from '../base/limits.js';
@@ -23,7 +23,7 @@ import { fromErrorInfo } from './error-info.js';
 /** The software name and version sent to the peer. */
 export const software = 'taskd-node/0.1';
 
-/** Limits for the values in a server's answer. Values outside are replaced by the nearest limit. */
+/** The values in the server's answer are clamped to these bounds. */
 const heartbeatMsMin = 100;
 const heartbeatMsMax = 60_000;
 const slotsMax = 0xffff;

@@ -32,11 +32,11 @@ import { software } from './hello-client.js';
 /** How a server identifies itself in its answer to a hello. */
 export interface NodeIdentity {
   readonly nodeId: string;
-  /** Grows at each start of the node. */
+  /** Increases each time the node starts. */
   readonly incarnation: number;
   readonly roles: readonly string[];
   readonly clusterId: string;
-  /** `sha256:` and the hash of the public key of the cluster's certificate authority. Default: there is none. */
+  /** The public key hash of the cluster's certificate authority, as `sha256:<hash>`. Optional. */
   readonly authority?: string | undefined;
 }
 
@@ -45,7 +45,7 @@ export interface AdmissionEvents {
   admitted(request: taskd.Hello, principal: Principal | undefined): void;
   /** The peer has no valid token. */
   unauthenticated(request: taskd.Hello, error: TaskdError): void;
-  /** The peer does not speak taskd's protocol and is being disconnected. `guess` names the likely protocol. */
+  /** The peer does not speak taskd's protocol and is being disconnected. `guess` is the likely protocol. */
   wrongProtocol(guess: string): void;
 }
 
@@ -125,7 +125,7 @@ export class HelloServer extends Handler {
 
   override channelInactive(error: Error | undefined): void {
     if (this.#state === 'open') this.next.channelInactive(error);
-    // The check of the token may still be running. Its result must not admit this connection.
+    // Mark the connection as refused, so that a token check still in flight can't admit it.
     else this.#state = 'refused';
   }
 

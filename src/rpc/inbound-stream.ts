@@ -65,7 +65,7 @@ export class InboundStream implements ServerStream<unknown> {
     this.#dispatcher.endStream(this, error);
   }
 
-  /** Called when the client allows more pushes. */
+  /** Called when the client grants credit for `pushes` more messages. */
   grant(pushes: number): void {
     this.#credit = Math.min(creditMax, this.#credit + pushes);
     this.wake();

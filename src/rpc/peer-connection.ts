@@ -17,7 +17,7 @@ export class PeerConnection implements Peer {
   isReported = false;
   /** True if a GOAWAY was sent. */
   isAskedToLeave = false;
-  /** Set by `RpcServer`, like the heartbeat. */
+  /** `RpcServer` sets both `channel` and `heartbeat`. */
   channel: Channel | undefined;
   heartbeat: Heartbeat | undefined;
   readonly #clock: Clock;

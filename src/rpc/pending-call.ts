@@ -7,7 +7,7 @@ type Reject = (error: Error) => void;
 
 let lastResolve: Resolve | undefined;
 let lastReject: Reject | undefined;
-/** The executor of all promises. A new closure for each call would cost more than the promise itself. */
+/** Promise executor shared by all calls. A closure per call would cost more than the promise itself. */
 function keep(resolve: Resolve, reject: Reject): void {
   lastResolve = resolve;
   lastReject = reject;
@@ -23,7 +23,7 @@ export class PendingCall {
   readonly dueMs: number;
   readonly promise: Promise<Answer<unknown>> | undefined;
   readonly events: StreamEvents<unknown> | undefined;
-  /** Pushes that a stream allows when it is opened. Can grow until the stream is sent. */
+  /** A stream's initial credit, in messages. It can still grow while the request is queued. */
   credit: number;
   /** The correlation id. 0 until the call is sent. */
   correlation = 0;

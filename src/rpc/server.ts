@@ -24,9 +24,9 @@ import { UnreadBudget } from './unread-budget.js';
 
 export type { NodeIdentity } from './hello-server.js';
 
-/** If a host speaks another protocol, this is logged at most once in this time. */
+/** Minimum interval between wrong-protocol warnings for the same host. */
 const guessLogMs = 60_000;
-/** Number of these hosts to remember. */
+/** Maximum number of hosts tracked for `guessLogMs`. */
 const guessPeersMax = 1_024;
 
 /** The only listener of a process. Each role registers its handlers before `listen`. */
@@ -98,8 +98,8 @@ export class RpcServer implements ServiceRegistry {
 
   /**
    * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port.
-   * Without access control, an address that other hosts can reach is rejected with INVALID. `isForEveryone` allows it
-   * anyway.
+   * Without access control, an address that other hosts can reach is rejected with INVALID, unless `isForEveryone` is
+   * set.
    */
   async listen(address: Address, isForEveryone: boolean = false): Promise<Address> {
     if (this.#access === undefined && !isForEveryone && !isLoopback(address.host)) {
@@ -198,10 +198,7 @@ export class RpcServer implements ServiceRegistry {
     this.stats.connectionsPending = this.#pending.size;
   }
 
-  /**
-   * Limits the connections whose hello is incomplete. If there are too many, closes the oldest one of the host that has
-   * the most of them.
-   */
+  /** Enforces `preHelloConnectionsMax`. Finds the host with the most pending connections and evicts its oldest. */
   #makeRoom(): void {
     if (this.#pending.size <= preHelloConnectionsMax) return;
     const surplus = this.#pending.surplus();

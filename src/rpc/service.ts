@@ -15,11 +15,9 @@ export interface Peer {
   /** The holder of the client's token. Undefined on a server without access control, where everything is allowed. */
   readonly principal?: Principal | undefined;
   readonly isOpen: boolean;
-  /**
-   * True after this server sent GOAWAY or cut the connection. So the end of the connection isn't the peer's failure.
-   */
+  /** True after this server sent GOAWAY or cut the connection, so the disconnect isn't the peer's fault. */
   readonly isSentAway: boolean;
-  /** Bytes that wait to be sent to this peer. */
+  /** Bytes waiting to be sent to this peer. */
   readonly queuedBytes: number;
   /**
    * Calls back once when the connection closes. If the connection is already closed, calls back in a later turn of the
@@ -44,7 +42,7 @@ export interface ServerCall<A> {
   /** True if the caller has cancelled the call or its connection has closed. */
   readonly isCancelled: boolean;
   onCancel(callback: () => void): void;
-  /** Answers the call. The file regions in `payload` are always released, even if the answer is no longer sent. */
+  /** Answers the call. The file regions in `payload` are always released, even if the answer is discarded. */
   reply(message: A, payload?: readonly Piece[]): void;
   /** Sends a `TaskdError` unchanged. Any other error is sent as INTERNAL with an id, and logged with this id. */
   fail(error: unknown): void;
@@ -53,7 +51,7 @@ export interface ServerCall<A> {
 /** A stream being served. */
 export interface ServerStream<A> {
   readonly peer: Peer;
-  /** Number of pushes that the client still allows. */
+  /** Number of messages that the server may still push. */
   readonly credit: number;
   readonly isOpen: boolean;
   /**

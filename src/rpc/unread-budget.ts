@@ -24,7 +24,7 @@ export class UnreadBudget implements Ticking {
     let bytes = 0;
     for (const channel of this.#channels) bytes += channel.unreadBytes;
     if (bytes <= unreadBytesMax) return;
-    const reason = `${bytes} bytes wait for slow peers, more than ${unreadBytesMax} (unreadBytesMax)`;
+    const reason = `${bytes} bytes are queued for slow peers, more than ${unreadBytesMax} (unreadBytesMax)`;
     const slow = [...this.#channels].filter(({ unreadSinceMs }) => unreadSinceMs !== undefined);
     slow.sort((a, b) => a.unreadSinceMs! - b.unreadSinceMs!);
     for (const channel of slow) {

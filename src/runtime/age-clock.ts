@@ -1,17 +1,17 @@
 import type { Clock } from './clock.js';
 
 const hourMs = 3_600_000;
-/** A smaller change of the wall clock doesn't count as a jump. */
+/** The wall clock must gain more than this on the monotonic clock to count as a jump. */
 const jumpMs = 60_000;
-/** After a jump ahead, data of any age is kept this much longer. */
+/** How long deletion is suspended after the wall clock jumps forward. */
 export const heldAfterJumpMs: number = 24 * hourMs;
-/** The same after the start of the process, because the clock may already have been wrong. */
+/** How long deletion is suspended after startup, in case the clock is already wrong. */
 export const heldAfterStartMs: number = hourMs;
 
 /**
- * Decides whether data is so old that it can be deleted. If the wall clock runs ahead, all data seems to be old. So
- * after a start and after each jump ahead, nothing is deleted for a while, and an operator or NTP can correct the clock.
- * Data that must be kept only for a shorter time is deleted after that time.
+ * Decides whether data is old enough to delete. A wall clock that is set too far ahead makes all data look old.
+ * Deletion is therefore suspended after startup and after each forward jump, giving an operator or NTP time to correct
+ * the clock. The suspension never lasts longer than the data's retention period.
  */
 export class AgeClock {
   readonly #clock: Clock;
@@ -22,7 +22,7 @@ export class AgeClock {
   #sinceMs: number;
   #heldMs = heldAfterStartMs;
 
-  /** `jumped` is called after each jump ahead. */
+  /** `jumped` is called after each forward jump. */
   constructor(clock: Clock, jumped: (aheadMs: number) => void = () => {}) {
     this.#clock = clock;
     this.#jumped = jumped;
@@ -30,7 +30,7 @@ export class AgeClock {
     this.#offsetMs = clock.wallMs() - this.#sinceMs;
   }
 
-  /** True if `thenMs` was at least `ageMs` ago. A jump is noticed at the next call, and counts from then on. */
+  /** True if `thenMs` was at least `ageMs` ago. Also detects clock jumps; the suspension starts on detection. */
   isOlder(thenMs: number, ageMs: number): boolean {
     const monoMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();

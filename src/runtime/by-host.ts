@@ -1,6 +1,6 @@
 /**
- * Groups connections by the host from which they come, so that one host can't use up the limit for all hosts. All IPv6
- * addresses with the same first 64 bits count as one host, because a single machine can use all of them.
+ * Groups connections by remote host, so that one host can't exhaust a shared limit. All IPv6 addresses with the same
+ * first 64 bits count as one host, because a single machine can use all of them.
  */
 export class ByHost<T> {
   readonly #items = new Map<string, Set<T>>();
@@ -31,7 +31,7 @@ export class ByHost<T> {
     if (items.size === 0) this.#items.delete(key);
   }
 
-  /** Returns the oldest item of the host with the most items. Close this one if there are too many. */
+  /** Returns the item to evict when over the limit: the oldest item of the host with the most items. */
   surplus(): T | undefined {
     let most: Set<T> | undefined;
     for (const items of this.#items.values()) if (items.size > (most?.size ?? 0)) most = items;

@@ -1,7 +1,4 @@
-/**
- * An entry of a `DueHeap`. The heap sets `index`. It is -1 while the entry is not in a heap, which is also its initial
- * value.
- */
+/** An entry of a `DueHeap`. The heap maintains `index`. Initialize it to -1, which means "not in a heap". */
 export interface Due {
   readonly dueMs: number;
   /** Entries with the same `dueMs` are sorted by `order`. */

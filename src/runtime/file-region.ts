@@ -45,7 +45,7 @@ export function bytesOf(pieces: readonly Piece[]): number {
   return bytes;
 }
 
-/** Counts of a process's file regions. */
+/** Statistics on the file regions that a process sends. */
 export interface RegionStats {
   /** Bytes sent by the kernel directly from the page cache. */
   readonly zeroCopyBytes: number;

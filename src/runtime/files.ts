@@ -13,8 +13,8 @@ export interface FileHandle {
   /** True for mode `through`. */
   readonly isThrough: boolean;
   /**
-   * Fills `into` with the bytes from `position` on, and returns their number. It is smaller than `into` only at the end
-   * of the file.
+   * Reads into `into`, starting at `position`, and returns the number of bytes read. A short read happens only at the
+   * end of the file.
    */
   read(into: Uint8Array, position: number): Promise<number>;
   /**
@@ -25,7 +25,7 @@ export interface FileHandle {
    * file need not be on disk.
    *
    * After a rejection, the file may contain any part of the bytes. After ENOSPC, the caller may write the same bytes
-   * again. After any other error, it must not use the file any more, as for `dataSync`.
+   * again. After any other error, the caller must stop using the file, as after a failed `dataSync`.
    */
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;
   /**

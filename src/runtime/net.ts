@@ -13,8 +13,8 @@ export interface ConnectionEvents {
    */
   data(chunk: Uint8Array): void;
   /**
-   * The peer has sent its FIN: it sends nothing more, but may still read. If the peer has closed the connection
-   * completely, only a later write shows that.
+   * The peer has sent its FIN: it sends nothing more, but may still read. A full close looks the same until a later
+   * write fails.
    */
   end(): void;
   /** Bytes were sent, so `queuedBytes` is smaller now. Called at least when `queuedBytes` reaches 0. */
@@ -76,11 +76,11 @@ export interface TlsIdentity {
   readonly key: string;
 }
 
-/** What a server proves its identity with. */
+/** The certificates and keys that a server uses to prove its identity. */
 export interface ServerIdentity extends TlsIdentity {
   /**
-   * The operator's certificate. Clients that trust the cluster's authority get the other one, so they can connect
-   * whether a server has a certificate of the operator or not. Default: all clients get the same.
+   * An optional certificate supplied by the operator. Clients that trust the cluster's authority are still served the
+   * cluster's certificate, so setting `own` doesn't affect them. If omitted, all clients get the same certificate.
    */
   readonly own?: TlsIdentity | undefined;
 }
@@ -91,18 +91,18 @@ export interface TlsTrust {
    * The authority that must have signed the server's certificate:
    *
    * - `sha256:` and a hash: the cluster's authority, whose public key has this hash. The host name doesn't matter.
-   * - The path of a PEM file: one of the authorities in it. The certificate must name the host.
-   * - Undefined: one that Node.js trusts. The certificate must name the host.
+   * - The path of a PEM file: any authority in that file. The certificate must match the host name.
+   * - Undefined: any authority that Node.js trusts. The certificate must match the host name.
    */
   readonly authority: string | undefined;
   /**
-   * The hash for the cluster's authority, as the last server has sent it. A server that has only a certificate of the
-   * cluster is accepted too if this authority signed it.
+   * The key hash of the cluster's authority, learned from the most recent server hello. Certificates signed by this
+   * authority are also accepted.
    */
   clusterAuthority?: string;
 }
 
-/** With these, a client can connect to a server that demands TLS and a token. */
+/** What a client needs to connect to a server that requires TLS and a token. */
 export interface Credentials extends TlsTrust {
   readonly token: string;
 }
@@ -110,8 +110,8 @@ export interface Credentials extends TlsTrust {
 /** The network. `dial` and `listen` reject with a `NetError`. */
 export interface Net {
   /**
-   * With `identity`, the listener accepts connections with TLS and without it. `Connection.isEncrypted` shows which one
-   * it is.
+   * With `identity`, the listener accepts both TLS and plaintext connections. `Connection.isEncrypted` tells them
+   * apart.
    */
   listen(address: Address, accept: (connection: Connection) => void, identity?: ServerIdentity): Promise<Listener>;
   /**

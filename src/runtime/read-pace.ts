@@ -1,6 +1,6 @@
 /**
- * Decides when background reads may begin, so that they hardly delay syncs. Background reads are those of the scrub,
- * and those of readers that are far behind the end of a log.
+ * Decides when background reads may begin, so that they hardly delay syncs. Background reads come from the scrub and
+ * from readers that are far behind the end of a log.
  *
  * ```
  * free ── a sync begins ──► beside ── no sync for 1 s ──► free
@@ -16,7 +16,7 @@
  * - *clear*: no reads begin, so that the duration of undisturbed syncs can be measured.
  *
  * The rate limit adapts to the disk. A sync in the state *beside* is late if it took over 1.5 times the 99th percentile
- * of the syncs in the state *clear*. Each late sync lowers the limit by a tenth, and every other sync raises it by a
+ * of the syncs in the state *clear*. Each late sync lowers the limit by a tenth, and each on-time sync raises it by a
  * thousandth. So the limit settles where about 1 % of the syncs are late. It never falls below a minimum, so reads
  * always make progress.
  *
@@ -46,11 +46,11 @@ export const yieldMsMax = 2;
 const besideMs = 900;
 export const clearMs = 100;
 const settleMs = 20;
-/** If a read begins later than the rate limit allows, the next reads may catch up with this much of the lost time. */
+/** Maximum unused time that carries over, so that reads can catch up after a late start. */
 const catchUpMs = 4;
-/** Number of undisturbed syncs that are needed before other syncs are compared with them. */
+/** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;
-/** About this many of the latest undisturbed syncs are remembered. */
+/** Approximate number of recent undisturbed syncs in the baseline. */
 const clearSyncsMax = 2_048;
 const lateFactor = 1.5;
 const fall = 0.9;
@@ -66,7 +66,7 @@ export class ReadPace {
   #lastFallMs = Number.NEGATIVE_INFINITY;
   /** The rate limit allows the next read to begin at this time. */
   #dueMs = Number.NEGATIVE_INFINITY;
-  /** End of the latest *clear* period, and begin of the next one. */
+  /** End of the latest *clear* period, and start of the next one. */
   #clearUntilMs = Number.NEGATIVE_INFINITY;
   #nextClearMs = Number.NEGATIVE_INFINITY;
 
@@ -123,7 +123,7 @@ export class ReadPace {
   /** Returns the end of the latest *clear* period. Begins a new period when it is due. */
   #clearUntil(nowMs: number): number {
     if (nowMs >= this.#nextClearMs) {
-      // If there were no recent reads, the latest syncs were undisturbed anyway.
+      // Skip the *clear* period if there were no recent reads, since the latest syncs were undisturbed anyway.
       const isRested = nowMs - this.#lastReadMs >= clearMs;
       if (!isRested) this.#clearUntilMs = nowMs + clearMs;
       this.#nextClearMs = nowMs + clearMs + besideMs;

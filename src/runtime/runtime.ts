@@ -5,9 +5,7 @@ import type { Net } from './net.js';
 import type { Process } from './process.js';
 import type { Random } from './random.js';
 
-/**
- * All access of taskd to the operating system. `node/` has the real implementation, and `sim/` has the simulated one.
- */
+/** taskd's interface to the operating system. `node/` has the real implementation, and `sim/` has the simulated one. */
 export interface Runtime {
   readonly clock: Clock;
   readonly random: Random;

@@ -17,7 +17,7 @@ export async function replaceFile(files: Files, path: string, bytes: Uint8Array)
       await handle.close();
     }
   } catch (error) {
-    // Remove the partial file, because a full disk needs its space.
+    // Remove the partial file, to free its space in case the disk is full.
     await files.remove(fresh).catch(() => {});
     throw error;
   }
@@ -49,8 +49,8 @@ export async function syncParents(files: Files, folder: string): Promise<void> {
     try {
       await files.syncFolder(at);
     } catch (error) {
-      // taskd has no right to open this folder, or its file system is read-only. So taskd has created nothing in it,
-      // and its parents are not new.
+      // Stop at an inaccessible or read-only folder. taskd can't have created anything in it, so neither it nor its
+      // parents need a sync.
       if (error instanceof FileError && (error.code === 'EACCES' || error.code === 'EROFS')) return;
       throw error;
     }

@@ -6,10 +6,7 @@ const TWO_32 = 0x1_0000_0000;
 export abstract class WordRandom implements Random {
   abstract u32(): number;
 
-  /**
-   * Draws again if the word lies above the largest multiple of `bound`. Otherwise, small results would be slightly more
-   * likely.
-   */
+  /** Uses rejection sampling to avoid modulo bias. */
   below(bound: number): number {
     if (!(Number.isInteger(bound) && bound >= 1 && bound <= TWO_32)) {
       throw new RangeError(`taskd bug: below() needs a bound in [1, 2^32], got ${bound}`);

@@ -36,9 +36,9 @@ export class AppTable implements Shard<BoundApp | undefined> {
   }
 
   /**
-   * Returns the app with the name in this `AppBind`, even if an earlier record created the app. Returns undefined for
-   * other record types, and for an `AppBind` that has no effect: a scheduler didn't write it, its name or shard is
-   * invalid, or there are too many apps.
+   * Applies an `AppBind` and returns its app, which may already exist. Returns undefined for other record types, and
+   * for an `AppBind` that has no effect: it wasn't written by a scheduler, its name or shard is invalid, or there are
+   * too many apps.
    */
   replay(record: StoredRecord, { batchClass }: Pick<CommittedBatch, 'batchClass'>): BoundApp | undefined {
     if (record.type !== taskd.RecordType.APP_BIND || record.value === undefined) return undefined;
@@ -77,8 +77,8 @@ export function isAppName(name: string): boolean {
 }
 
 /**
- * Returns the record that assigns the app `name` to one of `shards` shards. The shard follows from Kafka's hash of the
- * name.
+ * Returns the record that assigns the app `name` to one of `shards` shards. The shard is chosen by hashing the name
+ * with murmur2, as in Kafka.
  */
 export function appBind(name: string, shards: number): NewRecord {
   const shard = keyPartition(Buffer.from(name, 'utf8'), shards);

@@ -1,9 +1,9 @@
 import { nameLengthMax } from '../base/limits.js';
 import type { taskd } from '../wire/generated/messages.js';
 
-/** Maximum number of leases of one worker. */
+/** Maximum number of leases per worker. */
 export const capacityMax = 4_096;
-/** Maximum number of processors of one worker. */
+/** Maximum number of processors per worker. */
 export const processorsMax = 1_000;
 
 /** Returns what is wrong with a worker's request to attach, or undefined if it is valid. */

@@ -49,7 +49,7 @@ export class CommandCheck {
     this.#core = core;
   }
 
-  /** Throws FORBIDDEN if the token does not allow a record in these batches, and MALFORMED if one can't be read. */
+  /** Throws FORBIDDEN if the token doesn't allow every record, and MALFORMED if a batch or record is unreadable. */
   batches(payload: Uint8Array): void {
     for (let at = 0; at < payload.length; ) {
       const header = readBatch(payload, at);

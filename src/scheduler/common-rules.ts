@@ -6,13 +6,13 @@ import { replayRulesFirst, replayRulesNewest } from './core/replay-rules.js';
 /** The metadata key under which a scheduler registers the newest replay rules that it knows. */
 export const replayRulesKey = 'replayRules';
 
-/** How long to wait for the name servers. If they don't answer in this time, the first replay rules are used. */
+/** How long to wait for the name servers. On timeout, `replayRulesFirst` is used. */
 const answerMsMax = 2_000;
 
 /**
  * Returns the newest replay rules that every registered scheduler knows. Ignores the registration of this node
- * (`nodeId`), because it may still be from the node's previous process. If no name server answers, returns the first
- * replay rules. That does no harm, because the owner of a shard calls this function again later.
+ * (`nodeId`), because it may still be from the node's previous process. If no name server answers, returns
+ * `replayRulesFirst`. That does no harm, because the owner of a shard calls this function again later.
  */
 export async function commonReplayRules(clock: Clock, discovery: Promise<Registry>, nodeId: string): Promise<number> {
   const late = new Promise<number>((resolve) => clock.timer(answerMsMax, () => resolve(replayRulesFirst)));

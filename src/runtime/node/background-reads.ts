@@ -71,5 +71,5 @@ export class BackgroundReads {
   };
 }
 
-/** There is one object for the whole process, because all reads and syncs share the thread pool and the disks. */
+/** A process-wide singleton, because all reads and syncs share the thread pool and the disks. */
 export const backgroundReads: BackgroundReads = new BackgroundReads();

@@ -1,6 +1,6 @@
 /**
  * Locks a folder with two listening Unix sockets. When the process dies, its sockets stop answering, so the lock ends.
- * At most one file remains.
+ * At most one stale file is left behind.
  *
  * The first socket has a name in Linux's abstract namespace, made from the folder's device and inode. Only one process
  * can listen on this name, and no file is needed. But the name is visible only within one network namespace. So two
@@ -10,10 +10,10 @@
  * folder can connect to this file. If nothing listens on it, its process is dead, and the file is removed. Names are
  * never reused, so this can't remove the lock of a live process.
  *
- * Another process could find a new socket file before its process listens, and remove it as dead. So the file is
- * created as `lock.<random>.new`, and renamed once the process listens. If the rename fails, the folder is not locked.
- * After the rename, the process looks for other lock files. So if two processes start at the same time, both may fail,
- * but they can't both succeed.
+ * A new socket file looks stale until its owner starts listening, so another process could remove it. To avoid this
+ * race, the file is created as `lock.<random>.new`, and renamed once the process listens. If the rename fails, the
+ * folder is not locked. After the rename, the process looks for other lock files. So if two processes start at the same
+ * time, both may fail, but they can't both succeed.
  *
  * If the file system is read-only or doesn't support sockets, only the first socket is used. The lock doesn't exclude
  * other machines that share a network file system.
@@ -65,8 +65,8 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The second socket, which is a file. Exported for its test, because within one network namespace the first socket
- * already refuses other processes.
+ * The second socket, which is a file. Exported so that it can be tested directly. Through `lockFolder`, the first
+ * socket would reject a competing process in the same network namespace before this class is reached.
  */
 export class LockFile {
   readonly #path: string;
@@ -104,7 +104,7 @@ export class LockFile {
   }
 }
 
-/** Listens on the socket `path`, which appears under this name only when the process listens. */
+/** Listens under a temporary name, then renames the socket to `path`. */
 async function listenAs(path: string, short: string, name: string): Promise<Server> {
   const server = await listen(`${short}/${name}.new`);
   try {
@@ -128,7 +128,7 @@ async function expectNobody(folder: string, short: string, own: string): Promise
 }
 
 /**
- * Returns true if a process listens on the socket, even if it is paused by SIGSTOP, because the kernel accepts the
+ * Returns true if a process listens on the socket. This works even under SIGSTOP, because the kernel accepts the
  * connection.
  */
 function isAnswered(path: string): Promise<boolean> {

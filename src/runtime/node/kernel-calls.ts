@@ -16,7 +16,7 @@ const RWF_NOWAIT = 8;
 const POSIX_FADV_RANDOM = 1;
 /** Without cachestat, one byte in every `sampleBytes` is checked. */
 const sampleBytes = 32 * 1024;
-/** If some of the requested bytes are not in the page cache, check only this many at the beginning. */
+/** Size of the prefix to check when the requested range is not fully in the page cache. */
 const beginningBytes = 128 * 1024;
 /** Maximum number of retries after EINTR. */
 const interruptsMax = 16;

@@ -1,5 +1,5 @@
 /**
- * Writes log lines to standard output, and never waits for the program that reads them.
+ * Writes log lines to standard output, and never blocks on a slow reader.
  *
  * ```
  * open ── the pipe or terminal is full ──► waiting: lines are kept in memory
@@ -10,11 +10,11 @@
 import * as fs from 'node:fs';
 
 const waitingBytesMax = 1024 * 1024;
-/** Try again after this time if the reader is slow. */
+/** Retry delay when the reader is slow. */
 const slowRetryMs = 50;
-/** Try again after this time if writing fails, for example because the log is a file on a full disk. */
+/** Retry delay when writing fails, for example because the log is a file on a full disk. */
 const failedRetryMs = 1_000;
-/** At the end of the process, give the reader at most this time. */
+/** Maximum time to wait for the reader at process exit. */
 const flushMsMax = 500;
 
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
@@ -39,7 +39,7 @@ export class LogOutput {
     if (this.#timer === undefined) this.#send();
   }
 
-  /** Writes the lines that wait. Call this at the end of the process. */
+  /** Writes the buffered lines. Call this before the process exits. */
   flush(): void {
     const endMs = performance.now() + flushMsMax;
     while (this.#waitingBytes > 0 && this.#send() === 'EAGAIN' && performance.now() < endMs) {
@@ -47,7 +47,7 @@ export class LogOutput {
     }
   }
 
-  /** Writes as much as possible. Returns the code of the error that ended this. */
+  /** Writes as much as possible. If a write fails, schedules a retry and returns the error code. */
   #send(): string | undefined {
     clearTimeout(this.#timer);
     this.#timer = undefined;
@@ -71,8 +71,8 @@ export class LogOutput {
 }
 
 /**
- * Returns a file descriptor of standard output whose writes fail with EAGAIN instead of waiting. It is a new one if
- * possible, because other processes may share the old one and expect it to wait.
+ * Returns a non-blocking file descriptor for standard output. Reopens the output if possible, because other processes
+ * may share the original descriptor and expect it to block.
  */
 function openWithoutWaiting(): number {
   if (fs.fstatSync(1).isFile()) return 1;
@@ -80,8 +80,8 @@ function openWithoutWaiting(): number {
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = fs.constants;
     return fs.openSync('/proc/self/fd/1', O_WRONLY | O_NONBLOCK | O_NOCTTY);
   } catch {
-    // It is a socket, or belongs to another user. For sockets and pipes, Node.js turns waiting off when it creates the
-    // stream.
+    // Standard output is a socket or belongs to another user. Accessing `process.stdout` makes Node.js switch sockets
+    // and pipes to non-blocking mode.
     void process.stdout;
     return 1;
   }

@@ -30,9 +30,9 @@ class NodeTimer implements Timer, Due {
 }
 
 /**
- * The real clock. All timers share one `setTimeout`. Separate ones could fire slightly early, and in the wrong order if
- * their delays differ. So this class keeps the due times itself, rounded up to whole milliseconds. If the `setTimeout`
- * fires early, it is set again.
+ * The real clock. All timers share one `setTimeout`. Separate `setTimeout` calls could fire slightly early, and in the
+ * wrong order if their delays differ. So this class keeps the due times itself, rounded up to whole milliseconds. If
+ * the `setTimeout` fires early, it is set again.
  */
 export class NodeClock implements Clock {
   readonly #timers = new DueHeap<NodeTimer>();
@@ -72,7 +72,7 @@ export class NodeClock implements Clock {
 
   readonly #forget = (timer: NodeTimer): void => {
     this.#timers.remove(timer);
-    if (this.#timers.size === 0) this.#disarm(); // Otherwise it would keep the process alive.
+    if (this.#timers.size === 0) this.#disarm(); // A pending timeout would keep the process alive.
   };
 
   #disarm(): void {

@@ -182,7 +182,7 @@ export class NodeConnection implements Connection {
   readonly #regionFailed = (error: Error): void => {
     this.#error ??= error;
     const fields = { peer: this.remote, error: error.message };
-    // It is normal that a client disconnects, but an unreadable file needs attention.
+    // A client disconnect is routine, so log it at debug level. An unreadable file is logged as an error.
     if (error instanceof NetError) this.#sender.logger.debug(fields, 'a connection was cut');
     else this.#sender.logger.error(fields, 'a connection was cut');
     if (!this.#socket.destroyed) this.#socket.resetAndDestroy();

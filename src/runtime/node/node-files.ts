@@ -37,7 +37,7 @@ function toFileError(path: string, cause: unknown): FileError {
 }
 
 /**
- * Maximum number of concurrent reads of the process. Each read occupies a thread of Node's thread pool, so the limit
+ * Maximum number of concurrent reads per process. Each read occupies a thread of Node's thread pool, so the limit
  * leaves threads for syncs.
  */
 const readsMax = 8;
@@ -207,11 +207,11 @@ export class NodeFileHandle implements FileHandle {
   }
 }
 
-/** The real files. New files get mode 0640 and new folders 0750, minus the umask. */
+/** The real file system. New files get mode 0640 and new folders 0750, minus the umask. */
 export class NodeFiles implements Files {
   readonly backgroundReads: BackgroundReadStats = backgroundReads;
   #kernel: KernelCalls | undefined;
-  /** The results of `blockBytes` for the paths given to `space`. */
+  /** Caches the result of `blockBytes` for each path passed to `space`. */
   readonly #blockBytes = new Map<string, number>();
 
   /** Turns off the kernel's readahead for files that are opened in mode `background` from now on. */

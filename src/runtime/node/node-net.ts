@@ -38,8 +38,8 @@ class NodeListener implements Listener {
   }
 
   close(): Promise<void> {
-    // `close` stops listening immediately. Don't wait for its event, which comes only after all accepted connections
-    // have ended.
+    // `close` stops listening immediately. Don't wait for the 'close' event, which fires only after all accepted
+    // connections have ended.
     this.#server.close();
     return Promise.resolve();
   }

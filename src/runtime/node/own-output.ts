@@ -3,7 +3,7 @@ type Write = typeof process.stdout.write;
 /**
  * Calls `onText` with everything that this thread or process writes to its standard output and standard error with
  * `console` or `process.stdout`. The output itself doesn't change. Output of native code and of other programs is not
- * noticed.
+ * captured.
  */
 export function watchOutput(onText: (stream: 'stdout' | 'stderr', text: string) => void): void {
   for (const name of ['stdout', 'stderr'] as const) {
@@ -17,7 +17,7 @@ export function watchOutput(onText: (stream: 'stdout' | 'stderr', text: string) 
       return write(chunk, ...others);
     }) as Write;
   }
-  // Node.js prints this error without `process.stderr`.
+  // Node.js bypasses `process.stderr` when it prints an uncaught exception, so capture those separately.
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
     onText('stderr', `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
   });

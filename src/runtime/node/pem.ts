@@ -1,19 +1,19 @@
-/** Reads certificates and keys from PEM files, whatever editor or system has saved them. */
+/** Reads certificates and keys from PEM files, tolerating the encodings and line endings of different editors. */
 import { X509Certificate } from 'node:crypto';
 import { open } from 'node:fs/promises';
 
-/** Larger files are something else. The authorities of a whole system take about 250 kB. */
+/** Maximum file size. For comparison, a system's entire CA bundle is about 250 kB. */
 const bytesMax = 4 * 1024 * 1024;
 const block = /-----BEGIN ([A-Z0-9 ]+)-----([\s\S]*?)-----END \1-----/g;
 
 export interface PemFile {
-  /** In the order of the file. */
+  /** In file order. */
   readonly certificates: readonly X509Certificate[];
   /** The first private key, in PEM. It may be encrypted. */
   readonly key: string | undefined;
 }
 
-/** Rejects with an error that names the file, the cause and the remedy. It never contains a part of the file. */
+/** Reads a PEM file. Errors give the path, the cause and a remedy, but never any of the file's content. */
 export async function readPem(path: string): Promise<PemFile> {
   const text = decode(await read(path), path);
   const certificates: X509Certificate[] = [];
@@ -40,12 +40,12 @@ async function read(path: string): Promise<Buffer> {
     }
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT') throw new Error(`there is no file ${path}: write its whole path`);
-    if (code === 'EISDIR') throw new Error(`${path} is a folder: name the file in it`);
+    if (code === 'ENOENT') throw new Error(`there is no file ${path}: give the full path`);
+    if (code === 'EISDIR') throw new Error(`${path} is a folder: give the path of a file`);
     if (code !== 'EACCES' && code !== 'EPERM') throw new Error(`${path} can't be read (${code}): check the disk`);
-    throw new Error(`the user who runs this program may not read ${path}: allow it for the file and its folders`);
+    throw new Error(`the user who runs this program may not read ${path}: check the file and folder permissions`);
   }
-  throw new Error(`${path} has over ${bytesMax} bytes, so it is no certificate or key: name another file`);
+  throw new Error(`${path} has over ${bytesMax} bytes, too large for a certificate or key: check the path`);
 }
 
 function decode(bytes: Buffer, path: string): string {
@@ -73,9 +73,12 @@ function isCertificate(bytes: Buffer): boolean {
   }
 }
 
-/** OpenSSL wants lines of 64 characters. The text may come from a variable with `\\n` in it, or from one long line. */
+/**
+ * Rebuilds a PEM block with the 64-character lines that OpenSSL expects. `body` may be one long line, or contain
+ * literal `\n` escapes from an environment variable.
+ */
 function pem(label: string, body: string): string {
-  // These keys have headers, and are refused later.
+  // Legacy encrypted keys contain headers. Return an empty placeholder, since encrypted keys are rejected later.
   if (body.includes('ENCRYPTED')) return `-----BEGIN ENCRYPTED PRIVATE KEY-----\n-----END ENCRYPTED PRIVATE KEY-----\n`;
   const lines = body
     .replaceAll('\\n', '')

@@ -7,7 +7,7 @@ import type { KernelCalls } from './kernel-calls.js';
  * a millisecond.
  */
 const turnBytesMax = 1024 * 1024;
-/** Smallest share of one socket in a turn. */
+/** Minimum number of bytes allotted to a socket in one turn. */
 const shareBytesMin = 64 * 1024;
 /**
  * Maximum number of concurrent reads for all sockets. The limit leaves threads of Node's thread pool for other work.
@@ -75,8 +75,8 @@ export class RegionSender implements RegionStats {
   }
 
   /**
-   * Calls `source.send`: now if no other source waits and the limit of this turn is not used up, otherwise in a later
-   * turn.
+   * Calls `source.send` immediately if no other source is waiting and this turn has budget left. Otherwise queues the
+   * source for a later turn.
    */
   ready(source: RegionSource): void {
     this.#planTurn();

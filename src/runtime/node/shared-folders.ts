@@ -5,12 +5,12 @@
 import { execFile } from 'node:child_process';
 import * as fs from 'node:fs';
 
-/** Errors of a file system that lacks a function. */
+/** Error codes that mean the file system doesn't support an operation. */
 export const unsupported: ReadonlySet<string> = new Set(['EINVAL', 'EBADF', 'ENOSYS', 'ENOTSUP', 'EOPNOTSUPP']);
 
 /**
- * Syncs the names in a folder. Does nothing if the file system can't sync folders: no program can then make sure that a
- * new name survives a power loss.
+ * Syncs a folder's entries to disk. Does nothing if the file system can't sync folders, since there is then no way to
+ * make a new entry durable.
  */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await fs.promises.open(folder, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
@@ -28,9 +28,9 @@ const plainBlockBytes = 4_096;
 const statMsMax = 5_000;
 
 /**
- * Returns the unit in which the file system of `path` counts its blocks. This is `frsize`, which Node.js has only since
- * version 26. `bsize` is the best size for a transfer, and can be 256 times as large. So this asks the program `stat`
- * where they may differ.
+ * Returns the unit in which the file system of `path` counts its blocks. This is `frsize`, which Node.js exposes only
+ * since version 26. `bsize` is the preferred I/O size, and can be 256 times as large. If `frsize` is unavailable and
+ * might differ from `bsize`, runs stat(1) to get it.
  */
 export function blockBytes(path: string, stat: fs.StatsFs & { readonly frsize?: number }): Promise<number> {
   const { bsize, frsize } = stat;

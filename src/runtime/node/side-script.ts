@@ -13,8 +13,8 @@ export interface SideScriptOptions {
   readonly isPlain?: boolean;
   readonly onMessage?: (message: unknown) => void;
   /**
-   * Called once when the script has ended. `how` continues a sentence, as in "was ended by SIGKILL". `cause` is the
-   * error that the script threw.
+   * Called once when the script has ended. `how` is a phrase for error messages, such as "was ended by SIGKILL".
+   * `cause` is the error that the script threw.
    */
   readonly onEnd: (how: string, cause: unknown) => void;
 }
@@ -23,8 +23,8 @@ export interface SideScriptOptions {
 export class SideScript {
   readonly #target: Thread | ChildProcess;
   /**
-   * Messages for a child process that doesn't listen yet. Undefined once it listens, and for a thread, whose port has a
-   * queue.
+   * Messages buffered until the child process is ready; undefined after that. Always undefined for a thread, because
+   * its port does the buffering.
    */
   #waiting: unknown[] | undefined;
   #hasEnded = false;
@@ -92,7 +92,7 @@ export function sideArguments(): readonly string[] {
 
 /**
  * Call this in the script. Passes the parent's messages to `onMessage`, and returns a function that sends an answer.
- * The user's code may remove all listeners of this channel, so each answer adds our listener again.
+ * The user's code may remove all listeners of this channel, so our listener is re-registered with each answer.
  */
 export function listenToParent(onMessage: (message: unknown) => void): (message: unknown) => void {
   const listen = (): void => {

@@ -29,8 +29,8 @@ import { NodeFileHandle } from './node-files.js';
 import type { RegionSender, RegionSource } from './region-sender.js';
 
 /**
- * If the socket is full, `sendfile` can't tell when it has room again. So this many bytes are sent by an ordinary
- * write, which calls back at that time.
+ * Size of the ordinary write used when the socket is full. Unlike `sendfile`, an ordinary write calls back when the
+ * socket has room again.
  */
 const bounceBytes = 4 * 1024;
 
@@ -43,7 +43,7 @@ export class SocketQueue implements RegionSource {
   readonly #drained: () => void;
   readonly #failed: (error: Error) => void;
   #pieces: Piece[] = [];
-  /** Bytes already sent of the first piece, if it is a region. */
+  /** If the first piece is a region, the number of its bytes sent so far. */
   #sent = 0;
   #bytes = 0;
   #regionBytes = 0;
@@ -139,7 +139,7 @@ export class SocketQueue implements RegionSource {
     this.#isPumping = false;
   }
 
-  /** `sendfile` would bypass the encryption of a TLS socket. */
+  /** Always false for TLS sockets, because `sendfile` would bypass the encryption. */
   #maySendfile({ file }: FileRegion): boolean {
     return this.#sender.kernel !== undefined && file instanceof NodeFileHandle && !(this.#socket instanceof TLSSocket);
   }

@@ -1,23 +1,23 @@
 import type { Logger } from '../../base/logger.js';
 
-/** The same line is written at most once in this time. */
+/** Minimum interval between identical lines. */
 const repeatMs = 10_000;
 /** Maximum number of lines that are remembered to detect repeats. */
 const rememberedMax = 1_000;
 const lineLengthMax = 2_000;
-/** If nobody reads standard error, this many bytes wait in memory, and further lines are dropped. */
+/** Maximum number of bytes buffered while standard error isn't being read. Further lines are dropped. */
 const waitingBytesMax = 1024 * 1024;
 
 interface Told {
   atMs: number;
-  /** Number of repeats since then, which were not written. */
+  /** Number of repeats suppressed since `atMs`. */
   more: number;
 }
 
 /**
  * The default logger of clients and workers. Writes warnings and errors to standard error, one line each. If the same
- * line is logged again and again, for example about an unreachable server, it is written once in ten seconds, with the
- * number of repeats.
+ * line is logged again and again, for example about an unreachable server, it is written once every ten seconds, with
+ * the number of repeats.
  */
 export class StderrLogger implements Logger {
   readonly #write: (line: string) => void;
@@ -71,7 +71,7 @@ function toStandardError(line: string): void {
   if (process.stderr.writableLength < waitingBytesMax) process.stderr.write(line);
 }
 
-/** Formats fields as JSON. Errors become their messages, because JSON would omit these. */
+/** Formats fields as JSON. Replaces each error with its message, which `JSON.stringify` would omit. */
 function textOf(fields: object): string {
   const text = JSON.stringify(fields, (_name, value: unknown) => (value instanceof Error ? value.message : value));
   return text === '{}' ? '' : ` ${text}`;

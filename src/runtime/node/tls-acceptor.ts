@@ -2,9 +2,10 @@
  * Accepts connections with and without TLS on one port. The first byte shows whether a client uses TLS. So a client
  * without TLS can get an error message that it understands.
  *
- * Limits before the end of the handshake: `helloDeadlineMs` for the first byte and again for the handshake, a client
- * hello of `preHelloBytesMax`, and `preHelloConnectionsMax` connections. One more closes the oldest connection of the
- * host that has most. A host may have `hostConnectionsMax` connections, including those after their handshake.
+ * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
+ * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
+ * the host with the most pending connections loses its oldest. Each host is also limited to `hostConnectionsMax`
+ * connections, pending or established.
  */
 import type { Socket } from 'node:net';
 import * as tls from 'node:tls';
@@ -16,9 +17,9 @@ import { alpnProtocols, clusterServerName, refusedServerName } from './tls-clien
 
 /** The first byte of a TLS handshake. */
 const handshakeByte = 0x16;
-/** Bytes up to the end of the client hello's length: 5 of the record's header, 1 of the type, 3 of the length. */
+/** Bytes needed to read the ClientHello's length: record header (5), message type (1) and length field (3). */
 const helloStartBytes = 9;
-/** Log each kind of refusal at most once in this time. */
+/** Minimum interval between warnings of the same kind. */
 const logMs = 1_000;
 const failedHandshake = 'a TLS handshake failed';
 
@@ -29,12 +30,15 @@ export class TlsAcceptor {
   readonly #server: tls.Server;
   /** All open sockets. */
   readonly #open = new ByHost<Socket>();
-  /** Sockets before the end of their handshake. */
+  /** Sockets that haven't finished the handshake. */
   readonly #pending = new ByHost<Socket>();
-  /** By the peer's address: what to call at the end of its handshake. The TLS server reports another socket object. */
+  /**
+   * Callbacks to run when a handshake ends. Keyed by peer address, because the TLS server reports a different socket
+   * object than the one it was given.
+   */
   readonly #settle = new Map<string, () => void>();
   readonly #loggedMs = new Map<string, number>();
-  /** For clients that ask for the cluster's certificate. Undefined if it is the only one. */
+  /** TLS context for the cluster's certificate. Undefined if the server has no other certificate. */
   #cluster: tls.SecureContext | undefined;
 
   /**
@@ -69,12 +73,12 @@ export class TlsAcceptor {
       accepted(socket);
     });
     this.#server.on('tlsClientError', (error, socket) => {
-      // Without an address, the client has left. `#await` logs this.
+      // The address is missing if the client has disconnected. `#await` logs that case.
       if (socket.remoteAddress !== undefined) this.#warn(failedHandshake, socket.remoteAddress, error.message);
     });
   }
 
-  /** Uses other certificates for new connections. */
+  /** Replaces the certificates used for new connections. */
   renew(identity: ServerIdentity): void {
     const { own } = identity;
     this.#cluster = own === undefined ? undefined : tls.createSecureContext(contextOf(identity));
@@ -84,7 +88,7 @@ export class TlsAcceptor {
   take(socket: Socket): void {
     socket.on('error', ignore);
     const host = socket.remoteAddress;
-    // Undefined if the client has left already.
+    // Undefined if the client has already disconnected.
     if (host === undefined) {
       socket.destroy();
       return;
@@ -136,7 +140,7 @@ export class TlsAcceptor {
       if (isTls) {
         socket.allowHalfOpen = false; // A client that leaves during the handshake has nothing more to read.
         socket.prependOnceListener('close', () => {
-          if (this.#settle.get(peer) === settle) this.#warn(failedHandshake, host, 'the client left before its end');
+          if (this.#settle.get(peer) === settle) this.#warn(failedHandshake, host, 'the client left mid-handshake');
         });
         this.#server.emit('connection', socket);
         return;

@@ -1,13 +1,14 @@
 /**
- * Connects by TLS 1.3, and checks the server in one of two ways.
+ * Connects over TLS 1.3, and checks the server in one of two ways.
  *
  * By the cluster's authority: a client knows only the hash of the authority's key, but the standard check needs the
  * authority's certificate. So the first connection to a cluster only fetches the certificates that the server sends,
  * picks the one with that hash, and closes. All later connections are checked against this certificate. `kubeadm join`
  * works in the same way.
  *
- * By host name, as browsers do: any server may have the operator's certificate instead. When the first server has
- * proved its identity, its hello names the cluster's authority, by which the client then recognises all others.
+ * By host name, as browsers do: a server may present a certificate supplied by the operator. Once the first server is
+ * verified, the client learns the cluster's authority from that server's hello and uses that authority to verify the
+ * other servers.
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
@@ -17,22 +18,22 @@ import { type Address, formatAddress, type TlsTrust } from '../net.js';
 import { toNetError } from './node-net-error.js';
 import { readPem } from './pem.js';
 
-/** Both sides must name this protocol, so that a client never talks to another kind of TLS server. */
+/** Both sides must negotiate this ALPN protocol, so that a client never talks to another kind of TLS server. */
 export const alpnProtocols: string[] = ['taskd/1'];
 
 /**
- * Clients ask for this server name (SNI) to get the certificate that the cluster's authority has signed. No real server
- * can have it (RFC 2606).
+ * Clients ask for this server name (SNI) to get the certificate that the cluster's authority has signed. The name is
+ * reserved (RFC 2606), so it can't clash with a real host.
  */
 export const clusterServerName = 'cluster.taskd.invalid';
 
 /**
- * A client that refuses a server's certificate connects once more, and asks for this server name. So the reason is in
- * the server's log.
+ * After rejecting a server's certificate, a client reconnects once with this server name, so that the server can log
+ * the rejection.
  */
 export const refusedServerName = 'refused.taskd.invalid';
 
-/** Certificates of authorities by the hash of their key. */
+/** Cache of CA certificates, keyed by public key hash. */
 const authorities = new Map<string, string>();
 
 /** `sha256:` and the hash of a certificate's public key, as in `kubeadm join`. */
@@ -76,12 +77,12 @@ async function connectTrusted(
     try {
       return await connectPinned(address, clusterAuthority, open, timeoutMs);
     } catch (error) {
-      // A proxy that ends TLS has only a certificate for its name.
+      // Fall back to host name verification, since a TLS-terminating proxy doesn't have the cluster's certificate.
       if (!isTaskdError(error, ErrorCode.UNAUTHENTICATED)) throw error;
     }
   }
   const ca = authority === undefined ? {} : { ca: await authoritiesIn(authority) };
-  // TLS accepts no IP address as a server name. But the address is still compared with the certificate.
+  // SNI doesn't allow IP addresses. Pass them as `host`, so that they are still checked against the certificate.
   const name = isIP(address.host) === 0 ? { servername: address.host } : { host: address.host };
   return handshake(address, await open(), { ...ca, ...name }, timeoutMs);
 }
@@ -90,7 +91,7 @@ async function authoritiesIn(path: string): Promise<string[]> {
   try {
     const { certificates } = await readPem(path);
     if (certificates.length > 0) return certificates.map(String);
-    throw new Error(`${path} has no certificate: name the file with that of the authority`);
+    throw new Error(`${path} has no certificate: give the path of the authority's certificate`);
   } catch (error) {
     const text = `the authorities in the connection string (ca=…) can't be used: ${(error as Error).message}`;
     throw new TaskdError(ErrorCode.UNAUTHENTICATED, text, { cause: error });
@@ -112,12 +113,12 @@ async function connectPinned(
     if (certificate === undefined) throw foreign(address, 'its certificate comes from another authority');
     authorities.set(authority, certificate);
   }
-  // The authority signs only servers of its own cluster, so it doesn't matter by which name a server is reached.
+  // Skip the host name check, because the authority signs certificates only for its own cluster's servers.
   const options = { servername, ca: [certificate], checkServerIdentity: () => undefined };
   return handshake(address, await open(), options, timeoutMs);
 }
 
-/** Closes a socket after its handshake. `destroy` could keep the end of the handshake from the server. */
+/** Closes a socket gracefully. `destroy` could discard the last handshake message before it is sent. */
 function leave(socket: tls.TLSSocket): void {
   socket.on('error', () => {});
   socket.resume();
@@ -178,7 +179,7 @@ function explain(address: Address, error: NodeJS.ErrnoException): Error {
   }
   if (code === 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' || code.startsWith('UNABLE_TO_GET_ISSUER')) {
     const why = 'this client does not know the authority that signed its certificate';
-    return foreign(address, why, "give the server a file with the whole chain, or name the authority's with ca=FILE");
+    return foreign(address, why, 'give the server a file with the whole chain, or set the authority with ca=FILE');
   }
   if (/CERT|SIGNATURE|ISSUER/.test(code)) return foreign(address, `its certificate is refused (${code})`);
   if (code === 'ECONNRESET' || code.startsWith('ERR_SSL') || code === 'EPROTO') return noTls(address, code);

@@ -1,8 +1,8 @@
 type Handler = (reason: unknown) => void;
 
 /**
- * Passes all unhandled rejections of this process to `handler`. The existing listeners don't get them, until the
- * returned function is called. The simulator uses this to end a run with the error.
+ * Passes all unhandled rejections of this process to `handler`. The existing listeners are suspended until the returned
+ * function is called. The simulator uses this to end a run with the error.
  */
 export function captureUnhandled(handler: Handler): () => void {
   const before = process.listeners('unhandledRejection');

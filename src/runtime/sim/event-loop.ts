@@ -33,7 +33,7 @@ export class SimEvent implements Due, Timer {
 /** Times are multiples of 1/1024 ms, so that sums of them are exact. */
 const ticksPerMs = 1024;
 
-/** After this many events at the same virtual time, the run fails. They probably trigger each other forever. */
+/** Fail the run after this many events at the same virtual time, which suggests an infinite loop. */
 const instantEventsMax = 1_000_000;
 
 /**

@@ -2,10 +2,10 @@ import type { Clock, Timer } from '../clock.js';
 import type { EventLoop } from './event-loop.js';
 import type { SimIncarnation } from './sim-incarnation.js';
 
-/** The error of a simulated host's wall clock. */
+/** How far a simulated host's wall clock deviates from the true time. */
 export interface WallClock {
   offsetMs: number;
-  /** Additional error per million milliseconds. */
+  /** Clock drift, in parts per million. */
   driftPpm: number;
 }
 

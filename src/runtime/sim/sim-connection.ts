@@ -4,7 +4,7 @@ import type { Random } from '../random.js';
 import type { EventLoop } from './event-loop.js';
 import type { Holding, SimIncarnation } from './sim-incarnation.js';
 
-/** Maximum number of bytes in transit in one direction. More bytes wait at the sender. */
+/** Maximum number of bytes in transit in one direction. Any excess is queued at the sender. */
 const windowBytes = 256 * 1024;
 /** Maximum number of bytes in one `data` callback, as with a real read. */
 const readBytesMax = 64 * 1024;
@@ -41,7 +41,7 @@ export class SimConnection implements Connection, Holding {
   lastArrivalMs = 0;
   /** Segments in transit to the other end, oldest first. */
   readonly underWay: Segment[] = [];
-  /** A network block holds back the segments in transit until this time. */
+  /** Segments in transit are delayed until this time because the link was blocked. */
   heldUntilMs = 0;
   /** This end's host has lost power, so it retransmits nothing. */
   isHostLost = false;
@@ -162,7 +162,7 @@ export class SimConnection implements Connection, Holding {
     }
   }
 
-  /** Breaks the connection at this end. Received bytes that `data` hasn't got yet are lost. */
+  /** Breaks the connection at this end. Bytes received but not yet passed to `data` are lost. */
   cut(why: string): void {
     if (this.#isOver) return;
     this.#over(new NetError('ECONNRESET', `connection with ${this.remote.host}:${this.remote.port}: ${why}`));

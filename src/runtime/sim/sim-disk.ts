@@ -18,7 +18,7 @@ interface NameChange {
   readonly node: SimNode | undefined;
 }
 
-/** The share of unsynced data that survives a power loss is one of these. */
+/** Possible fractions of unsynced data that survive a power loss. One is picked at random. */
 const survivingShares = [0, 1, 0.5, 0.85, 0.15];
 
 /** A disk without a limit reports this size. */
@@ -31,9 +31,9 @@ const unlimitedBytes = 2 ** 40;
 export class SimDisk {
   /** Size of the disk. It may be set to less than the used space. */
   limitBytes: number = Number.POSITIVE_INFINITY;
-  /** As on btrfs and ZFS, overwriting a page needs a free one. */
+  /** If true, overwriting a page requires a free page, as on btrfs and ZFS. */
   copiesOnWrite = false;
-  /** This many of the next syncs fail. Only files whose path begins with `failingUnder` are affected. */
+  /** Number of upcoming syncs that will fail. Only files whose path begins with `failingUnder` are affected. */
   failingSyncs = 0;
   failingUnder = '/';
   /** Additional duration of each sync. */
@@ -253,7 +253,7 @@ export class SimDisk {
   }
 
   #checkSpace(path: string, newPages: number): void {
-    if (this.limitBytes === Number.POSITIVE_INFINITY) return; // Counting the used space visits all files.
+    if (this.limitBytes === Number.POSITIVE_INFINITY) return; // Avoid scanning all files.
     if (this.#usedBytes() + newPages * pageBytes > this.limitBytes) throw new FileError('ENOSPC', path);
   }
 }

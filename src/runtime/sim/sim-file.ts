@@ -16,9 +16,9 @@ const writebackChance = 0.03;
 /**
  * The content of a file, in two versions. Processes see the page cache. After a power loss, only the durable content is
  * left. Without a sync, the kernel may write any dirty page of 4 KiB to disk at any time, or not at all. A power loss
- * can interrupt it after each sector of 512 bytes.
+ * can tear a page write at any 512-byte sector boundary.
  *
- * The two versions share the objects of clean pages. A page is copied before it is changed.
+ * The two versions share clean pages, using copy-on-write.
  */
 export class SimFile {
   size = 0;
@@ -26,7 +26,7 @@ export class SimFile {
   readonly #random: Random;
   #pages = new Map<number, Uint8Array>();
   #durable = new Map<number, Uint8Array>();
-  /** Dirty pages, each with the number of its last write. */
+  /** Dirty pages, each with the sequence number of its last write. */
   readonly #dirty = new Map<number, number>();
   #writes = 0;
 
@@ -89,7 +89,7 @@ export class SimFile {
     this.size = length;
   }
 
-  /** Completes a sync. `writes` is the value of the property `writes` when the sync was requested. */
+  /** Completes a sync. `writes` is the value that `this.writes` had when the sync was requested. */
   sync(writes: number): void {
     for (const [page, write] of [...this.#dirty]) {
       if (write > writes && this.#random.below(2) === 0) continue;

@@ -14,7 +14,7 @@ import type { SimDisk } from './sim-disk.js';
 import type { SimFile } from './sim-file.js';
 import type { Holding, SimIncarnation } from './sim-incarnation.js';
 
-/** Duration of operations: usually about `typicalMs`, but with the probability `slowChance` any time up to `slowMs`. */
+/** Operations usually take about `typicalMs`. With probability `slowChance`, they take up to `slowMs`. */
 export interface DiskSpeed {
   readonly typicalMs: number;
   readonly syncTypicalMs: number;
@@ -136,8 +136,8 @@ export class SimFiles implements Files, Holding {
 
   /** Calls `effect` after a random latency. A little later, the promise settles with its result or error. */
   submit<T>(effect: () => T, typicalMs: number = this.#speed.typicalMs, partly?: () => void): Promise<T> {
-    // Create a new promise each time. A shared one would keep all code that awaits it in memory, including finished
-    // worlds.
+    // A dead process gets a promise that never settles. Don't share one such promise between calls, because it would
+    // keep every awaiting caller in memory, even after its world has finished.
     if (!this.#owner.mayOperate()) return new Promise<T>(() => {});
     return new Promise<T>((resolve, reject) => {
       const operation: Operation = { effect, partly, isOver: false };
@@ -162,8 +162,8 @@ export class SimFiles implements Files, Holding {
   }
 
   /**
-   * Decides at random when a write in mode `through` was interrupted. True: before all bytes were written. False: after
-   * that, during the sync.
+   * Randomly picks the point at which a `through` write is interrupted. True means during the write itself; false means
+   * during the sync that follows.
    */
   isCut(): boolean {
     return this.#random.below(2) === 0;

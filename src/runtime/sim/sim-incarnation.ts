@@ -1,9 +1,6 @@
 import type { EventLoop, EventOwner } from './event-loop.js';
 
-/**
- * The simulated `exit` throws this, because the code after it must not run. This error doesn't fail the run of the
- * world.
- */
+/** Thrown by the simulated `exit` to keep the calling code from continuing. It doesn't fail the simulation. */
 export class SimExit extends Error {
   override readonly name = 'SimExit';
 
@@ -12,7 +9,7 @@ export class SimExit extends Error {
   }
 }
 
-/** An object with resources of an incarnation, which must be released when the incarnation dies. */
+/** Holds resources for an incarnation, and releases them when the incarnation dies. */
 export interface Holding {
   /** Number of resources held now. */
   readonly held: number;
@@ -20,7 +17,7 @@ export interface Holding {
   ownerDied(powerLoss: boolean): void;
 }
 
-/** If a deferred callback defers another one, that one runs this much later. */
+/** Delay before running a callback that was deferred from within a deferred callback. */
 const turnMs = 0.005;
 
 /**

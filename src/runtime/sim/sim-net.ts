@@ -87,7 +87,7 @@ export class SimListener implements Listener, Holding {
     owner.holdings.add(this);
   }
 
-  /** Lets the process accept a connection. The peer may use the connection even before that. */
+  /** Queues a connection for the process to accept. The peer can use it before it is accepted. */
   offer(connection: SimConnection): void {
     this.#loop.at(0, this.owner, () => {
       if (this.#isClosed) {

@@ -5,8 +5,8 @@ import { type Carrier, type Segment, SimConnection } from './sim-connection.js';
 import type { SimListener } from './sim-net.js';
 
 /**
- * Latency of segments: usually about `typicalMs`, but with the probability `slowChance` any time up to `slowMs`, as
- * after a retransmission.
+ * Segments usually take about `typicalMs`. With probability `slowChance`, they take up to `slowMs`, which simulates a
+ * retransmission.
  */
 export interface NetworkSpeed {
   readonly typicalMs: number;
@@ -49,10 +49,7 @@ export class SimNetwork implements Carrier {
   readonly #dark = new Set<string>();
   /** Keys are addresses. Values are the names of the last processes that listened there. */
   readonly #lastListener = new Map<string, string>();
-  /**
-   * Ends of connections on hosts without power, if the other end still sends segments to them. They answer with an RST
-   * when the host has power again.
-   */
+  /** Endpoints on powered-off hosts whose peers are still sending. Each replies with an RST once power is restored. */
   readonly #orphans = new Set<SimConnection>();
   #nextPort = 40_000;
 
@@ -63,7 +60,8 @@ export class SimNetwork implements Carrier {
   }
 
   /**
-   * Resets all connections between two processes. Segments in transit are lost. Returns the number of connection ends.
+   * Resets all connections between two processes. Segments in transit are lost. Returns the number of endpoints that
+   * were reset.
    */
   cut(a: string, b: string): number {
     let count = 0;
@@ -122,7 +120,7 @@ export class SimNetwork implements Carrier {
     }
   }
 
-  /** Drops segments that a block holds back, because a host without power can't retransmit them. */
+  /** Drops segments that are waiting on a blocked link, because a host without power can't retransmit them. */
   #loseHost(connection: SimConnection): void {
     connection.isHostLost = true;
     if (connection.heldUntilMs > this.#loop.nowMs) connection.underWay.length = 0;

@@ -76,8 +76,8 @@ export class SimProcess {
   }
 
   /**
-   * Class names of the objects with open sockets, file operations or locks of the running incarnation. Tests use this
-   * to find leaks.
+   * Class names of the objects that hold the running incarnation's sockets, file operations or locks. Tests use this to
+   * find leaks.
    */
   get holdings(): string[] {
     const holdings = this.isAlive ? [...this.#incarnation!.holdings] : [];
@@ -89,7 +89,7 @@ export class SimProcess {
     return this.isAlive ? this.#world.loop.plannedFor(this.#incarnation!) : 0;
   }
 
-  /** Starts an incarnation, which runs `main` in a new event. If `main` rejects, the run of the world fails. */
+  /** Starts an incarnation, which runs `main` in a new event. If `main` rejects, the simulation fails. */
   start(main: Main): void {
     if (this.isAlive) throw new Error(`process ${this.name} is running already`);
     this.#main = main;

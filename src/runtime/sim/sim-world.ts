@@ -30,8 +30,8 @@ const defaultDisk: DiskSpeed = { typicalMs: 0.05, syncTypicalMs: 0.5, slowMs: 60
  * Simulates several processes in virtual time. The same seed always gives the same run.
  *
  * For each event, the world runs the event's callback, then all promise continuations, and then the callbacks that this
- * turn has deferred. Only after that comes the next event. The run fails if a callback throws, if a promise rejection
- * is not handled, or if the `main` of a process rejects. Only one world can run at a time in a Node.js process.
+ * turn has deferred. It then moves on to the next event. The run fails if a callback throws, if a promise rejection is
+ * not handled, or if the `main` of a process rejects. Only one world can run at a time in a Node.js process.
  */
 export class SimWorld {
   readonly seed: number;
@@ -89,7 +89,7 @@ export class SimWorld {
   }
 
   /**
-   * Calls `callback` after `delayMs`, even if processes are dead or paused. Tests use this to inject faults and for
+   * Calls `callback` after `delayMs`, even if processes are dead or paused. Tests use this to inject faults and run
    * checks.
    */
   after(delayMs: number, callback: () => void): void {
@@ -103,7 +103,7 @@ export class SimWorld {
 
   /**
    * Runs events until one of the limits in `options` is reached. Returns true if `until` has returned true. If the run
-   * fails, rejects with an error that names the seed.
+   * fails, rejects with an error that includes the seed.
    */
   async run(options: RunOptions = {}): Promise<boolean> {
     const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;

@@ -2,23 +2,23 @@
 import type { taskd } from '../../wire/generated/messages.js';
 
 /**
- * `dead`: a run has failed for the last time. `slow`: a run takes too long. `skipped`: a fire of a job created no run.
- * `noWorker`: runs are due, and no worker has their processor. `queueLength`, `queueAge`: too many runs of an app are
- * ready, or the oldest one waits for too long.
+ * `dead`: a run has failed with no retries left. `slow`: a run takes too long. `skipped`: a fire of a job created no
+ * run. `noWorker`: runs are due, and no worker has their processor. `queueLength`, `queueAge`: too many runs of an app
+ * are ready, or the oldest one has waited too long.
  */
 export const alarmKinds = ['dead', 'slow', 'skipped', 'noWorker', 'queueLength', 'queueAge'] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
 export interface AlarmRule {
-  /** Names of apps, in which `*` stands for any characters. */
+  /** App name patterns, in which `*` is a wildcard. */
   readonly apps: readonly string[];
-  /** The same for jobs. `*` also matches runs without a job. */
+  /** Job name patterns. `*` also matches runs without a job. */
   readonly jobs: readonly string[];
-  /** The kinds of this rule with their limits: milliseconds, a number of runs, or 0 for kinds without a limit. */
+  /** The threshold for each alarm kind that this rule covers, in milliseconds or runs. 0 if the kind needs none. */
   readonly limits: Readonly<Partial<Record<AlarmKind, number>>>;
-  /** If set, the limit for `slow` is this share of the run's timeout. Runs without a timeout are never slow. */
+  /** If set, the limit for `slow` is this fraction of the run's timeout. Runs without a timeout are never slow. */
   readonly slowShare?: number;
-  /** Empty: there is no alarm. */
+  /** An empty list suppresses the alarm. */
   readonly receivers: readonly string[];
 }
 
@@ -28,17 +28,17 @@ export interface AlarmSettings {
   readonly receivers: readonly string[];
 }
 
-/** One message to a receiver. It can stand for many alarms of the same kind. */
+/** One message to a receiver. It can cover many alarms of the same kind. */
 export interface AlarmMessage {
-  /** Letters, digits, `-` and `_`. A repeated message has the same id. */
+  /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
   /** `test`: a trial message without alarms. */
   readonly kind: AlarmKind | 'test';
   readonly isOver: boolean;
-  /** When the first of the alarms began, or was over. */
+  /** When the first of the alarms began or, if `isOver` is set, ended. */
   readonly atMs: number;
   readonly count: number;
-  /** The first alarms. */
+  /** Details of the earliest alarms. `count` is the total. */
   readonly alarms: readonly AlarmChange[];
 }
 
@@ -50,15 +50,15 @@ export interface AlarmChange {
 
 /** Sends messages. Implemented outside the scheduler, because it needs HTTP and SMTP. */
 export interface AlarmOutlet {
-  /** A new object whenever the operator has changed the settings. */
+  /** Replaced with a new object whenever the operator changes the settings. */
   readonly settings: AlarmSettings;
-  /** Rejects with the reason, which contains no secret. */
+  /** Rejects if delivery fails. The error never contains a secret. */
   send(receiver: string, message: AlarmMessage): Promise<void>;
 }
 
 const foundMax = 10_000;
 
-/** For each kind, the first rule that names the kind and matches the app and the job counts. */
+/** Looks up rules by alarm kind, app and job. The first matching rule wins. */
 export class AlarmRules {
   readonly #rules: readonly AlarmRule[];
   readonly #found = new Map<string, AlarmRule | undefined>();
@@ -72,12 +72,15 @@ export class AlarmRules {
     this.slowMsMin = all.length === 0 ? undefined : Math.min(...all);
   }
 
-  /** True if a rule names this kind. */
+  /** True if any rule covers this kind. */
   has(kind: AlarmKind): boolean {
     return this.#rules.some(({ limits }) => limits[kind] !== undefined);
   }
 
-  /** Returns undefined if there is no such rule, or if it has no receivers. `app` is empty if its name is unknown. */
+  /**
+   * Returns the first matching rule. Returns undefined if no rule matches, the matching rule has no receivers, or `app`
+   * is empty (meaning that the app's name is unknown).
+   */
   find(kind: AlarmKind, app: string, job = ''): AlarmRule | undefined {
     if (app === '') return undefined;
     const key = `${kind}/${app}\n${job}`;
@@ -95,7 +98,7 @@ export class AlarmRules {
   }
 }
 
-/** Each `*` in the pattern stands for any characters, or none. */
+/** Each `*` in the pattern matches zero or more characters. */
 export function matchesPattern(name: string, pattern: string): boolean {
   const parts = pattern.split('*');
   if (parts.length === 1) return name === pattern;

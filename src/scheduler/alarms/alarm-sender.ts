@@ -7,13 +7,13 @@ import type { AlarmTable, Outbox } from './alarm-table.js';
 const collectMs = 60_000;
 const retryMsMin = 5_000;
 const retryMsMax = 10 * 60_000;
-/** Messages that can't be delivered for this long are given up. */
+/** Stop retrying a message once it is this old. */
 export const giveUpMs: number = 24 * 3_600_000;
-/** Alarms that a message describes. It has the number of all. */
+/** Maximum number of alarms that a message describes in detail. The rest are only counted. */
 const describedMax = 20;
 const errorLengthMax = 300;
 
-/** A message that was begun. It is repeated unchanged until it was delivered or given up. */
+/** A message in flight. It is retried unchanged until it is delivered or abandoned. */
 interface Attempt {
   readonly outbox: Outbox;
   readonly message: AlarmMessage;
@@ -27,15 +27,15 @@ interface Receiver {
   failures: number;
   /** When the next message may be sent. Monotonic clock. */
   retryMs: number;
-  /** By kind: until when changes are collected. Monotonic clock. */
+  /** For each kind, the time until which changes are batched instead of sent. Monotonic clock. */
   readonly quietMs: Map<string, number>;
 }
 
 /**
- * Sends the changes that wait in the outboxes, one message for each kind. The messages of a receiver are sent one after
- * the other. After a failure, the delays grow from 5 s to 10 min.
+ * Sends the changes queued in the outboxes, one message per kind. Each receiver gets one message at a time. Failed
+ * messages are retried with exponential backoff, from 5 s to 10 min.
  *
- * That a message was delivered is a record, too. If this process ends before the record is written, the next sender
+ * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the next sender
  * sends the message again.
  */
 export class AlarmSender {
@@ -46,7 +46,7 @@ export class AlarmSender {
   readonly #receivers = new Map<string, Receiver>();
   readonly #tries = new Set<Promise<void>>();
 
-  /** `write` adds a record to the topic. It resolves once the table has the record. */
+  /** `write` adds a record to the topic. It resolves once the table has applied the record. */
   constructor(
     runtime: Runtime,
     outlet: AlarmOutlet,
@@ -59,7 +59,7 @@ export class AlarmSender {
     this.#write = write;
   }
 
-  /** Sends what is due. Call this regularly, and when there are new changes, in the one process that sends. */
+  /** Sends the messages that are due. The active sender calls this periodically and whenever there are new changes. */
   send(): void {
     for (const name of this.#outlet.settings.receivers) {
       let receiver = this.#receivers.get(name);
@@ -81,7 +81,7 @@ export class AlarmSender {
     await Promise.all(this.#tries);
   }
 
-  /** Another process sends now. */
+  /** Drops the state of idle receivers. Call this when another process takes over sending. */
   pause(): void {
     for (const [name, { isBusy }] of this.#receivers) if (!isBusy) this.#receivers.delete(name);
   }
@@ -123,18 +123,18 @@ export class AlarmSender {
       receiver.retryMs = nowMs + Math.min(retryMsMax, retryMsMin * 2 ** Math.min(20, receiver.failures++));
       const known = this.#table.failureOf(name);
       if (known?.error !== error) {
-        logger.warn({ receiver: name, error }, 'an alarm was not delivered: it is sent again until it is, for a day');
+        logger.warn({ receiver: name, error }, 'an alarm was not delivered: retrying for up to a day');
         await this.#write({ failed: { receiver: name, error, sinceMs: known?.sinceMs ?? clock.wallMs() } });
       }
       if (clock.wallMs() - message.atMs < giveUpMs) return;
       logger.error(
         { receiver: name, error, alarms: message.count, kind },
-        'alarms were not delivered for a day: given up',
+        'alarms were not delivered for a day: giving up',
       );
       await this.#write({ sent: { ...sent, givenUp: true } });
       receiver.attempt = undefined;
     } catch (error) {
-      logger.warn({ receiver: name, error: String(error) }, 'the state of a receiver of alarms could not be recorded');
+      logger.warn({ receiver: name, error: String(error) }, 'the state of an alarm receiver could not be recorded');
       receiver.retryMs = clock.monotonicMs() + retryMsMin;
     } finally {
       receiver.isBusy = false;

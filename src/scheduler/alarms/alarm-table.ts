@@ -5,7 +5,7 @@ import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { AlarmChange, AlarmKind } from './alarm-rules.js';
 
-/** If more changes wait in an outbox, the others are only counted. */
+/** Maximum number of changes stored per outbox. Further changes are only counted. */
 const waitingMax = 1_000;
 
 export interface LastingAlarm {
@@ -14,7 +14,7 @@ export interface LastingAlarm {
   readonly writtenMs: number;
 }
 
-/** A change that a receiver doesn't know yet. */
+/** A change that hasn't been delivered to a receiver yet. */
 export interface WaitingChange {
   readonly offset: number;
   readonly atMs: number;
@@ -22,7 +22,7 @@ export interface WaitingChange {
   readonly change: AlarmChange;
 }
 
-/** The changes of one kind that wait for one receiver, oldest first. They become one message. */
+/** The changes of one kind queued for one receiver, oldest first. They become one message. */
 export interface Outbox {
   readonly receiver: string;
   readonly kind: AlarmKind;
@@ -42,8 +42,8 @@ export interface ReceiverFailure {
 }
 
 /**
- * The alarms of all shards, according to the topic taskd.alarms. All schedulers read it. So a scheduler that takes over a
- * shard knows which alarms have begun, and which messages were sent.
+ * The alarms of all shards, according to the topic taskd.alarms. Every scheduler reads this topic, so a scheduler that
+ * takes over a shard knows which alarms have begun, and which messages were sent.
  */
 export class AlarmTable implements Shard<void> {
   readonly #lasting = new Map<number, Map<string, LastingAlarm>>();
@@ -64,18 +64,18 @@ export class AlarmTable implements Shard<void> {
     return this.#lasting.get(shard) ?? new Map();
   }
 
-  /** All alarms that last, newest first. */
+  /** All active alarms, newest first. */
   lasting(): taskd.Alarm[] {
     const all = [...this.#lasting.values()].flatMap((alarms) => [...alarms.values()].map(({ alarm }) => alarm));
     return all.sort((a, b) => b.sinceMs - a.sinceMs);
   }
 
-  /** Up to where the shard's log was searched for dead letters. Undefined: it never was. */
+  /** How far the shard's log has been scanned for dead letters, or undefined if it has never been scanned. */
   readIn(shard: number): ReadPosition | undefined {
     return this.#read.get(shard);
   }
 
-  /** The outboxes with waiting changes, beginnings first. */
+  /** Returns the receiver's non-empty outboxes. Those for new alarms come before those for ended alarms. */
   outboxesOf(receiver: string): Outbox[] {
     const own = [...this.#outboxes.values()].filter((each) => each.receiver === receiver && each.waiting.length > 0);
     return own.sort((a, b) => Number(a.isOver) - Number(b.isOver));
@@ -118,7 +118,7 @@ export class AlarmTable implements Shard<void> {
 
   #begin(alarm: taskd.Alarm, offset: number, atMs: number): void {
     if (alarm.count === 0) {
-      // Two schedulers may report the same alarm while the shard moves from one to the other.
+      // Ignore duplicates. Two schedulers may report the same alarm while the shard moves from one to the other.
       if (this.lastingIn(alarm.shard).has(alarm.key)) return;
       this.#keep(alarm, atMs);
     }

@@ -20,7 +20,7 @@ export interface RunFact {
   readonly token: number;
   /** Timeout of an attempt, or 0. */
   readonly timeoutMs: number;
-  /** True if a leased run still waits for a free slot at its worker. */
+  /** True if a leased run is still waiting for a free slot at its worker. */
   readonly isWaiting: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface QueueFact {
   readonly hasWorker: boolean;
 }
 
-/** Finds what alarms are about: dead letters, running runs, missed fires and queues. Changes nothing. */
+/** Read-only queries for the state that can trigger alarms: dead letters, running runs, missed fires and queues. */
 export class AlarmFacts {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
@@ -46,7 +46,7 @@ export class AlarmFacts {
     this.#starts = starts;
   }
 
-  /** Returns the dead letters whose last attempt was ended by the record at `from` or a later one, oldest first. */
+  /** Returns the dead letters whose last attempt ended at or after log offset `from`, oldest first. */
   deadSince(from: number): RunFact[] {
     const { runs, queues } = this.#state;
     const found: RunFact[] = [];
@@ -58,7 +58,7 @@ export class AlarmFacts {
     return found.sort((a, b) => a.causeAt - b.causeAt);
   }
 
-  /** `dropped`: the shard has too many dead letters, or has forgotten the run. */
+  /** Returns a dead letter's status. `dropped` means it was evicted to make room, or the run is no longer known. */
   fateOf(run: number): 'dead' | 'replayed' | 'dropped' {
     const { runs } = this.#state;
     const row = runs.find(run);
@@ -87,7 +87,7 @@ export class AlarmFacts {
     return found;
   }
 
-  /** The jobs whose latest fire created no run, except jobs that don't fire again, such as paused ones. */
+  /** Yields the jobs whose latest fire created no run. Skips jobs with no next fire, such as paused jobs. */
   *missedJobs(): IterableIterator<Job> {
     for (const job of this.#state.jobs.missed) if (job.nextFireMs !== undefined) yield job;
   }

@@ -2,7 +2,7 @@
  * The arguments of runs that haven't ended, copied one after another into chunks of 256 KiB. A chunk is freed when the
  * last run in it has ended. If the cache exceeds its maximum size, the oldest chunk is dropped, and the arguments in it
  * must be read from the log. The run table stores the position of each run's arguments, so the cache needs no object
- * per run. Positions count the bytes of all chunks since the start.
+ * per run. A position is a byte offset into the sequence of all chunks ever allocated.
  */
 import type { StoredRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -91,7 +91,7 @@ export class ArgumentsCache {
 
 const submit = newSubmitFields();
 
-/** Returns the arguments in a RunSubmit, JobPut or JobRun, or no bytes for other records. */
+/** Returns the arguments in a RunSubmit, JobPut or JobRun, or an empty array for other records. */
 export function argumentsOf(record: StoredRecord): Uint8Array {
   const value = record.value ?? noBytes;
   if (record.type === taskd.RecordType.RUN_SUBMIT) {

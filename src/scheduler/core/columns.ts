@@ -1,7 +1,7 @@
 /**
  * Typed columns that grow in chunks of 8,192 rows. Growing copies nothing, and an idle shard needs little memory. A
- * column with 10 million rows consists of only about a thousand objects for the garbage collector. Each type has its
- * own class, because V8 runs shared code for several array types more slowly.
+ * column with 10 million rows leaves the garbage collector only about a thousand objects to track. Each type has its
+ * own class, because polymorphic array access is slower in V8.
  */
 const chunkShift = 13;
 export const chunkRows: number = 1 << chunkShift;

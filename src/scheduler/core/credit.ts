@@ -10,7 +10,7 @@ const windowMs = 100;
 export class Credit {
   readonly #slots: number;
   readonly #max: number;
-  /** Number of slots for which leases are given. It is below `#slots` after the worker had to return leases. */
+  /** The effective number of slots. Drops below `#slots` when the worker returns leases. */
   #slotLimit: number;
   #ends = 0;
   #previousEnds = 0;
@@ -34,7 +34,7 @@ export class Credit {
     this.#slotLimit = Math.min(this.#slots, previous.#slotLimit);
   }
 
-  /** An attempt ended. Also raises the slot limit again if `leaseReturned` has lowered it. */
+  /** Records the end of an attempt. If the slot limit was lowered, doubles it, up to `#slots`. */
   attemptEnded(monoMs: number): void {
     this.inUse--;
     if (this.#slotLimit < this.#slots) this.#slotLimit = Math.min(this.#slots, this.#slotLimit * 2);

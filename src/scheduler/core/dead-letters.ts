@@ -1,8 +1,8 @@
 import type { RunTable } from './run-table.js';
 
 /**
- * Maximum number of dead letters in a shard. It must never change, because it decides which runs a RunReplay record in
- * an old log finds.
+ * Maximum number of dead letters in a shard. It must never change, because RunReplay records in existing logs would
+ * then see a different set of dead letters.
  */
 export const deadLettersMax = 100_000;
 
@@ -11,8 +11,7 @@ export class DeadLetters {
   readonly #runs: RunTable;
   readonly #max: number;
   /**
-   * Ids of the dead letters, oldest first. May also contain runs that were replayed: their ids are removed later, many
-   * at a time.
+   * Ids of the dead letters, oldest first. May include stale ids of replayed runs, which are removed lazily in batches.
    */
   #ids: number[] = [];
   #first = 0;
@@ -44,7 +43,7 @@ export class DeadLetters {
     }
   }
 
-  /** A dead letter was replayed. Set its flag REPLAYED before this call. */
+  /** Records that a dead letter was replayed. Set the run's REPLAYED flag first. */
   replayed(): void {
     this.#leave();
   }

@@ -21,7 +21,7 @@ const { RecordType, RunState } = taskd;
 
 /** Maximum number of records per call of `decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
-/** If a lease should end, but a decision or a report on it is pending, the lease is checked again after this time. */
+/** Delay before rechecking a lease that can't be ended yet because a decision or report is pending. */
 const checkAgainMs = 250;
 
 /**
@@ -128,7 +128,7 @@ export class Decider {
     for (const [run, token] of this.#owner.toReturn) {
       if (this.#isFull) return;
       const row = runs.find(run);
-      // The pending decision may be the LeaseBegun of this lease. The lease is returned once that was read back.
+      // Wait until the pending decision has been read back, because it may be this lease's LeaseBegun.
       if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
       this.#owner.toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
@@ -157,7 +157,7 @@ export class Decider {
     runs.timer.set(row, 0);
     if (!runs.isLeased(row) || runs.hasMark(row, Mark.REPORTED)) return;
     if (this.#owner.isCutOff) {
-      // The worker's report may be under way. It needs the log, too.
+      // Postpone the timeout while the log is unreachable, because the worker's report may be held up as well.
       runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + leaseMs, row * 2));
     } else if (runs.hasMark(row, Mark.PENDING)) {
       runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + checkAgainMs, row * 2));
@@ -221,7 +221,7 @@ export class Decider {
     return againMs;
   }
 
-  // Requests of clients.
+  // Client requests.
 
   #refuse(): void {
     const { runs, bad } = this.#state;
@@ -255,7 +255,7 @@ export class Decider {
     }
   }
 
-  /** Moves fires that were planned with a wrong clock. */
+  /** Reschedules fires that were planned while the clock was wrong. */
   #correctPlans(): void {
     const epoch = this.#epoch();
     this.#review.observe(epoch, this.#wallMs, this.#monoMs);
@@ -278,7 +278,7 @@ export class Decider {
     for (const index of this.#dueJobs) {
       if (this.#isFull) return;
       const job = jobs.at(index);
-      // The job was changed or deleted in the meantime. If the job has a new planned fire, this fire has its own timer.
+      // Skip a job that was changed or deleted in the meantime. Any newly planned fire has its own timer.
       if (job?.nextFireMs === undefined || job.timer !== 0) {
         this.#dueJobs.delete(index);
         continue;
@@ -298,8 +298,8 @@ export class Decider {
   }
 
   /**
-   * Returns undefined if this process can't compute when the job fires next. The current fire then waits until the
-   * shard has an owner that can.
+   * Returns undefined if this process can't compute when the job fires next. The current fire then waits for a new
+   * owner that can evaluate the schedule.
    */
   #fireOf(job: Job): Fire | undefined {
     try {
@@ -335,8 +335,8 @@ export class Decider {
   }
 
   /**
-   * A run that has lost two leases may be the one that kills its workers. So it gets a worker to itself. If that worker
-   * dies too, no other run is lost.
+   * Gives each suspect run a worker to itself. A run that has lost two leases may be crashing its workers, and
+   * isolating it protects other runs from the next crash.
    */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {

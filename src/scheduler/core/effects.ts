@@ -33,7 +33,7 @@ export type Effect =
    * `dead`: a run became a dead letter. `skipped`: a fire of a job created no run, because an earlier run hadn't ended.
    */
   | { readonly kind: 'notice'; readonly notice: Notice; readonly run: number; readonly job: string }
-  /** A job stopped firing, because this process can't read its cron expression or its time zone. */
+  /** A job stopped firing, because this process can't parse the job's cron expression or time zone. */
   | { readonly kind: 'unplannable'; readonly appId: number; readonly name: string; readonly problem: string }
   /** A proposal for which `watchProposal` was called has been accepted or refused: see `ShardCore.verdict`. */
   | { readonly kind: 'decided'; readonly offset: number };
@@ -47,7 +47,7 @@ export interface DispatchEffect {
   readonly run: number;
   readonly token: number;
   readonly epoch: number;
-  /** Number of this try, from 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
   readonly processor: string;
   /** The job's name, or empty. */
@@ -55,7 +55,10 @@ export interface DispatchEffect {
   readonly dueMs: number;
   /** 0: no limit. */
   readonly timeoutMs: number;
-  /** The worker will announce the start with this number. 0: the worker doesn't announce starts. */
+  /**
+   * The number that identifies this attempt when the worker announces its start. 0 if the worker doesn't announce
+   * starts.
+   */
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
   readonly guarded: boolean;

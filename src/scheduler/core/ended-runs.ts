@@ -1,4 +1,4 @@
-/** The rows of the runs that ended last, oldest first, in a ring buffer. */
+/** The rows of the most recently ended runs, oldest first, in a ring buffer. */
 export class EndedRuns {
   readonly #max: number;
   #rows: Uint32Array;
@@ -16,7 +16,7 @@ export class EndedRuns {
     return this.#size - this.#max;
   }
 
-  /** True if there are twice as many runs as there should be. */
+  /** True if the buffer holds at least `2 * max` runs. */
   get isDouble(): boolean {
     return this.#size >= 2 * this.#max;
   }

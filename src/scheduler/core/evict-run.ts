@@ -10,11 +10,14 @@ export function freeArguments({ runs, arguments: cache, traces }: ShardState, ro
   cache.release(position);
 }
 
-/** Adds a run to the ended runs. If there are too many, removes the oldest ones that the history has. */
+/**
+ * Adds a run to the ended runs. Over the limit, evicts the oldest runs once they are stored in the history. At twice
+ * the limit, evicts them even if they aren't stored yet.
+ */
 export function rememberEnded(state: ShardState, row: number): void {
   const { runs, ended, keptAfter } = state;
   ended.add(row);
-  // Up to two, so that their number falls again after the history was late.
+  // Evict up to two runs per call, so that the backlog shrinks once the history catches up.
   for (let i = 0; i < 2 && ended.excess > 0; i++) {
     const { oldest } = ended;
     if (runs.cause.get(oldest) > keptAfter && !ended.isDouble) return;

@@ -7,30 +7,32 @@ interface Period {
 }
 
 /**
- * The times for which a job's fires are already handled: each planned fire in them has created a run, or was skipped.
- * A job fires only outside of them. So no fire is repeated when the wall clock is set back, and a job doesn't wait for
- * the time that a wrong clock has shown.
+ * The periods in which every planned fire of a job has already created a run or been skipped. The job fires only
+ * outside these periods. As a result, setting the wall clock back never repeats a fire, and a temporary forward jump
+ * doesn't stall the job.
  *
- * Example: a job fires every hour, and at 3 o'clock the clock jumps ahead by a day for some minutes. After that, the
- * handled periods are today from 0 to 3 and tomorrow from 3 to 3, so the next fire is today at 4.
+ * Example: a job fires every hour, and at 03:00 the clock jumps ahead by a day, then is corrected a few minutes later.
+ * The handled periods are now 00:00 to 03:00 today and the single instant 03:00 tomorrow, so the next fire is at 04:00
+ * today.
  */
 export class HandledTimes {
   /** Disjoint, in ascending order. */
   #periods: Period[] = [];
-  /** The period that the next fire extends; undefined if fires before it were missed. */
+  /** The period that the next fire extends; undefined after missed fires, so that a new period starts. */
   #current: Period | undefined;
 
-  /** The job was planned at `atMs`: its fires after this time are not handled yet. */
+  /** Records that the job was planned at `atMs`. Starts a new period, unless one already contains `atMs`. */
   planned(atMs: number): void {
     const known = this.#periods.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs);
     this.#current = known ?? { fromMs: atMs, toMs: atMs };
     if (known === undefined) this.#add(this.#current);
   }
 
-  /** The fire planned for `fireMs` was handled. `hasMissed`: fires directly after it were missed. */
+  /** Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after it were missed. */
   fired(fireMs: number, hasMissed: boolean): void {
     if (this.#current === undefined) this.planned(fireMs);
-    // The fires between the current period and a later one may not be handled. So this fire extends the later one.
+    // Extend the last period that starts at or before `fireMs`. Extending an earlier period could cover unhandled
+    // fires.
     const current = this.#periods.findLast(({ fromMs }) => fromMs <= fireMs) ?? this.#current!;
     this.#current = current;
     current.fromMs = Math.min(current.fromMs, fireMs);
@@ -69,7 +71,7 @@ export class HandledTimes {
     this.#periods.push(period);
     this.#periods.sort((a, b) => a.fromMs - b.fromMs);
     if (this.#periods.length <= periodsMax) return;
-    // Join the two that are closest to each other.
+    // Merge the two periods with the smallest gap between them.
     let closest = 1;
     const gapBefore = (i: number): number => this.#periods[i]!.fromMs - this.#periods[i - 1]!.toMs;
     for (let i = 2; i < this.#periods.length; i++) if (gapBefore(i) < gapBefore(closest)) closest = i;

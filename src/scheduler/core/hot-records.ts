@@ -1,7 +1,7 @@
 /**
- * A fast Protobuf codec for the records that every run needs: RunSubmit, RunLeased and RunReport. The generated codec
- * would need more time for one of these records than the scheduler needs for the rest of the run. Reading fills an
- * object that is reused.
+ * A fast Protobuf codec for the records that every run needs: RunSubmit, RunLeased and RunReport. With the generated
+ * codec, one such record would take longer than all the scheduler's other work on the run. The read functions fill a
+ * reusable object to avoid allocations.
  */
 import { clear, FieldReader, FieldWriter, fieldBytesMax, type Range, range, textBytesMax } from '../../wire/fields.js';
 
