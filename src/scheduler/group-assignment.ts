@@ -10,16 +10,16 @@ import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 const sessionTimeoutMs = 1_250;
 /** The assignment is unknown after this long without an answer from the group's coordinator. */
 const unknownMs = 5_000;
-/** After this time, half of a shard's earlier leases no longer count as load. */
+/** Half-life of the moving average that measures a shard's load. */
 const halfLifeMs = 5 * 60_000;
 
 /**
  * Assigns shards through a consumer group, whose partitions are the shards. The group's assignor compares the number of
- * leases that the members have given to workers lately. If a scheduler dies or is paused, the coordinator of the group
- * gives its shards to the others.
+ * leases that the members have granted recently. If a scheduler dies or is paused, the coordinator of the group gives
+ * its shards to the others.
  *
- * A member reports a revoked shard as released immediately. It serves the shard until the new owner has acquired it, so
- * that workers wait as short as possible.
+ * A member reports a revoked shard as released immediately, but keeps serving it until the new owner acquires it. This
+ * minimises downtime for workers.
  */
 export class GroupAssignment implements ShardAssignment {
   readonly #network: BrokerNetwork;
@@ -45,8 +45,8 @@ export class GroupAssignment implements ShardAssignment {
       // Keep the shards until another scheduler acquires them.
       lose: () => {},
       mayStart: () => this.#changed(),
-      trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'the group of schedulers is away'),
-      fatal: (error: Error) => runtime.logger.error({ reason: error.message }, 'shards can not be assigned here'),
+      trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'cannot reach the scheduler group'),
+      fatal: (error: Error) => runtime.logger.error({ reason: error.message }, 'this scheduler cannot get shards'),
     };
     this.#session = new GroupSession(runtime, this.#leaders, this.#core, events, {
       group: schedulersGroup,
@@ -79,7 +79,7 @@ export class GroupAssignment implements ShardAssignment {
     this.#leaders.close();
   }
 
-  /** The leases per second of each shard. Small differences must not move shards, so this is a whole number. */
+  /** Returns each shard's leases per second, rounded so that small differences don't cause a rebalance. */
   #load(): taskd.IPartitionWork[] {
     const nowMs = this.#network.runtime.clock.monotonicMs();
     const kept = 0.5 ** ((nowMs - this.#loadMs) / halfLifeMs);

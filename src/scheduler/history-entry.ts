@@ -5,7 +5,7 @@ import type { RunDetails } from './run-view.js';
 
 const fields = new FieldWriter();
 
-/** Encodes an `EndedRun` (proto/history.proto). The generated codec needs several times as long. */
+/** Encodes an `EndedRun` (proto/history.proto) field by field. The generated codec is several times slower. */
 export function historyEntry(shard: number, app: string, run: RunSnapshot, details: RunDetails): Uint8Array {
   const { arguments: given, result, error, replayOf } = details;
   const givenBytes = Math.min(given.length, historyPayloadBytesMax);

@@ -1,11 +1,10 @@
 /**
  * Copies ended runs to the topic taskd.history, from all shards that this process owns.
  *
- * The broker knows the last run of each shard that the history has. A new owner asks for it and continues there. Runs
- * are written in the order in which their ends were recorded, and the next ones only after the previous ones are on
- * disk. So a scheduler that dies leaves no gaps. Runs are missing only if a shard must forget them before they are
- * written: see `UnwrittenRuns.keepAfter`. If two schedulers write the same run, the broker ignores
- * the second copy.
+ * The broker tracks the last run written for each shard, and a new owner resumes from that run. Runs are written in the
+ * order in which they ended, with one batch in flight at a time, so a scheduler crash leaves no gaps. Runs are missing
+ * only if a shard must forget them before they are written: see `UnwrittenRuns.keepAfter`. If two schedulers write the
+ * same run, the broker ignores the second copy.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { historyTopicBytes, historyTopicName } from '../base/history-limits.js';
@@ -24,9 +23,9 @@ import type { ShardDriver } from './shard-driver.js';
 const roundMs = 200;
 const retryMs = 1_000;
 const readMsMax = 30_000;
-/** Runs that are written together. Their arguments and results are in memory meanwhile, with up to 128 KiB each. */
+/** Maximum number of runs per batch. Each run holds up to 128 KiB of arguments and result in memory. */
 const batchMax = 1_000;
-/** If some shards can't be read, for example because their logs are damaged, the others are written after this time. */
+/** How long to wait at startup for shards that can't be read, for example damaged ones, before writing without them. */
 const startMsMax = 60_000;
 
 /** The runs of one shard that must still be written. */
@@ -93,14 +92,11 @@ export class HistoryWriter {
     });
   }
 
-  /** It is unknown which runs were written, so ask the broker again. */
+  /** Schedules a retry. The write may have succeeded, so the retry fetches the positions from the broker again. */
   #failed(error: unknown): void {
     this.#queues.clear();
     if (!this.#isStopped && !this.#hasFailed) {
-      this.#runtime.logger.warn(
-        { error: String(error) },
-        'ended runs can not be added to the history now: trying again',
-      );
+      this.#runtime.logger.warn({ error: String(error) }, 'could not add ended runs to the history; retrying');
     }
     this.#hasFailed = true;
     this.#plan(retryMs);
@@ -133,8 +129,8 @@ export class HistoryWriter {
   }
 
   /**
-   * False while other shards are being read after a start. The runs of all shards are written in the order of their end
-   * times, and a data folder of an older version may have many.
+   * False while shards are still loading at startup. Runs are merged across shards by end time, so all shards are
+   * needed first. This matters after an upgrade, when a data folder may hold many unwritten runs.
    */
   #mayStart(): boolean {
     if (!this.#apps.isCaughtUp) return false;
@@ -189,10 +185,10 @@ export class HistoryWriter {
     return batch;
   }
 
-  /** Rejects if the records of a shard can't be read now. The next round then begins without this shard. */
+  /** Rejects if `reading` takes longer than `readMsMax`, so that the next round can skip an unavailable shard. */
   #soon<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      const late = new TaskdError(ErrorCode.DEADLINE, 'the log of a shard does not answer');
+      const late = new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
       const timer = this.#runtime.clock.timer(readMsMax, () => reject(late));
       reading.then(resolve, reject).finally(() => timer.cancel());
     });
@@ -202,7 +198,7 @@ export class HistoryWriter {
     if (this.#topicId === undefined) {
       const config = { retentionBytes: historyTopicBytes };
       this.#topicId = (await this.#deps.ensureTopic(historyTopicName, 1, config)).topicId;
-      // If the topic is new, the broker begins to read it when it is asked for the first time.
+      // The broker starts reading a new history topic only on the first query, so send one now.
       await this.#deps.historyEnds();
     }
     return this.#topicId;

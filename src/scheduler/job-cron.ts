@@ -1,4 +1,4 @@
-/** Connects the scheduler to `src/timer`: maps the numbers of cron dialects, and writes warnings about old jobs. */
+/** Connects the scheduler to `src/timer`: maps cron dialect numbers to names, and builds warnings about old jobs. */
 import { newNameProblem } from '../base/name-rules.js';
 import { type CronDialect, formatOneWarning, planCron } from '../timer/cron-plan.js';
 import { taskd } from '../wire/generated/messages.js';

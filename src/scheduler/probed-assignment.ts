@@ -1,8 +1,9 @@
 /**
- * An assignment only knows which schedulers reach the broker. This class adds two rules, for which it connects to
- * schedulers as a worker would:
+ * The wrapped assignment knows only which schedulers can reach the broker. This class also probes schedulers by
+ * connecting as a worker would, and adds two rules:
  *
- * - While the assignment is unknown, for example because its log is damaged, take the shards of silent owners.
+ * - While the assignment is unknown, for example because its log is damaged, take over shards whose owners don't
+ *   answer.
  * - If this scheduler's own advertised address stops answering, leave the shards to the others until it answers again.
  *   An address that never answered doesn't count: behind NAT, it may work only from other machines.
  */
@@ -12,7 +13,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { ShardAssignment } from './shard-assignment.js';
 
 const probeMs = 2_000;
-/** An address is silent after this many failed probes in a row. */
+/** An address counts as unreachable after this many failed probes in a row. */
 const failuresMax = 3;
 
 export interface Probes {
@@ -26,13 +27,13 @@ export class ProbedAssignment implements ShardAssignment {
   readonly #runtime: Runtime;
   readonly #create: () => ShardAssignment;
   readonly #probes: Probes;
-  /** Undefined while the own address is silent. */
+  /** Undefined while this scheduler's own address is unreachable. */
   #assignment: ShardAssignment | undefined;
   #changed: () => void = () => {};
   /** The owners to probe in the next round. */
   readonly #wanted = new Map<string, Address>();
   #ownerFailures = new Map<string, number>();
-  /** Undefined until the own address has answered. */
+  /** Consecutive failed probes of this scheduler's own address. Undefined until a probe has succeeded. */
   #ownFailures: number | undefined;
   #timer: Timer | undefined;
   #isStopped = false;
@@ -101,7 +102,7 @@ export class ProbedAssignment implements ShardAssignment {
       this.#assignment = this.#create();
       this.#assignment.start(this.#changed);
     } else if (this.#ownFailures !== undefined && ++this.#ownFailures === failuresMax) {
-      const text = 'the advertised address of this scheduler no longer answers, so others get its shards';
+      const text = 'the advertised address of this scheduler no longer answers, so its shards will be reassigned';
       logger.error({ address, remedy: 'check --advertise, and the proxy or port forwarding' }, text);
       void this.#assignment?.stop();
       this.#assignment = undefined;

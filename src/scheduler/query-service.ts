@@ -26,7 +26,7 @@ export function isFinal(state: taskd.RunState): boolean {
 
 /**
  * Answers clients' queries about one shard from the core's state. Most answers contain the offset up to which the log
- * has been applied. Only the shard's owner answers, because the state of other schedulers may be older.
+ * has been applied. Only the shard's owner answers, because the state of other schedulers may be stale.
  */
 export class QueryService {
   readonly #clock: Clock;
@@ -189,8 +189,8 @@ export function checkSightOf(app: string, { principal }: Peer): void {
 }
 
 /**
- * If the caller cancels the call, calls `forget` and fails the call. Without an answer, the call would count as running
- * for ever.
+ * If the caller cancels the call, calls `forget` and fails the call. Without an answer, the call would stay in flight
+ * forever.
  */
 function forgetOnCancel<A>(call: ServerCall<A>, forget: () => void): void {
   call.onCancel(() => {

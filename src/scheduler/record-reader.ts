@@ -58,8 +58,8 @@ export class RecordReader {
   }
 
   /**
-   * Resolves with the record at each offset, like `at`. Negative offsets give undefined. This is much faster for many
-   * records, and calls of `at` don't wait for it.
+   * Resolves with the record at each offset, like `at`. Negative offsets give undefined. Much faster than `at` for many
+   * records, and doesn't delay concurrent `at` calls.
    */
   async all(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
     const targets = new Float64Array(offsets.filter((offset) => offset >= 0)).sort();
@@ -97,7 +97,7 @@ export class RecordReader {
     });
   }
 
-  /** Calls `each` for the first of the ascending `targets`, and for the following ones up to a large gap. */
+  /** Reads the sorted `targets` in order and passes them to `each`. Stops at the first gap larger than `gapMax`. */
   #pass(targets: Float64Array, each: (offset: number, record: StoredRecord | undefined) => void): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();

@@ -10,17 +10,17 @@ export interface PageRequest {
   /** The key of the run's records. */
   readonly key: Uint8Array;
   readonly offset: number;
-  /** The run has ended, and no lines were appended after this time. Undefined: the run hasn't ended. */
+  /** Latest possible append time of the run's lines, or undefined if the run hasn't ended. */
   readonly endMs: number | undefined;
-  /** If there are no lines, wait for some for this long, unless the run ends. */
+  /** How long to wait for lines if there are none yet. The wait stops early if the run ends. */
   readonly waitMs: number;
   readonly hasEnded: () => boolean;
   readonly onCancel: (callback: () => void) => void;
 }
 
 /**
- * Searches a partition of the run logs for the lines of one run, from an offset on. The page ends when it is large enough,
- * when a certain part of the partition was searched, or at the end of the log.
+ * Searches a partition of the run logs for the lines of one run, starting at `request.offset`. The page ends when it
+ * reaches `logPageBytes`, after scanning `logSearchBytesMax` bytes, or at the end of the log.
  */
 export function readPage(log: TaskLog, clock: Clock, request: PageRequest): Promise<Page> {
   return new Promise((resolve, reject) => {
@@ -57,7 +57,7 @@ class PageReader {
     this.#subscription = log.read(request.offset, {
       batch: (batch) => this.#batch(batch),
       caughtUp: () => this.#caughtUp(),
-      // These lines have just been deleted, because they are old. The next page begins after them.
+      // Retention has just deleted these lines. The next page begins after them.
       lost: (logStart, error) => {
         if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE) {
           this.#next = Math.max(this.#next, logStart);
@@ -100,7 +100,7 @@ class PageReader {
   #caughtUp(): void {
     const { endMs, hasEnded } = this.#request;
     if (endMs !== undefined) this.#end({ complete: true });
-    // The next page has the lines that were written shortly before the run's end.
+    // If the run ended during this read, leave `atEnd` false so that the caller fetches the final lines.
     else if (this.#parts.length > 0 || this.#hasWaited || hasEnded()) this.#end({ atEnd: !hasEnded() });
   }
 

@@ -1,9 +1,9 @@
 /**
  * Stores the log lines of runs in the topic taskd.run-logs, and finds the lines of one run there.
  *
- * All lines of a run are in one of the topic's partitions, in order. They are found by time: the search begins at the
- * first line that any run wrote there after this run's start, and ends a minute after this run's end. So it costs reading
- * what all runs logged in this partition in the meantime.
+ * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
+ * before the run's start to a minute after its end. Its cost therefore depends on how much all runs logged to the
+ * partition in that period.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import {
@@ -29,10 +29,10 @@ import type { SchedulerDeps, TopicInfo } from './scheduler.js';
 import type { ShardDriver } from './shard-driver.js';
 
 export const runLogsTopicName = 'taskd.run-logs';
-/** The clocks of brokers and the last lines of an attempt may be late by this much. */
+/** Margin for broker clock skew and for lines that arrive after their attempt has ended. */
 const lateMs = 60_000;
 
-/** What must be known of a run to find its lines. */
+/** The fields needed to find a run's lines. */
 type LoggedRun = Pick<RunSnapshot, 'run' | 'attempt' | 'lost' | 'createdMs' | 'startedMs' | 'endedMs'>;
 
 export class RunLogs {
@@ -43,7 +43,7 @@ export class RunLogs {
   #topic: Promise<TopicInfo> | undefined;
   #storingBytes = 0;
   #readers = 0;
-  /** By run id: until when to wait for lines that the worker has announced. */
+  /** Run id → deadline for lines that the worker has announced but not yet sent. */
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();
@@ -102,7 +102,7 @@ export class RunLogs {
       if (run !== undefined) this.#queries.checkSight(run.appId, call.peer);
       if (this.#readers >= logReadersMax) {
         const options = { retry: Retry.AFTER, retryAfterMs: 1_000 };
-        throw new TaskdError(ErrorCode.BUSY, `${logReadersMax} logs of runs are already being read`, options);
+        throw new TaskdError(ErrorCode.BUSY, `${logReadersMax} run logs are already being read`, options);
       }
       this.#readers++;
       Promise.resolve(run ?? this.#pastRun(driver.shard, request.run, call.peer))
@@ -117,7 +117,7 @@ export class RunLogs {
     });
   }
 
-  /** Finds a run that its shard has forgotten. */
+  /** Looks up a run in the history after its shard has evicted it. */
   async #pastRun(shard: number, run: number, peer: Peer): Promise<LoggedRun> {
     const id = formatRunId(shard, run);
     const found = await this.#deps.pastRun(id);
@@ -131,7 +131,7 @@ export class RunLogs {
   /** Remembers whether the worker will send more lines of the attempt. */
   #noteMore(shard: number, { run, more }: taskd.RunLogPart): void {
     const id = formatRunId(shard, run);
-    // Delete the entry first, so that the oldest entries come first.
+    // Delete before inserting, so that the map stays ordered by deadline.
     this.#moreUntilMs.delete(id);
     const nowMs = this.#clock.monotonicMs();
     if (more) this.#moreUntilMs.set(id, nowMs + logMoreMs);
@@ -153,7 +153,7 @@ export class RunLogs {
     request: taskd.ReadRunLogsRequest,
     call: ServerCall<unknown>,
   ): Promise<taskd.ReadRunLogsResponse.$Properties> {
-    // Lines that arrived before this check are found, because their appends began before.
+    // Check this before awaiting the appends in flight, so that the read sees every line received so far.
     const isComplete = this.#isComplete(driver, run.run);
     const { topicId, partitions } = await this.#needTopic();
     const partition = partitionOf(run.run, partitions);
@@ -162,7 +162,7 @@ export class RunLogs {
     // `startedMs` is the start of the latest attempt.
     const sinceMs = run.attempt + run.lost > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
     const first = await log.offsetAt(Math.max(0, sinceMs - lateMs));
-    // A client may send any number, but only offsets up to the end can be read.
+    // Clamp the client's offset to the end of the log.
     const after = request.after == null ? 0 : Math.min(request.after, await log.offsetAt(Number.MAX_SAFE_INTEGER));
     return readPage(log, this.#clock, {
       key: keyOf(driver.shard, run.run),
@@ -210,8 +210,8 @@ function keyOf(shard: number, run: number): Uint8Array {
 }
 
 /**
- * The partition of a run's lines. Never change this function, or older lines won't be found. It uses the high bits of the
- * product, because runs often have offsets that are all multiples of a small number.
+ * Returns the partition for a run's lines. Never change this function, or older lines won't be found. It uses the high
+ * bits of the product, because runs often have offsets that are all multiples of a small number.
  */
 function partitionOf(run: number, partitions: number): number {
   return (Math.imul(run, 0x9e3779b1) >>> 16) % partitions;

@@ -45,7 +45,7 @@ export function addRunMetrics(
     read: perJob(function* ({ ended }, labels) {
       for (const state of endStates) {
         const value = ended[state]!;
-        // The first dead run must not be the first value of its series, because Prometheus would see no increase.
+        // Export SUCCEEDED and DEAD even at 0. Otherwise Prometheus would see no increase for the first such run.
         const isShown = value > 0 || state === RunState.SUCCEEDED || state === RunState.DEAD;
         if (isShown) yield { labels: { ...labels, state: nameOfState(state) }, value };
       }
@@ -59,7 +59,7 @@ export function addRunMetrics(
   });
   metrics.family({
     name: 'run_delay_seconds',
-    help: 'Time between due and start of the last attempts of ended runs',
+    help: 'Delay from due time to start, for the last attempt of each ended run',
     kind: 'histogram',
     read: perJob(({ delays }, labels) => histogram(delays, labels)),
   });
@@ -71,7 +71,7 @@ export function addRunMetrics(
   });
   metrics.family({
     name: 'job_fires_skipped_total',
-    help: 'Fires that were skipped, because the previous run had not ended or the scheduler was away',
+    help: 'Fires that were skipped, because the previous run had not ended or the scheduler was unavailable',
     kind: 'counter',
     read: perJob(({ job }, labels) => (job === undefined ? [] : [{ labels, value: job.skipped }])),
   });
@@ -88,7 +88,7 @@ export function addRunMetrics(
   });
   metrics.family({
     name: 'oldest_due_run_seconds',
-    help: 'How long ago the oldest run that waits for a worker was due',
+    help: 'Time since the oldest run waiting for a worker became due',
     kind: 'gauge',
     read: perApp(({ core }, appId) => {
       const { earliestDueMs } = core.stats(appId);

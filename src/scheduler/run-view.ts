@@ -42,7 +42,7 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
   return { ...runView(shard, app, run), ...runDetails(run, origin, source, cause) };
 }
 
-/** The fields of a run that only the log has. */
+/** The fields of a run that must be read from the log. */
 export interface RunDetails {
   arguments: Uint8Array;
   result: Uint8Array;
@@ -53,7 +53,7 @@ export interface RunDetails {
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** `origin` is the run's RunReplay, if any. `source` has its arguments, and `cause` ended its last attempt. */
+/** `origin` is the run's RunReplay, if any. `source` holds the arguments, and `cause` ended the last attempt. */
 export function runDetails(
   run: RunSnapshot,
   origin: StoredRecord | undefined,

@@ -40,7 +40,7 @@ export class ShardWarnings {
     }
     const { forbidden } = core.voided;
     if (this.#forbidden.reached(forbidden)) {
-      const text = 'records in a log have no effect, because their writers must not write records of these types';
+      const text = 'ignored records in the log because their senders must not write those record types';
       this.#logger.warn({ shard, forbidden }, text);
     }
   }
@@ -50,7 +50,9 @@ export class ShardWarnings {
     this.#notices.warn(() => ({ ...about, ...(job === '' ? {} : { job }) }), notices[notice]);
   }
 
-  /** Logged only once, because an operator must end it. */
+  /**
+   * Logs that the broker can't open the shard's log. Logs only once, as the problem lasts until an operator fixes it.
+   */
   unknownLog(): void {
     if (this.#isLogUnknown) return;
     this.#isLogUnknown = true;

@@ -29,8 +29,8 @@ export class Waiters {
   }
 
   /**
-   * Calls `done` once the record at `offset` has been applied. Also calls it if a check of the log that began after
-   * `arrivedMs` shows that there is no such record.
+   * Calls `done` once the record at `offset` has been applied. Also calls `done` if a log check started after
+   * `arrivedMs` finds no such record.
    */
   awaitApplied(offset: number, arrivedMs: number, waiter: Waiter): () => void {
     if (offset < this.#lowestOffset) this.#lowestOffset = offset;

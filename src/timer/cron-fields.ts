@@ -20,14 +20,13 @@ export interface CronRules {
   /** Undefined: every year. */
   readonly years: readonly number[] | undefined;
   readonly isDay: DayTest;
-  /** True if second, minute and hour are numbers or lists of numbers. Such an expression names single times of day. */
+  /** True if the expression fires at fixed times of day: second, minute and hour are numbers or lists of numbers. */
   readonly isFixedTime: boolean;
 }
 
 /**
- * A cron expression, compiled to small tables that find the next matching wall time with integer arithmetic. It
- * calculates only with wall times, without time zones. A wall time is given in seconds since 1970-01-01T00:00 on the
- * wall clock.
+ * A cron expression, compiled to small tables that find the next matching wall time with integer arithmetic. It knows
+ * nothing about time zones. A wall time is given in seconds since 1970-01-01T00:00 on the wall clock.
  */
 export class CronFields {
   readonly isFixedTime: boolean;

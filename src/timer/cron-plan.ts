@@ -30,8 +30,8 @@ const plans = new Map<string, CronPlan>();
  * expression or the zone is wrong, or if the expression can never fire. The message names the field and the remedy.
  *
  * When the zone's clocks change:
- * - If second, minute and hour are numbers or lists of numbers, the expression names single times of day. Each of them
- *   fires once a day. If clocks go forward and skip some of these times, there is one fire for all of them, at the
+ * - If second, minute and hour are numbers or lists of numbers, the expression specifies fixed times of day. Each of
+ *   them fires once a day. If clocks go forward and skip some of these times, there is one fire for all of them, at the
  *   first instant after the gap. If clocks go back and repeat a time, it fires only the first time.
  * - Any other expression (with `*`, a range or a step in one of these three fields) fires at every instant whose wall
  *   time matches. So `0/15 * * * *` fires in both copies of a repeated hour, and not in a skipped hour.
@@ -60,8 +60,8 @@ function compile(expression: string, dialect: CronDialect): CronFields {
 }
 
 /**
- * Returns a warning about an expression and zone that were stored under `format-1`, if the rules of today would read
- * them differently or refuse them. Otherwise returns an empty text.
+ * Returns a warning if the current rules would reject a `format-1` expression or zone, or interpret it differently.
+ * Otherwise returns an empty string.
  */
 export function formatOneWarning(expression: string, zone: string): string {
   const warnings = [cronWarning(expression), zoneWarning(zone)].filter((warning) => warning !== '');
@@ -97,7 +97,7 @@ function problemOf(read: () => unknown): string {
 }
 
 function toSec(afterMs: number): number {
-  assert(Number.isFinite(afterMs), `a time is a number of milliseconds, not ${afterMs}`);
+  assert(Number.isFinite(afterMs), `the time must be a number of milliseconds, not ${afterMs}`);
   return Math.floor(afterMs / 1_000);
 }
 
@@ -141,7 +141,7 @@ class TimesOfDayPlan implements CronPlan {
   next(afterMs: number): number | undefined {
     const after = toSec(afterMs);
     if (after >= lastSec) return undefined;
-    // Skip all wall times up to the one at `after`: none of their instants is later than `after`.
+    // Start from the wall time at `after`. Earlier wall times can't fire later than `after`.
     let wall = this.#fields.next(after + this.#zone.segmentAt(after).offsetSec);
     while (wall !== undefined) {
       const sec = this.#instantOf(wall);

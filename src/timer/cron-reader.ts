@@ -13,9 +13,9 @@ interface Field {
   readonly name: string;
   readonly min: number;
   readonly max: number;
-  /** Number of different values. A range such as 22-2 continues from the last value with the first one. */
+  /** Number of distinct values, used to wrap ranges such as 22-2. */
   readonly size: number;
-  /** The period after which steps begin again, for messages. */
+  /** The enclosing unit, such as "hour" for minutes. Used in error messages. */
   readonly within: string;
   /** Names of the values, beginning with `min`. */
   readonly names: readonly string[];
@@ -86,7 +86,7 @@ const year: Field = {
 /** The year of the first release. Earlier years are in the past for every job. */
 const firstYear = 2026;
 
-/** Throws INVALID for a wrong expression. The message names the field and the remedy. */
+/** Throws INVALID for an invalid expression. The message names the field and the remedy. */
 export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRules {
   const texts = splitCron(expression);
   if (texts.length === 5) {
@@ -212,7 +212,7 @@ function dayOfWeekTest(expression: string, field: Field, text: string): DayTest 
   return (...date) => tests.some((test) => test(...date));
 }
 
-/** Refuses expressions that Quartz refuses, and expressions of which some Quartz versions ignore a part. */
+/** Refuses expressions that Quartz refuses, or that some Quartz versions partly ignore. */
 function refuseWhatQuartzMisreads(expression: string, days: string, months: string, weekdays: string): void {
   if ((days === '?') === (weekdays === '?')) {
     refuseCron(expression, 'write "?" in one of day-of-month and day-of-week, and only in one: Quartz requires it');
@@ -262,6 +262,6 @@ function refuseField(expression: string, field: Field, text: string, why: string
   const reason = odd === undefined ? why : `"${odd}" is U+${odd.codePointAt(0)!.toString(16)}: type a plain character`;
   refuseCron(
     expression,
-    `${field.name} "${text}" is wrong${reason === '' ? '' : ` (${reason})`}; allowed are ${field.allows}`,
+    `${field.name} "${text}" is wrong${reason === '' ? '' : ` (${reason})`}; allowed values: ${field.allows}`,
   );
 }

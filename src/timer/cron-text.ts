@@ -1,8 +1,6 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
-/**
- * Splits a cron expression into its fields. Accepts characters that often come from copying, for example curly quotes.
- */
+/** Splits a cron expression into its fields. Tolerates copy-and-paste artifacts such as curly quotes. */
 
 const expressionLengthMax = 256;
 
@@ -22,7 +20,8 @@ export const cronMacros: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Beginning of a day-of-week or a year. After the fifth field, any other word belongs to the command of a crontab line.
+ * Matches the start of a day-of-week or year field. After the fifth field, any other word belongs to the command of a
+ * crontab line.
  */
 const fieldStart = /^(?:[\d*?,]|\/\d|(?:SUN|MON|TUE|WED|THU|FRI|SAT|L)L?(?![A-Z]))/i;
 
@@ -78,7 +77,7 @@ function expandMacro(expression: string, macro: string): string {
   if (macro.toLowerCase() === '@reboot') {
     refuseCron(
       expression,
-      'a job belongs to no machine, so no machine start can fire it; write times, or submit a run when the machine starts',
+      '@reboot is not supported because a job is tied to no machine; write times, or submit a run at boot',
     );
   }
   return refuseCron(expression, `the macro ${macro} is not known; use one of ${[...cronMacros.keys()].join(' ')}`);

@@ -51,7 +51,7 @@ const indexRange = 2 ** indexBits;
 export const armedTimersMax: number = indexRange - firstTimer;
 const generationMax = 2 ** (53 - indexBits) - 1;
 
-/** The wheel turns back only if time goes back by more than this. Otherwise it waits until time has caught up. */
+/** The wheel rewinds if the clock jumps back by more than this. After a smaller jump, it waits for the clock. */
 const turnBackMs = 1_000;
 
 export class TimingWheel {
@@ -71,8 +71,8 @@ export class TimingWheel {
   #dueMs: Float64Array;
   #payload: Float64Array;
   /**
-   * By index: the upper part of the handle. It grows each time a timer gets or releases the index. It is odd while a
-   * timer uses the index, and even while the index is free.
+   * The generation of each index, which forms the upper bits of a handle. Incremented on every allocation and release.
+   * It is odd while a timer uses the index, and even while the index is free.
    */
   #generation: Uint32Array;
   #free = 0;
@@ -81,7 +81,7 @@ export class TimingWheel {
   /** One bit per slot, set while its list isn't empty. */
   readonly #busy: Int32Array = new Int32Array((levels * slotsPerLevel) / 32);
 
-  /** `startMs` is the wheel's first time, on any clock. Fractions are cut off. */
+  /** `startMs` is the wheel's initial time, on any clock. It is rounded down. */
   constructor(startMs: number) {
     this.#startMs = Math.floor(startMs);
     const capacity = 4_096;
@@ -109,7 +109,7 @@ export class TimingWheel {
    */
   add(dueMs: number, payload: number): number {
     const due = Math.ceil(dueMs);
-    assert(Number.isSafeInteger(due), `a timer's due time is a number of milliseconds, not ${dueMs}`);
+    assert(Number.isSafeInteger(due), `a timer's due time must be a number of milliseconds, not ${dueMs}`);
     let index = this.#free;
     if (index !== 0) {
       this.#free = this.#next[index]!;
@@ -160,12 +160,11 @@ export class TimingWheel {
 
   /**
    * Moves the wheel's time to `nowMs` and calls `fire` for each timer that is due by then. Timers that were already due
-   * when they were added come first, in the order of adding. The others follow by due time, and within one millisecond
-   * in the order of adding.
+   * when they were added come first, in insertion order. The rest follow by due time, with ties in insertion order.
    *
    * `fire` may add and cancel timers. An added timer fires in the same call if it is due after the timer that is
-   * firing, and not after `nowMs`. Otherwise it fires in a later call, so every call ends. If `fire` throws, the timer
-   * that threw does not fire again, and the others stay armed.
+   * firing, and not after `nowMs`. Otherwise it fires in a later call, so every call terminates. If `fire` throws, the
+   * timer that threw does not fire again, and the others stay armed.
    *
    * Time may go back. If it goes back by at most a second, the wheel waits until time has caught up. If it goes back
    * further, the wheel turns back too, which is O(size).
@@ -173,7 +172,7 @@ export class TimingWheel {
   advance(nowMs: number, fire: (payload: number, dueMs: number) => void): void {
     assert(!this.#isAdvancing, 'advance was called from within fire');
     const now = Math.floor(nowMs);
-    assert(Number.isSafeInteger(now), `the time is a number of milliseconds, not ${nowMs}`);
+    assert(Number.isSafeInteger(now), `the time must be a number of milliseconds, not ${nowMs}`);
     const target = now - this.#startMs;
     if (target < this.#tick - turnBackMs) this.#turnBack(target);
     this.#isAdvancing = true;
@@ -213,7 +212,7 @@ export class TimingWheel {
         }
       }
     } finally {
-      // `fire` has thrown, and these timers have not fired yet. They all count as due now.
+      // If `fire` threw, treat the timers that haven't fired yet as due now.
       if (!this.#isEmpty(firingList)) this.#lateDueMs = Math.min(this.#lateDueMs, now);
     }
   }

@@ -38,7 +38,7 @@ const abbreviations: ReadonlyMap<string, string> = new Map([
   ['AEST', 'Australia/Sydney, or Australia/Brisbane for no daylight saving'],
   ['NZST', 'Pacific/Auckland'],
 ]);
-/** Names of the IANA database that look like abbreviations but are unambiguous. */
+/** IANA zone names that look like abbreviations but are unambiguous. */
 const shortNames: ReadonlySet<string> = new Set([
   'UTC',
   'UCT',
@@ -166,7 +166,7 @@ function cityNames(): NonNullable<typeof cities> {
   return cities;
 }
 
-/** Number of letters to insert, delete or replace to turn one text into the other. */
+/** Returns the Levenshtein distance between two strings. */
 function distance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, i) => i);
   for (let i = 1; i <= from.length; i++) {

@@ -23,7 +23,7 @@ const daySec = 86_400;
 /** Length of a block. Segments are calculated one block at a time. */
 const blockSec = 366 * daySec;
 /**
- * Offsets are compared at this distance. If a zone changed its offset twice within this time, the changes could be
+ * Interval at which offsets are sampled. If a zone changed its offset twice within this time, the changes could be
  * missed, but known changes are weeks apart.
  */
 const sampleSec = 3 * daySec;
@@ -34,8 +34,7 @@ const zones = new Map<string, ZoneOffsets>();
 
 /**
  * The offsets of one zone of the IANA database. They come from the `Intl` of this Node.js, so they depend on its ICU
- * data. They are calculated for one block of time when it is needed, and cached. This takes about a millisecond per
- * block.
+ * data. They are computed on demand, one block at a time, and cached. This takes about a millisecond per block.
  */
 export class ZoneOffsets implements Zone {
   /** The name that `Intl` uses for the zone. It differs from the given name if that name is an alias. */
@@ -105,7 +104,7 @@ export class ZoneOffsets implements Zone {
         from = to;
         continue;
       }
-      // The change lies in (from, to]. Halve that range until the second is found.
+      // The change lies in (from, to]. Binary search for the exact second.
       let before = from;
       let after = to;
       while (after - before > 1) {

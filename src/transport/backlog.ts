@@ -1,18 +1,18 @@
 import type { Clock } from '../runtime/clock.js';
 
-/** One connection's frames may take this long in one turn of the event loop. Further frames wait for a later turn. */
+/** Time budget for handling one connection's frames per event-loop turn. Further frames wait for a later turn. */
 export const shareMs: number = 2;
-/** After a chunk of this size, the socket probably has more. */
+/** After a chunk of this size, the socket probably has more data waiting. */
 export const bulkBytes: number = 16 * 1024;
 /** Maximum pause after a turn that took too long. */
 const pauseMsMax = 20;
 
 /**
- * Shares the event loop between connections that have sent a lot at a time. Each turn of the event loop handles a
- * limited part of the input of one connection, round-robin.
+ * Shares the event loop between connections that send large bursts. Each turn of the event loop handles a limited part
+ * of the input of one connection, round-robin.
  *
- * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. Without the pause, the
- * call of another peer would wait that long in each of the several turns that it needs.
+ * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. Other peers' calls take
+ * several turns each, and without the pause an expensive request could delay every one of those turns.
  */
 export class Backlog {
   readonly #clock: Clock;

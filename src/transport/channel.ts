@@ -20,7 +20,7 @@ import { StallWatch } from './stall-watch.js';
 const lingerMs = 5_000;
 /** In mode `leave`: maximum time until the connection is closed. */
 const leaveMs = 1_000;
-/** This many gathered bytes are sent before the end of the turn, so that the peer can begin to process them. */
+/** Once this many bytes are buffered, flush before the turn ends so that the peer can start processing them. */
 const earlyFlushBytes = 64 * 1024;
 
 /** The first handler, next to the socket. */
@@ -107,7 +107,7 @@ export class Channel implements ConnectionEvents {
   get isActive(): boolean {
     return this.#state === 'active';
   }
-  /** False from when the send queue exceeds its high water mark until it has fallen to its low water mark. */
+  /** Becomes false when the send queue exceeds its high water mark, and true again at its low water mark. */
   get isWritable(): boolean {
     return this.#isWritable;
   }
@@ -133,7 +133,7 @@ export class Channel implements ConnectionEvents {
     const { queuedBytes, queuedFileBytes = 0 } = this.#connection;
     return queuedBytes - queuedFileBytes + (this.#rest?.length ?? 0);
   }
-  /** Since when the peer has read too little, or undefined if no data waits for it. Updated by `tick`. */
+  /** Start of the current `StallWatch` period, or undefined if the send queue is empty. Updated by `tick`. */
   get unreadSinceMs(): number | undefined {
     return this.#stall.sinceMs;
   }
@@ -150,7 +150,7 @@ export class Channel implements ConnectionEvents {
     return this.#closeReason;
   }
 
-  /** The monotonic time when this was first called in the current event-loop turn. */
+  /** Returns the monotonic time, cached from the first call in each event-loop turn. */
   turnMs(): number {
     if (this.#turnMs === undefined) {
       this.#turnMs = this.clock.monotonicMs();

@@ -7,7 +7,7 @@ import type { Handler } from './handler.js';
 
 const nowhere: Address = { host: 'embedded', port: 0 };
 
-/** A connection without a socket. Remembers the written bytes and the called methods. */
+/** A connection without a socket. Records writes and method calls. */
 class EmbeddedConnection implements Connection {
   readonly local: Address = nowhere;
   readonly remote: Address = nowhere;
@@ -85,7 +85,7 @@ export class EmbeddedChannel {
     this.#connection.events!.closed(error);
   }
 
-  /** Simulates a socket that has sent bytes, and in which `bytes` bytes still wait. */
+  /** Simulates a drain event that leaves `bytes` bytes queued in the socket. */
   queue(bytes: number): void {
     this.#connection.queuedBytes = bytes;
     this.#connection.events!.drained();

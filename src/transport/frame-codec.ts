@@ -8,12 +8,12 @@ import type { GatherBudget } from '../wire/gather-budget.js';
 import { bulkBytes, shareMs } from './backlog.js';
 import { Handler, type Inbound } from './handler.js';
 
-/** Maximum number of frames between two readings of the clock. The number begins at 1 and doubles. */
+/** Maximum number of frames between two readings of the clock. The interval starts at 1 and doubles. */
 const framesPerLookMax = 8;
 
 /**
- * Decodes received bytes into frames, and encodes frames into the channel's `out`. Until `open` is called, frames have
- * the limits of the hello.
+ * Decodes received bytes into frames, and encodes frames into the channel's `out`. Until `open` is called,
+ * `helloLimits` apply.
  *
  * A server's codecs share a memory budget for unfinished frames. If a peer doesn't finish a frame within
  * `unfinishedFrameMs`, the connection is closed. Otherwise a peer could occupy the memory forever, because one byte now
@@ -36,7 +36,7 @@ export class FrameCodec extends Handler {
   #tickMs = 0;
   /** Frames until the clock is read again. */
   #framesLeft = 0;
-  /** The value of `#framesLeft` after that reading. */
+  /** The value to which `#framesLeft` is reset at the next clock read. */
   #framesPerLook = 0;
 
   constructor(budget?: GatherBudget) {
@@ -50,7 +50,7 @@ export class FrameCodec extends Handler {
     this.#decoder = new FrameDecoder(helloLimits, take, budget);
   }
 
-  /** Call this when the hello has succeeded. Each frame then has the limits of its method. */
+  /** Call this when the hello has succeeded. Switches to the per-method size limits. */
   open(): void {
     this.#isOpen = true;
     this.#decoder.limits = openLimits;
@@ -71,10 +71,10 @@ export class FrameCodec extends Handler {
     }
     this.#framesLeft = 1;
     this.#framesPerLook = 1;
-    // The first call of `turnMs` starts the peer's time in this turn. Call it before the first frame is handled.
+    // The first call of `turnMs` starts the peer's time slice. Call it before the first frame is handled.
     if (this.channel.hasBacklog) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
-    // After a large chunk, the socket probably has more. If the peer's time is used up, that data must wait, too.
+    // After a large chunk, more data is probably waiting. Postpone that too if the peer's time slice is used up.
     if (this.channel.isActive && (used < chunk.length || (chunk.length >= bulkBytes && this.#hasUsedShare()))) {
       this.channel.postpone(chunk.subarray(used));
     }

@@ -29,7 +29,7 @@ export abstract class Handler {
   previous!: Handler;
   channel!: Channel;
 
-  /** The channel can be used. A handler that must complete a handshake first delays this call to the next handler. */
+  /** The channel can be used. A handler with a handshake forwards this event only once the handshake is done. */
   channelActive(): void {
     this.next.channelActive();
   }

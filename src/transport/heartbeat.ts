@@ -1,7 +1,7 @@
 /**
  * Detects dead connections. A side that has sent nothing for one interval sends PING. A side that has received nothing
  * for three intervals closes the connection. Any byte counts, so a busy connection needs no pings. After a pause of our
- * own process, both times start again, because bytes from the peer may be waiting in the socket.
+ * own process, both timers restart, because bytes from the peer may be waiting in the socket.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -53,7 +53,7 @@ export class Heartbeat extends Handler {
     else if (!this.#pings.take(this.#clock.monotonicMs())) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `more than ${pingBurst} pings in a short time, or more than ${pingsPerSecond} per second for long`,
+        `more than ${pingBurst} pings in a burst, or a sustained rate above ${pingsPerSecond} per second`,
       );
     } else if (frame.kind === Kind.PING) this.#ping(frame);
   }
@@ -73,7 +73,7 @@ export class Heartbeat extends Handler {
   }
 
   override tick(nowMs: number, wasPaused: boolean): void {
-    // While we don't read, we can't know whether the peer sends anything. `StallWatch` limits this time.
+    // Silence doesn't count while reading is paused. `StallWatch` limits how long the pause can last.
     if (this.#hasHeard || wasPaused || !this.channel.isReading) this.#heardMs = nowMs;
     if (this.#hasWritten || wasPaused) this.#wroteMs = nowMs;
     this.#hasHeard = false;

@@ -51,7 +51,7 @@ export class PrefaceHandler extends Handler {
     if (major !== protocolMajor) {
       throw new TaskdError(
         ErrorCode.UNSUPPORTED_VERSION,
-        `this side speaks protocol version ${protocolMajor}, the other ${major}; bring both to the same release`,
+        `this side speaks protocol version ${protocolMajor}, the peer ${major}; run the same release on both`,
         { retry: Retry.OTHER, hint: `${protocolMajor}` },
       );
     }

@@ -7,7 +7,7 @@ import { writeStallBytes, writeStallMs } from '../base/limits.js';
  */
 export class StallWatch {
   #sinceMs: number | undefined;
-  /** When this many bytes were sent in total, the peer has read enough and a new period begins. */
+  /** A new period begins once the total number of bytes sent reaches this value. */
   #goal = 0;
 
   /** Start of the current period, or undefined if no data waits. */

@@ -4,12 +4,12 @@ export interface Ticking {
   tick(nowMs: number, wasPaused: boolean): void;
 }
 
-/** Time between two ticks. Timeouts that are checked at the ticks can be late by this time. */
+/** Time between two ticks. This is also the resolution of the timeouts that are checked on each tick. */
 const tickMs = 500;
 /** If a tick is this late, our own process was paused. */
 const lateMs = 2_000;
 
-/** One timer for all connections of a process, for timeouts that needn't be exact, for example of heartbeats. */
+/** A timer shared by all connections of a process. Drives coarse timeouts such as heartbeats. */
 export class Ticker {
   readonly #clock: Clock;
   readonly #members = new Set<Ticking>();

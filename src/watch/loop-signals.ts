@@ -1,11 +1,10 @@
 /**
- * Shared memory through which an event loop and the thread that watches it communicate. Each session has its own
- * memory.
+ * Memory shared between an event loop and its watchdog thread. Each session has its own buffer.
  *
  * When the event loop is blocked, the thread shuts the session: no run may start on it any more. It also tells the
- * scheduler which runs haven't started. For this, the event loop first counts each call of a processor, and then checks
- * whether the session is shut. The thread first shuts the session, and then reads the count. So either the event loop
- * sees that the session is shut, or the thread sees that the run has started.
+ * scheduler which runs haven't started. To avoid a race, the event loop first increments the count of processor calls,
+ * and then checks whether the session is shut. The thread first shuts the session, and then reads the count. So either
+ * the event loop sees that the session is shut, or the thread sees that the run has started.
  */
 
 /** Maximum number of starts that are announced together. */
@@ -54,7 +53,7 @@ export class LoopSignals {
    */
   announce(leases: readonly { readonly token: number }[]): boolean {
     const words = this.#words;
-    // While this count is set, `shut` returns no unstarted tokens, because the new tokens are not complete yet.
+    // Set CALLED to its maximum while writing the tokens, so that `shut` can't return a half-written list.
     Atomics.store(words, Word.CALLED, announcedMax);
     for (let i = 0; i < leases.length; i++) this.#numbers[1 + i] = leases[i]!.token;
     this.#numbers[0]! += leases.length;
@@ -80,7 +79,7 @@ export class LoopSignals {
 
   // Methods for the thread.
 
-  /** Returns for how long the event loop has been blocked. */
+  /** Returns how long the event loop has been blocked. */
   silentMs(nowMs: number): number {
     return ((nowMs | 0) - Atomics.load(this.#words, Word.HEARTBEAT)) | 0;
   }

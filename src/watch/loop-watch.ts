@@ -19,7 +19,7 @@ import { LoopSignals } from './loop-signals.js';
 const checkMs = 250;
 const answerMsMax = 2_000;
 
-/** The session of a worker. The other fields count if another scheduler owns the shard now. */
+/** The session of a worker. If the shard has a new owner, `key` is stale and the other fields identify the worker. */
 export interface WorkerSession {
   readonly shard: number;
   readonly key: number;
@@ -38,7 +38,7 @@ export interface WatchedLoop {
    */
   readonly stallMs: number;
   readonly self: ClientIdentity;
-  /** The server with the session. */
+  /** The server that holds the session. */
   readonly server: Address;
   /** For a worker: the schedulers that may take over from this one, and where to find new ones. */
   readonly others?: {
@@ -59,7 +59,7 @@ class Watched {
   isLooking = false;
   isShut = false;
   dueMs = 0;
-  /** The server to ask, followed by those to ask if it fails. */
+  /** The current server, followed by the fallbacks. */
   servers: readonly Address[];
 
   constructor(loop: WatchedLoop) {
@@ -68,7 +68,7 @@ class Watched {
     this.signals = new LoopSignals(loop.memory);
   }
 
-  /** The server doesn't answer, or has named the owner of the shard. */
+  /** Fails over to `owner` if given, otherwise to the next server. */
   tryNext(owner?: Address): void {
     this.servers = distinct([...(owner === undefined ? [] : [owner]), ...this.servers.slice(1), this.servers[0]!]);
     this.connection?.close();
@@ -135,7 +135,7 @@ export class LoopWatch {
     watched.isDialling = true;
     try {
       void this.#findOthers(watched);
-      // A paused scheduler accepts connections. The lease must not expire while this thread waits for its hello.
+      // A paused scheduler accepts connections but never answers. Time out early to fail over before leases expire.
       const timeoutMs = watched.servers.length > 1 ? answerMsMax : undefined;
       const connection = await dial(this.#runtime, watched.servers[0]!, watched.loop.self, timeoutMs);
       connection.onClose(() => {
@@ -144,13 +144,13 @@ export class LoopWatch {
       if (this.#watched.get(watched.loop.id) === watched) watched.connection = connection;
       else connection.close();
     } catch (error) {
-      this.#runtime.logger.debug({ error: String(error) }, 'no connection for a blocked event loop');
+      this.#runtime.logger.debug({ error: String(error) }, 'could not connect on behalf of a blocked event loop');
       watched.tryNext();
     }
     watched.isDialling = false;
   }
 
-  /** Updates the servers to ask next. Asks all name servers at the same time, because some may be silent. */
+  /** Refreshes the fallback servers. Queries all name servers in parallel, because some may not answer. */
   async #findOthers(watched: Watched): Promise<void> {
     const { others, self, server } = watched.loop;
     if (others === undefined || watched.isLooking) return;

@@ -13,14 +13,14 @@ let lastId = 0;
  * watch.
  */
 export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'id'>): () => void {
-  // Without the real clock, this is a simulation, which must run in a single thread.
+  // Start no thread under a simulated clock, because simulations must be single-threaded.
   if (isRefused || !(clock instanceof NodeClock)) return () => {};
   thread ??= new SideScript({
     runIn: 'thread',
     script: new URL('./watch-thread.js', import.meta.url),
     isPlain: true,
     onEnd: (how, cause) => {
-      // This happens, for example, if the program was bundled, because the bundle doesn't contain the thread's file.
+      // The thread can fail to start, for example in a bundled program that lacks watch-thread.js. Don't retry.
       isRefused = true;
       thread = undefined;
       const message =

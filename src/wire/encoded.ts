@@ -1,7 +1,4 @@
-/**
- * An encoded message. If a message has many receivers, it is encoded once, and this object is sent instead of the
- * message.
- */
+/** A pre-encoded message. Use it to send the same message to many receivers while encoding it only once. */
 export class Encoded {
   readonly bytes: Uint8Array;
 

@@ -1,6 +1,6 @@
 /**
  * Reads and writes single Protobuf fields, for the few messages that every run needs. Unlike the generated codec, it
- * allocates nothing for a field. A tag is the field's number times 8, plus its wire type.
+ * allocates nothing per field. A tag is the field's number times 8, plus its wire type.
  */
 
 /** The position of a string or bytes field in its message. If the field is absent, `start` equals `end`. */
@@ -166,7 +166,7 @@ export class FieldWriter {
 
   close(start: number): void {
     const length = this.#at - start;
-    // `open` has left one byte for the length.
+    // `open` reserved one byte for the length. Shift the contents if the length needs more.
     let more = 0;
     for (let rest = length >>> 7; rest > 0; rest >>>= 7) more++;
     if (more > 0) this.#slab.copyWithin(start + more, start, this.#at);

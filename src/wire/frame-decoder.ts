@@ -1,5 +1,5 @@
 /**
- * Splits a stream of bytes into frames, without a socket or a promise.
+ * Splits a stream of bytes into frames, synchronously and without I/O.
  *
  * If a chunk contains a whole frame, the decoder passes the frame on as a view of the chunk. If a frame is spread over
  * several chunks, the decoder gathers its bytes in a buffer. This buffer grows with the bytes that have arrived, so a
@@ -52,7 +52,7 @@ export class FrameDecoder {
   /** The bytes of an incomplete frame that have arrived so far. */
   readonly #gathered: GatherBuffer;
   #begun = 0;
-  /** Receives the payload that is arriving. `#partsLeft`: number of payload bytes that are still missing. */
+  /** Receives the parts of the current payload. `#partsLeft`: number of payload bytes that are still missing. */
   #takePart: TakePart | undefined;
   #partsLeft = 0;
   /** True if `openPayload` has decided that the gathered frame is passed on whole, not in parts. */
@@ -71,15 +71,12 @@ export class FrameDecoder {
     this.#gathered = new GatherBuffer(budget);
   }
 
-  /** Number of bytes that are kept of an incomplete frame. */
+  /** Number of bytes buffered for the incomplete frame. */
   get gatheredBytes(): number {
     return this.#gathered.length;
   }
 
-  /**
-   * Number of frames that had to be gathered. If this number has changed, the incomplete frame is another one than
-   * before.
-   */
+  /** Number of frames that had to be gathered. A change means that the decoder has moved on to a different frame. */
   get gathersBegun(): number {
     return this.#begun;
   }
@@ -169,8 +166,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Returns how many bytes of the frame must be gathered before the next step. These are first its header, then its
-   * meta if the payload may be passed on in parts, and finally the whole frame.
+   * Returns how many bytes of the frame must be gathered before the next step. The steps are the header, then the meta
+   * if the payload may be passed on in parts, and finally the whole frame.
    */
   #needed(): number {
     const { length } = this.#gathered;

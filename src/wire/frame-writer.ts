@@ -3,8 +3,8 @@
  * directly into the slab, and the header is filled in afterwards. Small payloads are copied into the slab. Large
  * payloads are sent from their own buffers.
  *
- * Bytes that `take` has returned are never overwritten. The next frames are written behind them. When the slab is
- * nearly full, the writer allocates a new one.
+ * Bytes that `take` has returned are never overwritten. The next frames are written after them. When the slab is nearly
+ * full, the writer allocates a new one.
  */
 import { writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -177,7 +177,7 @@ function isAllBytes(payload: readonly Piece[]): payload is readonly Uint8Array[]
 
 function crcOf(payload: readonly Piece[], crc: number): number {
   for (const piece of payload) {
-    assert(!(piece instanceof FileRegion), 'a frame with its own CRC carries no region of a file');
+    assert(!(piece instanceof FileRegion), 'a frame with its own CRC must not contain a file region');
     crc = crc32(piece, crc);
   }
   return crc;

@@ -1,5 +1,5 @@
 /**
- * The format of frames. After the preface, a connection transmits only frames. All integers are big-endian.
+ * The format of frames. After the preface, a connection carries only frames. All integers are big-endian.
  *
  *      0        4    5     6        8             12        16
  *      | length | kind|flags| method | correlation | metaLen | meta … | payload … | [crc32] |

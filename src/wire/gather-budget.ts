@@ -31,13 +31,13 @@ export class GatherBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Number of bytes that are granted now. */
+  /** Number of bytes currently granted. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Call this before a decoder replaces its buffer by one with `capacity` bytes. `owed`: the bytes that were granted
+   * Call this before a decoder replaces its buffer with one of `capacity` bytes. `owed`: the bytes that were granted
    * for the old buffer. Returns the bytes that are granted for the new buffer. If the budget is too small, throws BUSY
    * and changes nothing.
    */
@@ -48,7 +48,7 @@ export class GatherBudget {
       throw new TaskdError(
         ErrorCode.BUSY,
         `the unfinished frames of all connections may hold ${this.#bytesMax} bytes (gatheredBytesMax) and ` +
-          `${this.#bytes} are held; this one needs ${owing - owed} more: send smaller messages`,
+          `${this.#bytes} are in use; this frame needs ${owing - owed} more: send smaller messages`,
       );
     }
     this.#bytes += owing - owed;
@@ -66,7 +66,8 @@ export class GatherBudget {
   }
 
   /**
-   * Accepts a buffer for reuse when its frame was passed on. Views of the buffer stay valid until the next `recycle`.
+   * Accepts a buffer for reuse once its frame has been delivered. Views of the buffer stay valid until the next
+   * `recycle`.
    */
   used(buffer: Buffer): void {
     if (buffer.length > freeGatherBytes && buffer.length <= spareBytesMax) this.#used.push(buffer);

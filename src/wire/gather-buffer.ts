@@ -1,11 +1,11 @@
 import { freeGatherBytes, type GatherBudget } from './gather-budget.js';
 
 const firstBytesMin = 256;
-/** A buffer grows by doubling up to this size. Then further buffers of this size follow, so nothing is copied again. */
+/** A buffer grows by doubling up to this size. Beyond it, blocks of this size are added to avoid further copying. */
 export const gatherBlockBytes: number = 256 * 1024;
 
 /**
- * Collects the beginning of a frame that crosses chunks. The memory grows with the bytes that arrive.
+ * Buffers a frame that spans several chunks. The memory grows with the bytes that arrive.
  *
  * With a budget, buffers are reused, but only after the event-loop turn: views of a frame may be held until then.
  */
@@ -32,7 +32,7 @@ export class GatherBuffer {
     return this.#capacity;
   }
 
-  /** The first bytes: all of them up to 256 KiB, at least that many if there are more. */
+  /** The first buffer. It holds all gathered bytes, or at least the first 256 KiB. */
   get start(): Buffer {
     return this.#full[0] ?? this.#last!;
   }
@@ -49,7 +49,10 @@ export class GatherBuffer {
     }
   }
 
-  /** Removes everything and returns it in one buffer, which may be longer. Call `GatherBudget.used` with it later. */
+  /**
+   * Removes the gathered bytes and returns them in one buffer, which may have unused space at the end. Pass that buffer
+   * to `GatherBudget.used` when done.
+   */
   take(): Buffer {
     const { start } = this;
     if (this.#full.length === 0) {
@@ -77,7 +80,7 @@ export class GatherBuffer {
     this.#owed = 0;
   }
 
-  /** Makes room for at least one byte more, if possible for `count`. */
+  /** Makes room for `count` more bytes if possible, and always for at least one. */
   #grow(count: number, lengthMax: number): void {
     const old = this.#last;
     const length = this.#length + count;

@@ -13,7 +13,7 @@ export type SizeClass = 'control' | 'data';
 /** `call`: one request, one answer. `stream`: one request, then pushes. `oneway`: a request without an answer. */
 export type MethodShape = 'call' | 'stream' | 'oneway';
 
-/** The right that a client needs on servers that check tokens. `member`: to register its own instances. */
+/** The right that a client needs on servers that check tokens. `member` lets it register its own instances. */
 export type AuthRole =
   | 'none'
   | 'observer'

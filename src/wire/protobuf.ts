@@ -2,7 +2,7 @@
  * Configures protobufjs so that 64-bit integers are numbers. The generated messages import protobufjs from here, so it
  * is configured before they are loaded.
  *
- * Reading and writing throw for a 64-bit integer that is negative or not below 2^53. Without these settings, protobufjs
+ * Reading or writing a 64-bit integer throws unless the value is from 0 to 2^53 - 1. Without these settings, protobufjs
  * would silently round large values, write 0 for a bigint, and use the package `long` if it happens to be installed.
  *
  * These settings apply to a whole instance of protobufjs. So the build copies its code to `generated/protobufjs/`, and
@@ -26,7 +26,7 @@ export interface Reader {
   skipType(wireType: number): unknown;
 }
 
-/** Writes fields to `buf` from `pos` on, and replaces `buf` by a larger one when it is full. */
+/** Writes fields to `buf` from `pos` on, and replaces `buf` with a larger one when it is full. */
 export interface Writer {
   buf: Uint8Array;
   pos: number;

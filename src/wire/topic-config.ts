@@ -9,7 +9,7 @@ export const wireSettings: Readonly<Record<TopicSetting, string>> = {
   retryDelaysMs: 'retry_delays_ms',
 };
 
-/** Returns the settings that are set in the message. If the message is absent, returns no settings. */
+/** Returns the settings present in the message, or an empty object if there is no message. */
 export function readTopicConfig(message: taskd.ITopicConfig | null | undefined): TopicConfig {
   if (!message) return {};
   const { retentionMs, retentionBytes, flushIntervalMs, retryDelaysMs } = message;

@@ -3,20 +3,21 @@ import { taskd } from '../wire/generated/messages.js';
 
 export type LogLine = taskd.RunLogLine.$Properties;
 
-/** Memory for a line besides its text. Empty lines must not be free. */
+/** Bytes added to the size of each line, so that empty lines count toward the limits too. */
 const lineOverhead = 16;
 
 export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text ?? '') + lineOverhead;
 
 /**
- * The log lines of one attempt that wait to be sent. Applies the limits of an attempt.
+ * Buffers an attempt's log lines until they are sent, and enforces the per-attempt limits.
  *
  * ```
  *   OPEN ── a limit is reached ──► CUTTING ── the next second ──► OPEN, with a note of what is missing
  *                                     └────── the attempt ends ──► the note, then the last lines
  * ```
  *
- * While lines are being cut, the last ones are kept, because the end of a log says most about a failure.
+ * Lines over a limit are cut (dropped). The most recent of them are set aside and sent if the attempt ends in CUTTING,
+ * because the end of a log usually explains a failure.
  */
 export class AttemptLog {
   readonly run: number;
@@ -25,7 +26,7 @@ export class AttemptLog {
   readonly folder: object | undefined;
   /** Size of the lines that wait to be sent. */
   waitingBytes = 0;
-  /** The scheduler knows that there are more lines than it has got. */
+  /** True once the scheduler knows that more lines will follow. */
   isAnnounced = false;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;
@@ -33,7 +34,7 @@ export class AttemptLog {
   #linesInSecond = 0;
   #cutCount = 0;
   #cutReason = '';
-  /** The last lines that were cut: `#tail`, and before it `#olderTail`. Each has up to half of `logTailBytes`. */
+  /** The most recently cut lines are in `#olderTail` followed by `#tail`. Each holds up to half of `logTailBytes`. */
   #olderTail: LogLine[] = [];
   #tail: LogLine[] = [];
   #tailBytes = 0;
@@ -61,7 +62,7 @@ export class AttemptLog {
     this.#push(line);
   }
 
-  /** The attempt has ended: adds what is kept of the lines that were cut last. */
+  /** Call this when the attempt ends. Queues the saved tail of the cut lines. */
   end(): void {
     const kept = [...this.#olderTail, ...this.#tail];
     if (this.#cutCount > kept.length) this.#noteCut(this.#cutCount - kept.length, kept[0]?.timeMs ?? 0);
@@ -69,7 +70,7 @@ export class AttemptLog {
     for (const line of kept) this.#push(line);
   }
 
-  /** Removes and returns the next lines, of at most `bytesMax`. */
+  /** Removes and returns the next lines, up to `bytesMax` bytes in total. */
   take(bytesMax: number): LogLine[] {
     let bytes = 0;
     let count = 0;
@@ -83,7 +84,7 @@ export class AttemptLog {
     return this.#lines.splice(0, count);
   }
 
-  /** These lines were taken, but could not be stored. */
+  /** Queues a "lines are missing" note for lines that `take` returned but that could not be stored. */
   lost(lines: readonly LogLine[], reason: string): void {
     const count = lines.reduce((sum, { cut }) => sum + (cut || 1), 0);
     const note = cutLine(count, lines.at(-1)?.timeMs ?? 0, reason);
@@ -97,7 +98,7 @@ export class AttemptLog {
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {
       this.#bytesLeft = 0;
-      return `an attempt may log ${logAttemptBytesMax} bytes`;
+      return `an attempt may log at most ${logAttemptBytesMax} bytes`;
     }
     const second = Math.floor((timeMs ?? 0) / 1_000);
     if (second !== this.#second) {
@@ -106,7 +107,7 @@ export class AttemptLog {
     }
     return this.#linesInSecond++ < logLinesPerSecondMax
       ? undefined
-      : `an attempt may log ${logLinesPerSecondMax} lines per second`;
+      : `an attempt may log at most ${logLinesPerSecondMax} lines per second`;
   }
 
   #cut(line: LogLine, bytes: number, reason: string): void {
@@ -145,8 +146,8 @@ function cutLine(count: number, timeMs: number, reason: string): LogLine {
 }
 
 /**
- * Calls `take` for each line of a text. Lines that are too long are shortened. A line break at the end is ignored. Keeps
- * `message` itself, if it is a single line.
+ * Calls `take` for each line of a text. Lines that are too long are shortened. A line break at the end is ignored. A
+ * short, single-line `message` is passed on without copying.
  */
 export function eachLine(message: LogLine, take: (line: LogLine) => void): void {
   const text = message.text ?? '';
@@ -167,6 +168,6 @@ function shortened(line: string): string {
   if (line.length * 3 <= logLineBytesMax || Buffer.byteLength(line) <= logLineBytesMax) return line;
   const note = `… (the line has ${line.length} characters)`;
   const start = Buffer.from(line.slice(0, logLineBytesMax)).subarray(0, logLineBytesMax - Buffer.byteLength(note));
-  // The cut may be in the middle of a character.
+  // Drop the last character if truncation split it.
   return start.toString().replace(/\ufffd+$/, '') + note;
 }

@@ -33,7 +33,7 @@ export class AttemptRunner {
     threw: (attempt, error) => this.#failed(attempt, error),
   };
 
-  /** `ended` is called each time a report has been created, with the attempt that it is about. */
+  /** `ended` is called with each attempt as soon as its report is ready. */
   constructor(runtime: Runtime, core: LeaseCore<Attempt>, events: WorkerEmitter, ended: (attempt: Attempt) => void) {
     this.#runtime = runtime;
     this.#core = core;
@@ -83,7 +83,7 @@ export class AttemptRunner {
     this.#timers.close();
   }
 
-  /** Stores the report of an attempt, which may not have started. Returns false if the attempt already has a report. */
+  /** Stores the report of an attempt, whether or not it started. Returns false if the attempt already has a report. */
   finish(attempt: Attempt, report: Report): boolean {
     const now = this.#runtime.clock.monotonicMs();
     const wasRunning = attempt.phase === LeasePhase.RUNNING;

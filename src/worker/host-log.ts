@@ -8,9 +8,9 @@ import type { LogSink } from './run-logs.js';
 const sources = { stdout: taskd.LogSource.LOG_SOURCE_STDOUT, stderr: taskd.LogSource.LOG_SOURCE_STDERR };
 
 /**
- * The log of the current attempt in a processor's own thread or process. Applies the limits here, so that a flood of lines
- * doesn't reach the worker. Sends each line immediately, because a processor that computes never returns to its event
- * loop.
+ * The log of the current attempt in a processor's own thread or process. Enforces the limits before sending, so that a
+ * flood of lines doesn't reach the worker. Sends each line immediately, because a CPU-bound processor may never yield
+ * to the event loop.
  */
 export class HostLog implements LogSink {
   readonly #clock: Clock;

@@ -29,7 +29,7 @@ export function checkFileProcessor(name: string, given: FileProcessor): string {
   }
 }
 
-/** Imports the processor from its file, which exports it by its name or as the default. */
+/** Imports the processor from `url`. Uses the export called `name`, or else the default export. */
 export async function loadProcessor(url: string, name: string): Promise<Processor> {
   const exported = (await import(url)) as Record<string, unknown>;
   const byDefault = exported['default'] as Record<string, unknown> | undefined;

@@ -27,17 +27,17 @@ export interface RunContext {
    * lines, some are dropped and counted.
    */
   readonly log: (text: string) => void;
-  /** As `log`, and says which part of the run is done: a number from 0 to 1. */
+  /** Like `log`, but also reports progress. `done` is the completed fraction, from 0 to 1. */
   readonly progress: (done: number, text?: string) => void;
 }
 
 /**
  * Handles a run. Its return value is the run's result, of at most 64 KiB. Bytes are stored as they are, and any other
- * value as JSON. If it throws, the attempt fails. If it throws `NonRetryable`, the run isn't tried again. If it throws
- * `RetryAfter`, this error sets the delay until the next attempt.
+ * value as JSON. If the processor throws, the attempt fails. Throw `NonRetryable` to prevent retries, or `RetryAfter`
+ * to set the delay until the next attempt.
  *
- * It may be called more than once for the same run, on different workers. At any time, at most one of these calls has a
- * valid lease.
+ * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
+ * calls has a valid lease.
  */
 // biome-ignore lint/suspicious/noExplicitAny: arguments are what the submitter sent; the processor says what it expects
 export type JsonProcessor<A = any, R = unknown> = (args: A, context: RunContext) => R | Promise<R>;

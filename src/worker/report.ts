@@ -17,13 +17,13 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 };
 
 /**
- * Returns the report of a successful attempt. Throws `NonRetryable` if the result can't become JSON or is too large,
- * because another attempt would have the same result.
+ * Returns the report of a successful attempt. Throws `NonRetryable` if the result can't be encoded as JSON or is too
+ * large, because another attempt would have the same result.
  */
 export function resultReport(value: unknown): Report {
   try {
     const result = encodePayload(value, 'the results');
-    // `AttemptRunner.finish` replaces the zeros. If it had to add these fields, it would be slower.
+    // `AttemptRunner.finish` overwrites these zeros, which is faster than adding the fields later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {
     throw new NonRetryable((error as Error).message, { cause: error });

@@ -37,7 +37,7 @@ const reasons: Readonly<Record<StopCause, string>> = {
   cancelled: 'the run was cancelled',
   'timed-out': "the attempt's time is over",
   'lease-lost': 'the lease of this attempt was lost; another attempt may run',
-  'worker-stops': 'the worker stops',
+  'worker-stops': 'the worker is stopping',
 };
 
 /** Maximum length of an error's message and stack in a report, in characters. */

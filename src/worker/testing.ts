@@ -40,8 +40,8 @@ export type AttemptOutcome<R> =
        */
       readonly isRetryable: boolean;
       /**
-       * The delay from `RetryAfter`. Undefined if the processor threw another error: the run's retry policy then sets
-       * the delay.
+       * The delay from `RetryAfter`. Undefined for any other error, in which case the run's retry policy sets the
+       * delay.
        */
       readonly retryAfterMs: number | undefined;
     }
@@ -56,8 +56,8 @@ const attemptOptions: OptionNames<AttemptOptions> = {
 };
 
 /**
- * How long a processor may take to stop after its signal was aborted. A worker allows more time, but tests should end
- * soon.
+ * How long a processor may take to stop after its signal was aborted. A worker allows more time, but tests should
+ * finish quickly.
  */
 const stopGraceMs = 1_000;
 

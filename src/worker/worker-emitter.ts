@@ -9,7 +9,7 @@ import type { AttemptInfo, WorkerEvents } from './worker-events.js';
 
 type Listener = (...details: never[]) => unknown;
 
-/** If there is no listener for `failed`, the failures of each processor are logged at most once in this time. */
+/** If there is no listener for `failed`, the failures of each processor are logged at most once per interval. */
 const failureLogMs = 10_000;
 /** Maximum size of `#loggedMs`. */
 const processorsMax = 1_000;

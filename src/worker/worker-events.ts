@@ -15,7 +15,7 @@ export interface AttemptInfo {
   readonly ranMs: number;
 }
 
-/** The events of a worker. Each `started` is followed by one of `completed`, `failed` and `stopped`. */
+/** The events of a worker. Each `started` is followed by one of `completed`, `failed` or `stopped`. */
 export interface WorkerEvents {
   started: [run: AttemptInfo];
   completed: [run: AttemptInfo, result: unknown];
@@ -25,6 +25,6 @@ export interface WorkerEvents {
   failed: [run: AttemptInfo, error: Error];
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
-  /** A problem of the worker itself: it can't reach a scheduler, or can't store a report. The worker keeps trying. */
+  /** A problem with the worker itself: it can't reach a scheduler, or can't store a report. The worker keeps trying. */
   error: [error: Error];
 }

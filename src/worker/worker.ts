@@ -45,7 +45,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   readonly app: string;
   /** The processors by name. See `Processor`. */
   readonly processors: Processors<T>;
-  /** Maximum number of runs at the same time. Default: 64. */
+  /** Maximum number of concurrent runs. Default: 64. */
   readonly slots?: number;
   /** Maximum number of runs that wait for a slot in this process. Default: 256, or `slots` if that is greater. */
   readonly prefetch?: number;
@@ -133,7 +133,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Connects to the app's scheduler, and tries until it succeeds. Resolves when the worker is connected, or when it is
+   * Connects to the app's scheduler, retrying until it succeeds. Resolves when the worker is connected, or when it is
    * stopped. Rejects with UNAUTHENTICATED or FORBIDDEN if the worker's token is invalid or lacks the right `work:APP`;
    * the worker is then stopped.
    */
@@ -144,7 +144,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   /**
    * Accepts no more runs, and waits until all running attempts have ended. Resolves when their results are on disk and
    * the worker has disconnected. If no server confirms the last results within 5 s, the worker disconnects anyway, and
-   * these runs are repeated.
+   * those runs are executed again.
    */
   drain(): Promise<void> {
     return this.#driver.drain();

@@ -1,10 +1,10 @@
 /**
  * Applies the records of jobs during replay.
  *
- * JobPut, JobPause and JobResume are proposals. They wait in a queue of their job. The owner answers the oldest
- * proposal first, with JobPlanned or JobRefused. JobPlanned contains the time of the next fire, so replay never
- * evaluates a cron expression. JobDelete and JobRun need no answer: they take effect when they are replayed. JobDelete
- * also rejects all proposals of the job that are still waiting.
+ * JobPut, JobPause and JobResume are proposals. Each job queues its proposals. The owner answers the oldest proposal
+ * first, with JobPlanned or JobRefused. JobPlanned contains the time of the next fire, so replay never evaluates a cron
+ * expression. JobDelete and JobRun need no answer: they take effect when they are replayed. JobDelete also rejects all
+ * proposals of the job that are still waiting.
  */
 import { ErrorCode } from '../../base/errors.js';
 import { runArgumentsBytesMax } from '../../base/limits.js';
@@ -21,8 +21,8 @@ const accepted = { accepted: true, code: 0, message: '' };
 export const liveRunsMax = 100_000;
 
 /**
- * Returns true if the overlap rule forbids another run of the job. The rule: at most two runs of a job may be leased or
- * wait for their first try. Runs that wait for a retry count only towards `liveRunsMax`.
+ * Returns true if the overlap rule forbids another run of the job. The rule allows at most two runs per job that are
+ * either leased or waiting for their first attempt. Runs that wait for a retry count only towards `liveRunsMax`.
  */
 export function overlaps(job: Job): boolean {
   return job.occupancy >= 2 || job.live.size >= liveRunsMax;
@@ -54,7 +54,7 @@ export class JobMachine {
     const { jobs } = this.#state;
     const job = jobs.ensure(appId, name);
     if (job.proposals.length >= proposalsMax) {
-      this.#decide(proposal.offset, false, ErrorCode.BUSY, `${proposalsMax} changes of this job are waiting already`);
+      this.#decide(proposal.offset, false, ErrorCode.BUSY, `${proposalsMax} changes to this job are already waiting`);
       return false;
     }
     jobs.propose(job, proposal);
@@ -74,8 +74,8 @@ export class JobMachine {
     }
     this.#disarm(job);
     const wasInForce = job.isInForce;
-    // Cancel the newest run first. In the other direction, each cancelled run would first pass the job's turn to the
-    // next run.
+    // Cancel the newest run first. Otherwise each cancellation would pass the job's turn to a run that is about to be
+    // cancelled.
     for (const id of [...job.live].reverse()) this.#runs.cancelWaiting(id, offset, appendMs);
     if (wasInForce) {
       queues.release(job.queue);
@@ -143,8 +143,8 @@ export class JobMachine {
   }
 
   /**
-   * FireSkipped: consumes the planned fire and creates no run. If the next fire is earlier, the clock was set back, and
-   * the planned fire is only moved: see plan-review.ts.
+   * FireSkipped: consumes the planned fire and creates no run. If `nextFireMs` is before `fireMs`, the clock was set
+   * back, so the fire is rescheduled instead of skipped: see plan-review.ts.
    */
   skipped(message: taskd.FireSkipped, appendMs: number): boolean {
     const { fireMs, merged } = message;

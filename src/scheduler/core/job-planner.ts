@@ -41,7 +41,7 @@ export interface Fire {
 
 const refuse = (code: number, message: string): Plan => ({ accepted: false, code, message });
 const olderScheduler =
-  'another scheduler of this cluster is older and would read the expression by other rules: update it first';
+  'another scheduler of this cluster is older and would read the expression differently: update it first';
 
 /**
  * Accepts or refuses proposals, and computes the fires of jobs. Replay must not use this class, because the results
@@ -113,9 +113,8 @@ export class JobPlanner {
   }
 
   /**
-   * Plans a new version of the job. The current cron rules may refuse an expression that was accepted by the first
-   * release. If the expression hasn't changed, the job keeps the old rules, because programs put their jobs again at
-   * each start, and that must not fail.
+   * Plans a new version of the job. If the current cron rules reject an unchanged expression from the first release,
+   * falls back to the old rules. Programs put their jobs again at every start, and that must not fail after an upgrade.
    */
   #firstOf(job: Job, put: taskd.JobPut, afterMs: number): Plan {
     const plan = this.#first(job, put, afterMs, put.dialect);
@@ -167,17 +166,17 @@ function newNames(job: Job, put: taskd.JobPut): string {
 }
 
 /**
- * Returns what is wrong with a JobPut, or an empty string. Doesn't check the cron expression and the zone, which the
- * planner checks, or the job's name, which replay has checked.
+ * Returns what is wrong with a JobPut, or an empty string. The cron expression and zone are checked by the planner, and
+ * the job's name by replay.
  */
 function putProblem(put: taskd.JobPut): string {
   if (put.processor === '' || put.processor.length > nameLengthMax) {
-    return `a processor's name has 1 to ${nameLengthMax} characters, not ${put.processor.length}`;
+    return `a processor's name must have 1 to ${nameLengthMax} characters, not ${put.processor.length}`;
   }
   if (put.arguments.length > runArgumentsBytesMax) {
     return `the arguments have ${put.arguments.length} bytes; at most ${runArgumentsBytesMax} are allowed`;
   }
-  if (put.priority > priorityMax) return `priority ${put.priority} is not one of 0 to ${priorityMax}`;
+  if (put.priority > priorityMax) return `priority ${put.priority} is outside the range 0 to ${priorityMax}`;
   const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
   return runSpec(retry, put.timeoutMs).problem;
 }

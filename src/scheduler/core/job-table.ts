@@ -2,7 +2,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import { HandledTimes } from './handled-times.js';
 import { RunList } from './run-list.js';
 
-/** A change of a job that a client has requested. It waits until the owner accepts or refuses it. */
+/** A client's request to change a job. It waits until the owner accepts or refuses it. */
 export interface Proposal {
   readonly offset: number;
   readonly kind: 'put' | 'pause' | 'resume';
@@ -30,7 +30,7 @@ export class Job {
   put: taskd.JobPut | undefined;
   queue = 0;
   spec = 0;
-  /** The dialect of its cron expression. */
+  /** The dialect of the job's cron expression. */
   dialect: taskd.CronDialect = taskd.CronDialect.CRON_DIALECT_FORMAT_1;
   paused = false;
   /** True if a JobPause has paused the job. A JobPut then doesn't resume the job. */
@@ -121,7 +121,7 @@ export class JobTable {
     this.#byGeneration.set(generation, job);
   }
 
-  /** Makes the job's name free for a new job. The old job keeps its index until no run refers to it. */
+  /** Frees the job's name for reuse. The old job keeps its index until no run refers to it. */
   delete(job: Job): void {
     job.isDeleted = true;
     this.proposed.delete(job);
@@ -135,7 +135,7 @@ export class JobTable {
     this.#freeIfUnused(job);
   }
 
-  /** A fire of the job has created a run, or it was skipped or missed. `missedMs`: its planned time, or 0. */
+  /** Records a fire. `missedMs` is the planned time of a skipped or missed fire, and 0 for a normal fire. */
   fired(job: Job, missedMs: number): void {
     job.missedMs = missedMs;
     if (missedMs === 0) this.missed.delete(job);
@@ -148,8 +148,8 @@ export class JobTable {
   }
 
   /**
-   * Returns a page of an app's jobs, sorted by name: the first `max` jobs whose names come after `after`. Sorts only the
-   * jobs that may be on the page. Sorting 100,000 jobs would block the scheduler for 0.2 s.
+   * Returns a page of an app's jobs, sorted by name: the first `max` jobs whose names come after `after`. Sorts only
+   * the jobs that may be on the page. Sorting 100,000 jobs would block the scheduler for 0.2 s.
    */
   list(appId: number, after: string, max: number): Job[] {
     let page: Job[] = [];

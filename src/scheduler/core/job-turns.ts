@@ -6,8 +6,8 @@
  * when that try is due. Under the first replay rules, the run keeps the turn instead.
  *
  * The log doesn't say when a run became due, because the owner's clock decides this. So a process that only replays the
- * log may give the turn to another run than the owner did. `take` corrects this when a RunLeased shows which run had
- * the turn.
+ * log may give the turn to a different run than the owner did. `take` corrects this when a RunLeased shows which run
+ * had the turn.
  */
 import type { Job } from './job-table.js';
 import { replayRulesFirst } from './replay-rules.js';
@@ -56,16 +56,13 @@ export class JobTurns {
     return previous !== 0 && runs.isWaiting(previous) ? previous : 0;
   }
 
-  /** The run's lease was returned, because its attempt never started. */
+  /** Updates `Job.occupancy` after a lease was returned unstarted. */
   returned(row: number): void {
     const { runs } = this.#state;
     this.#occupy(row, runs.attempts.get(row) + runs.lost.get(row) === 0);
   }
 
-  /**
-   * The run will wait for its next try, so it releases the turn. Returns the row of the run that gets the turn now, or
-   * 0.
-   */
+  /** Releases the turn while the run waits for a retry. Returns the row of the run that gets the turn now, or 0. */
   yield(row: number): number {
     const { runs, jobs, rules } = this.#state;
     if (runs.job.get(row) === 0 || rules === replayRulesFirst) return 0;
@@ -73,7 +70,7 @@ export class JobTurns {
     return this.#pass(row, jobs.at(runs.job.get(row)));
   }
 
-  /** The run has ended. Returns the same as `yield`. */
+  /** Removes an ended run from its job. Returns the row of the run that gets the turn next, or 0. */
   leave(row: number): number {
     const { runs, jobs } = this.#state;
     if (runs.job.get(row) === 0) return 0;

@@ -3,8 +3,8 @@
 /** A lease expires this long after the last answered ping of a session that held it. */
 export const leaseMs = 10_000;
 /**
- * If the log can't be read for this long, this process was paused or cut off from the log. No lease ends then, and all
- * leases get their full time again when the log can be read.
+ * After this long without reading the log, the process counts as paused or cut off. Leases don't expire in that state,
+ * and their timeouts restart once the log is readable again.
  */
 export const cutOffMs = 3_000;
 /**

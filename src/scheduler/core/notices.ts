@@ -7,7 +7,7 @@ import type { ShardState } from './shard-state.js';
 
 const { RecordType, RunState, Outcome } = taskd;
 
-/** Adds the effect `notice` if a record that took effect has lost a lease, ended a run as dead, or skipped a fire. */
+/** Emits a `notice` effect if the applied record stands for a lost lease, a new dead letter or a skipped fire. */
 export function noteTrouble({ type }: StoredRecord, state: ShardState, replayer: Replayer, effects: EffectQueue): void {
   if (type !== RecordType.RUN_REPORT && type !== RecordType.LEASE_LOST && type !== RecordType.FIRE_SKIPPED) return;
   const { report } = replayer.runs;
@@ -15,7 +15,7 @@ export function noteTrouble({ type }: StoredRecord, state: ShardState, replayer:
   const { decidedRun, decidedJob } = replayer.target;
   let run = decidedRun;
   if (type === RecordType.FIRE_SKIPPED) {
-    // Otherwise the fire was only moved, because the clock was set back.
+    // Without an overlap, FireSkipped only reschedules the fire after a clock change, which needs no notice.
     const isSkipped = decidedJob !== undefined && overlaps(decidedJob);
     if (isSkipped) effects.add({ kind: 'notice', notice: 'skipped', run: 0, job: decidedJob.name });
     return;

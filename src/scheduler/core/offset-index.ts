@@ -1,12 +1,11 @@
 /**
- * Finds the row of a run by its offset. The rows are in pages, which are arrays for 4,096 offsets each. When a page
- * contains only a few runs, for example old dead letters, they are moved to a hash table to save memory. Row 0 means
- * "no run".
+ * Finds the row of a run by its offset. Row numbers are stored in pages of 4,096 offsets each. When a page contains
+ * only a few runs, for example old dead letters, they are moved to a hash table to save memory. Row 0 means "no run".
  */
 const pageShift = 12;
 const pageOffsets = 1 << pageShift;
 const pageMask = pageOffsets - 1;
-/** A page with at most this many entries is replaced by entries of the hash table. */
+/** A page with at most this many entries is moved to the hash table. */
 const sparseMax = 64;
 
 interface Page {
@@ -38,7 +37,7 @@ export class OffsetIndex {
     return this.#sparse.size === 0 ? 0 : (this.#sparse.get(offset) ?? 0);
   }
 
-  /** `offset` must not be in the index yet. Offsets must be added in rising order. */
+  /** `offset` must not be in the index yet. Offsets must be added in ascending order. */
   set(offset: number, row: number): void {
     const number = Math.floor(offset / pageOffsets);
     let page = this.#page(number);

@@ -3,8 +3,8 @@
  * pending decisions. This state is only in memory. It is dropped when this process loses the shard or acquires it
  * again.
  *
- * When the shard gets a new owner, the old owner may not know it yet. The following rules keep the two from running the
- * same run at the same time. test/scheduler/core/simulation.test.ts tests each rule.
+ * When the shard gets a new owner, the old owner may not know it yet. The following rules keep the two from executing
+ * the same run concurrently. test/scheduler/core/simulation.test.ts tests each rule.
  * - A ping is answered only after a check of the log has shown that no other process has acquired the shard. The check
  *   must have begun after the ping arrived.
  * - A lease expires 10 s after the last answered ping of any session that held it. After this process has acquired the
@@ -33,7 +33,7 @@ import { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { RunState } = taskd;
 
-/** A check of the log's end never misses records that were written longer ago than this. */
+/** How long a claim waits for its acknowledged offset. A log check sees every record older than this. */
 const behindMsMax = 5_000;
 /** Maximum number of pings per session that wait for a check of the log. */
 const pingsMax = 16;
@@ -56,7 +56,7 @@ export class Owner implements Observer {
   readonly sessions: SessionTable;
   readonly starts: Starts;
   readonly inFlight: DecisionsInFlight = new DecisionsInFlight();
-  /** Timers for expiring leases and for attempts that time out. All times here are of the monotonic clock. */
+  /** Timers for expiring leases and for attempts that time out. All times here are monotonic. */
   wheel: TimingWheel = new TimingWheel(0);
   isActive = false;
   /** When this process acquired the shard, or could read the log again. No lease expires in the 10 s after that. */
@@ -70,7 +70,7 @@ export class Owner implements Observer {
   #pings: WaitingPing[] = [];
   #claims: WaitingClaim[] = [];
   readonly #watchedProposals: Set<number> = new Set<number>();
-  /** If the record that is being replayed has ended a lease: the session that held this lease. */
+  /** The session whose lease was ended by the record being replayed, if any. */
   lastHolder: Session | undefined;
 
   constructor(state: ShardState, effects: EffectQueue) {
@@ -90,12 +90,12 @@ export class Owner implements Observer {
     this.#logReadMs = this.monoMs = monoMs;
   }
 
-  /** True if the log can't be read now. The sessions of workers then say nothing, because no ping can be answered. */
+  /** True if the log can't be read now. Pings go unanswered then, so live workers can't be told from dead ones. */
   get isCutOff(): boolean {
     return this.monoMs - this.#logReadMs > cutOffMs;
   }
 
-  /** This process has acquired the shard. */
+  /** Call this when this process has acquired the shard. */
   activate(monoMs: number): void {
     this.isActive = true;
     this.activeSinceMs = monoMs;
@@ -194,7 +194,7 @@ export class Owner implements Observer {
     this.sessions.freeCredit(session, queues.at(runs.queue.get(row)), hasEnded, this.monoMs);
   }
 
-  /** No decision on the run is pending any more. Puts the run back if it was taken out of its ready queue. */
+  /** Clears the run's pending marks, and requeues the run if it was taken off its ready queue. */
   #clearPending(run: number): void {
     const { runs, queues } = this.#state;
     const row = runs.find(run);
@@ -204,7 +204,7 @@ export class Owner implements Observer {
     if (isOffQueue) queues.at(runs.queue.get(row)).push(runs, row);
   }
 
-  /** The lease is on disk. */
+  /** Dispatches a run once its lease is on disk. Gives the lease up if the worker has no usable session. */
   #leased(row: number, picked: Session): void {
     const { runs } = this.#state;
     if (picked.isCurrent && picked.stall === undefined) {
@@ -251,7 +251,7 @@ export class Owner implements Observer {
     for (const waiting of this.#claims) {
       const { claim, session, arrivedMs } = waiting;
       if (session.isClosed) continue;
-      // If the offset doesn't appear, an operator has put back an older copy of the log.
+      // Stop waiting after `behindMsMax`: if an operator restored an older log, the offset may never appear.
       const isBehind = (claim.acknowledgedOffset ?? -1) >= this.#state.nextOffset && nowMs - arrivedMs < behindMsMax;
       if (arrivedMs > beganMs || isBehind) later.push(waiting);
       else this.#handleClaim(session, claim, nowMs);
@@ -360,7 +360,7 @@ export class Owner implements Observer {
     }
   }
 
-  /** The worker returned a dispatch without starting it. */
+  /** Queues a LeaseReturned for a dispatch that the worker handed back unstarted. */
   returned(session: Session, run: number, token: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);
@@ -380,7 +380,7 @@ export class Owner implements Observer {
     if (this.#isInApp(this.#state.runs.find(run), session)) this.starts.request(session, run, token);
   }
 
-  /** The worker is about to start the dispatches with these numbers. */
+  /** Marks the dispatches with these numbers as started. */
   started(session: Session, numbers: readonly number[]): void {
     for (const number of numbers) session.started(this.#state.runs, number);
     if (session.stall !== undefined) this.#returnUnstarted(session, session.stall);

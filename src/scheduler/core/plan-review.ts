@@ -25,7 +25,7 @@ export class PlanReview {
   #epoch = -1;
   /** Wall clock minus monotonic clock. */
   #offsetMs = 0;
-  /** `corrections` must be called again soon. */
+  /** True if jobs remain to be checked, so `corrections` must be called again soon. */
   hasMore = false;
 
   constructor(jobs: JobTable, planner: JobPlanner) {

@@ -6,7 +6,7 @@ import type { SessionHeap } from './session-heap.js';
 
 const { RunState } = taskd;
 export const priorityMax = 9;
-/** A run that has lost this many leases gets a worker to itself, because it may be the one that kills its workers. */
+/** A run that has lost this many leases gets a worker to itself, because it may be what crashes the workers. */
 const lostTogetherMax = 2;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
@@ -119,7 +119,7 @@ export class ReadyQueue {
     return this.#mask === 0 ? 0 : this.#byPriority[this.topPriority]!.head;
   }
 
-  /** The earliest time at which one of the first runs of the lists was due. Infinity if there are no runs. */
+  /** Returns the earliest due time among the list heads. Infinity if there are no runs. */
   earliestDueMs(runs: RunTable): number {
     let earliest = Number.POSITIVE_INFINITY;
     for (const { head } of [...this.#byPriority, this.suspects]) {
@@ -128,7 +128,7 @@ export class ReadyQueue {
     return earliest;
   }
 
-  /** Returns the run with the lowest id among the first runs of all priorities, or 0. */
+  /** Returns the run with the lowest id among the heads of the priority lists, or 0. */
   oldest(runs: RunTable): number {
     let best = 0;
     for (let mask = this.#mask; mask !== 0; mask &= mask - 1) {

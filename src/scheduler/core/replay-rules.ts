@@ -1,7 +1,7 @@
 /**
  * The replay rules define the effects of each record. They are numbered, so that old records keep their meaning when
- * the rules change. Each Acquire record contains the number of the rules for the records after it. If you change what
- * replay does, add a number here, and describe it at `Acquire` in scheduler-records.proto.
+ * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
+ * does, add a number here, and describe it at `Acquire` in scheduler-records.proto.
  */
 
 /** The rules of the first release. They also apply if the Acquire contains no number. */

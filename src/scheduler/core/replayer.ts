@@ -17,8 +17,7 @@ const byWorker = 1 << BatchClass.WORKER;
 const byOwner = 1 << BatchClass.OWNER;
 
 /**
- * For each record type, the batch classes that may contain it, as bits. Records of types that are missing here are
- * void.
+ * Maps each record type to a bit mask of the batch classes that may contain it. Records of unlisted types are ignored.
  */
 const writers: Uint8Array = new Uint8Array(64);
 for (const type of [
@@ -52,7 +51,7 @@ for (const type of [
   writers[type] = byOwner;
 }
 
-/** If the record that was applied last is a decision: the run or job that it is about. */
+/** The run or job affected by the last applied record, if that record was a decision. */
 export interface DecisionTarget {
   /** Id of the run, or -1. Only set for decisions of the current epoch. */
   decidedRun: number;
@@ -250,7 +249,7 @@ export class Replayer {
    * would write the invalid name to the log again.
    */
   #misnamed(offset: number, name: string): boolean {
-    const message = `a job's name has 1 to ${nameLengthMax} characters, not ${name.length}`;
+    const message = `a job's name must have 1 to ${nameLengthMax} characters, not ${name.length}`;
     return this.#refused(offset, ErrorCode.INVALID, message);
   }
 

@@ -20,11 +20,11 @@ export const ladderLevelsMax = 32;
 export const retryBytesMax = 1_024;
 export const delayMsMax: number = 7 * 24 * hour;
 export const timeoutMsMax: number = 7 * 24 * hour;
-/** A run is tried again after this many lost leases. After one more, it becomes a dead letter. */
+/** Maximum number of retries after lost leases. One more loss makes the run a dead letter. */
 export const lostMax = 5;
 const lostDelayMsMax: number = 30 * second;
 
-/** How often a run is tried, and how long an attempt may take. Runs with equal settings share one object. */
+/** How many times a run is tried, and how long an attempt may take. Runs with equal settings share one object. */
 export interface RunSpec {
   readonly attemptsMax: number;
   readonly delaysMs: readonly number[];
@@ -44,7 +44,7 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   }
   const attempts = policy.attemptsMax === 0 ? attemptsDefault : policy.attemptsMax;
   const delaysMs = policy.delaysMs.length === 0 ? ladderDefaultMs : policy.delaysMs;
-  // Not Math.max(...delaysMs), because an invalid record may contain more levels than a call can have arguments.
+  // Avoid Math.max(...delaysMs): a huge ladder in an invalid record would exceed the argument limit.
   const longest = delaysMs.reduce((most, ms) => Math.max(most, ms), 0);
   let problem = '';
   if (attempts > attemptsMax) {

@@ -15,7 +15,7 @@
  * ```
  *
  * Replay treats SCHEDULED, READY and RETRY_WAIT as one state, "waiting", because the log doesn't say when a run became
- * due. A decision names the state on which it is based, for example with the lease's token. If the run is no longer in
+ * due. Each decision identifies the state that it expects, for example by the lease's token. If the run is no longer in
  * that state, the decision is void. A run never leaves a final state.
  */
 import { nameLengthMax } from '../../base/limits.js';
@@ -155,7 +155,7 @@ export class RunMachine {
     return readLeased(value, this.#leased) ? this.#leased : undefined;
   }
 
-  /** RunLeased: takes effect only if the run is waiting and has the record's numbers of attempts and lost leases. */
+  /** RunLeased: takes effect only if the run is waiting and its attempt and loss counts match the record. */
   leased(value: Uint8Array, fields: LeasedFields, offset: number, appendMs: number): boolean {
     const { runs, workers, rules } = this.#state;
     const row = runs.find(fields.run);
@@ -293,13 +293,13 @@ export class RunMachine {
     if (row !== 0 && runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
   }
 
-  /** The run is due. Only the owner calls this. */
+  /** Makes a due run READY, or parks it if another run has the job's turn. Only the owner calls this. */
   due(row: number): void {
     this.#state.runs.timer.set(row, 0);
     if (this.#turns.request(row)) this.#makeReady(row);
   }
 
-  /** Call this when newer replay rules replace the first. Runs in RETRY_WAIT then lose their turn: see job-turns.ts. */
+  /** Call this on upgrading from `replayRulesFirst`. Runs in RETRY_WAIT then lose their turn: see job-turns.ts. */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
     for (const job of jobs.all()) {
@@ -341,7 +341,7 @@ export class RunMachine {
     if (next !== 0) this.#startSoon(next, this.#state.runs.due.get(next));
   }
 
-  /** The run may start when it has the turn of its job. `dueMs` may be in the future, if the clock was set back. */
+  /** Makes the run READY unless it is parked. `dueMs` can be in the future if the clock was set back. */
   #startSoon(row: number, dueMs: number): void {
     const { runs } = this.#state;
     runs.due.set(row, dueMs);
@@ -349,7 +349,7 @@ export class RunMachine {
     else this.#makeReady(row);
   }
 
-  /** The run may start at `dueMs`, by the owner's wall clock. */
+  /** Schedules the run for `dueMs` on the owner's wall clock. */
   #waitUntil(row: number, dueMs: number, appendMs: number): void {
     const { runs, wheel } = this.#state;
     runs.due.set(row, dueMs);
@@ -357,7 +357,7 @@ export class RunMachine {
     else runs.timer.set(row, wheel.add(dueMs, runPayload(row)));
   }
 
-  /** The run may start after `waitMs`, however the wall clock changes: see run-waits.ts. */
+  /** Delays the run by `waitMs`, regardless of wall clock changes: see run-waits.ts. */
   #waitFor(row: number, state: taskd.RunState, waitMs: number, appendMs: number): void {
     const { runs, waits } = this.#state;
     runs.due.set(row, appendMs + waitMs);

@@ -4,9 +4,9 @@ import type { App } from './ready-queue.js';
 import type { ShardState } from './shard-state.js';
 
 const { RunState } = taskd;
-/** More jobs than this have no statistics of their own. Their runs are counted like runs without a job. */
+/** Maximum number of jobs with their own statistics. Runs of any further jobs count as runs without a job. */
 const jobsMax = 100;
-/** Upper bounds of the buckets. The last bucket has none. */
+/** Upper bounds of the buckets. One extra bucket holds all larger values. */
 export const bucketsMs: readonly number[] = [10, 100, 1_000, 10_000, 60_000, 600_000, 3_600_000];
 
 /** A histogram of times. */
@@ -65,7 +65,7 @@ export class RunStats {
     for (const [job, stats] of this.#byJob) if (!job.isDeleted) yield stats;
   }
 
-  /** The run has ended. Its row still contains the times of its last attempt. */
+  /** Counts an ended run. Its row still contains the times of its last attempt. */
   ended(row: number): void {
     const { runs } = this.#state;
     const state = runs.state.get(row);
@@ -74,12 +74,12 @@ export class RunStats {
     if (state === RunState.CANCELLED) stats.app.cancelledTotal++;
     if (state !== RunState.SUCCEEDED && state !== RunState.DEAD && state !== RunState.TIMED_OUT) return;
     const startedMs = runs.started.get(row);
-    // The clock may have been set back in the meantime.
+    // Clamp to 0 in case the clock was set back.
     stats.durations.add(Math.max(0, runs.timer.get(row) - startedMs));
     stats.delays.add(Math.max(0, startedMs - runs.due.get(row)));
   }
 
-  /** The worker of the run's attempt has disappeared. */
+  /** Counts an attempt whose worker disappeared. */
   lost(row: number): void {
     const stats = this.#of(row);
     stats.lost++;

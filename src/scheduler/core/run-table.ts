@@ -52,7 +52,7 @@ export class RunTable {
   readonly id: DoubleColumn = new DoubleColumn();
   /** Time at which the run may start, by the wall clock. */
   readonly due: DoubleColumn = new DoubleColumn();
-  /** If the run waits for a given length of time: the append time at which the wait began. Otherwise 0. */
+  /** Append time at which the run's submit delay or retry backoff began, or 0 if the run is in neither. */
   readonly waitsSince: DoubleColumn = new DoubleColumn();
   readonly created: DoubleColumn = new DoubleColumn();
   /**
@@ -65,13 +65,13 @@ export class RunTable {
   /** Offset of the record that ended the run or its last attempt, or -1. */
   readonly cause: DoubleColumn = new DoubleColumn();
   /**
-   * Where the arguments are. Above 0: position in the arguments cache. 0: the run has no arguments. Below 0: `-offset -
-   * 1`, where `offset` is the offset of the record that contains them.
+   * Location of the arguments. Above 0: position in the arguments cache. 0: the run has no arguments. Below 0:
+   * `-offset - 1`, where `offset` is the offset of the record that contains them.
    */
   readonly arguments: DoubleColumn = new DoubleColumn();
   /**
-   * While the run is waiting: its timer in `ShardState.wheel`, or in `ShardState.waits` if `waitsSince` isn't 0. While it
-   * is leased: its timer in `Owner.wheel`. 0: no timer. After the run has ended, this column contains the time of its end.
+   * The run's timer handle, or 0. A waiting run's timer is in `ShardState.wheel` (in `ShardState.waits` if `waitsSince`
+   * is set), and a leased run's is in `Owner.wheel`. Once the run has ended, this column holds its end time instead.
    */
   readonly timer: DoubleColumn = new DoubleColumn();
   readonly queue: WordColumn = new WordColumn();
@@ -128,7 +128,7 @@ export class RunTable {
     return this.#index.find(id);
   }
 
-  /** Returns a cleared row for a new run. Ids must be added in rising order. */
+  /** Returns a cleared row for a new run. Ids must be added in ascending order. */
   add(id: number): number {
     let row = this.#free;
     if (row !== 0) {

@@ -5,9 +5,8 @@ import { Flag, type RunTable } from './run-table.js';
 const { RunState } = taskd;
 
 /**
- * Timers for runs that wait for a given length of time: submitted with a delay, or until the next try. They use the
- * monotonic clock, so a jump of the wall clock neither shortens nor prolongs these waits. Only the owner of the shard
- * has timers.
+ * Timers for submit delays and retry backoffs. They use the monotonic clock, so a jump of the wall clock neither
+ * shortens nor prolongs these waits. Only the owner of the shard has timers.
  */
 export class RunWaits {
   readonly #runs: RunTable;
@@ -19,8 +18,8 @@ export class RunWaits {
   }
 
   /**
-   * This process has acquired the shard. `logMs`: append time of its Acquire. Compares it with the append time at which
-   * each wait began. If that is later, the clock was ahead at that time, and the wait begins again.
+   * Arms a timer for the remainder of each wait when this process acquires the shard. `logMs` is the append time of the
+   * Acquire record. A wait stamped later than `logMs` began while the clock was ahead, so it restarts in full.
    */
   activate(monoMs: number, logMs: number): void {
     const runs = this.#runs;
@@ -35,7 +34,7 @@ export class RunWaits {
     });
   }
 
-  /** This process no longer owns the shard. */
+  /** Drops all timers when this process loses the shard. */
   drop(): void {
     const runs = this.#runs;
     if (this.#wheel === undefined) return;

@@ -1,12 +1,12 @@
 import type { Session } from './session.js';
 
-/** Closed sessions are removed together when their number exceeds half the size of the heap plus this number. */
+/** The heap is rebuilt once it holds more than `size / 2 + closedMin` closed sessions. */
 const closedMin = 16;
 
 /**
- * The sessions that can accept runs of a queue, in a binary heap. The session with the lowest key is at the top: it got
- * the fewest runs in relation to its weight. Each lease raises the key of its session. The heap has its own copy of
- * each key, and updates this copy only when the session reaches the top.
+ * The sessions that can accept runs of a queue, in a binary heap. The session with the lowest key is at the top: it has
+ * received the fewest runs relative to its weight. Each lease raises the key of its session. The heap has its own copy
+ * of each key, and updates this copy only when the session reaches the top.
  */
 export class SessionHeap {
   #sessions: Session[] = [];
@@ -46,8 +46,8 @@ export class SessionHeap {
   }
 
   /**
-   * Returns the session with the lowest key that can get a lease, according to `mayLease`. Removes all sessions with
-   * lower keys that can't, and passes them to `left`.
+   * Returns the lowest-key session that satisfies `mayLease`. Sessions rejected along the way are removed from the heap
+   * and passed to `left`.
    */
   pick(mayLease: (session: Session) => boolean, left: (session: Session) => void): Session | undefined {
     while (this.#sessions.length > 0) {

@@ -142,7 +142,7 @@ export class SessionTable {
   }
 
   /**
-   * Uses credit of the session for a lease, and raises the session's key. The new key is always above `app.pickedKey`.
+   * Charges a lease to the session's credit, and raises the session's key. The new key is always above `app.pickedKey`.
    * Otherwise a session that is new or was idle would have a very low key, and would get all of the next runs.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
@@ -163,8 +163,8 @@ export class SessionTable {
 
   /**
    * Returns a session without leases, for a run that must be tried alone. If there is none, returns undefined and
-   * reserves the session with the fewest leases: it gets no new leases until these have ended. At most half of the
-   * app's sessions can be reserved or busy with such a run. One session is always allowed.
+   * reserves the session with the fewest leases, which then gets no new leases until it is idle. At most half of the
+   * app's sessions (but at least one) may be reserved for such runs or busy with them.
    */
   pickIdle(queue: ReadyQueue, monoMs: number): Session | undefined {
     let responsive = 0;
@@ -185,7 +185,7 @@ export class SessionTable {
     return undefined;
   }
 
-  /** Ends the reservations, because no run of the app has to be tried alone any more. */
+  /** Ends the app's reservations. Call this once none of its runs needs to be tried alone. */
   endReservations(app: App, monoMs: number): void {
     app.hasReserved = false;
     for (const session of this.#byId.values()) {

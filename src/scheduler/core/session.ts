@@ -48,7 +48,7 @@ export interface Claim {
 
 export type Report = taskd.RunReport | taskd.IRunReport;
 
-/** The starts of a worker whose event loop is blocked. */
+/** What a worker had announced and started when its event loop became blocked. */
 export interface Stall {
   /** Number of starts that the worker has announced on this session. */
   readonly starts: number;
@@ -56,7 +56,7 @@ export interface Stall {
   readonly unstarted: ReadonlySet<number>;
 }
 
-/** After this many dispatches, their numbers start from the beginning again. */
+/** Dispatch numbers wrap around at this value. */
 const numbersMax = 2 ** 24;
 
 /**
@@ -94,13 +94,11 @@ export class Session {
   stall: Stall | undefined;
   /** Number of announced starts that have arrived. */
   startsTotal = 0;
-  /**
-   * The session gets no new leases until its present leases have ended. Then it gets one run that must be tried alone.
-   */
+  /** True if the session is reserved for a run that must be tried alone. It gets no new leases until it is idle. */
   isReserved = false;
   /** The session has a run that is being tried alone. */
   isAlone = false;
-  /** One of its leases has expired or its worker hangs, so its pings and claims are never answered again. */
+  /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
   /** When a ping was last answered. Monotonic clock. */
   lastPongMs: number = Number.NEGATIVE_INFINITY;
@@ -190,7 +188,7 @@ export class Session {
     }
     const number = this.#dispatchedTotal++ % numbersMax;
     const at = number & (this.#dispatched.length - 1);
-    // An older dispatch may still use this entry. Its start could no longer be noticed, so treat it as started.
+    // If this overwrites an older dispatch, mark that dispatch as started, because we can no longer track it.
     this.#markStarted(runs, this.#dispatched[at]!);
     this.#dispatched[at] = row;
     return number + 1;

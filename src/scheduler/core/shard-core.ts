@@ -118,8 +118,8 @@ export class ShardCore {
   }
 
   /**
-   * Number of records without effect since the start of the log. `forbidden`: how many of these have a type that their
-   * writer isn't allowed to write.
+   * Number of records without effect since the start of the log. `forbidden`: how many of them were of a type that the
+   * writer may not write.
    */
   get voided(): { readonly records: number; readonly forbidden: number } {
     return { records: this.#state.voidRecords, forbidden: this.#state.forbiddenRecords };
@@ -240,8 +240,8 @@ export class ShardCore {
   }
 
   /**
-   * Answered by the effect `claimed`, when two conditions are met. The record at `claim.acknowledgedOffset` has been
-   * replayed. And a check of the log that began after `arrivedMonoMs` has shown that this process still owns the shard.
+   * Queues a claim. The effect `claimed` follows once `claim.acknowledgedOffset` has been replayed and a log check has
+   * confirmed that this process still owns the shard. The check must begin after `arrivedMonoMs`.
    */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -249,8 +249,8 @@ export class ShardCore {
   }
 
   /**
-   * Answered by the effect `pong`, when a check of the log that began after `arrivedMonoMs` has shown that this process
-   * still owns the shard.
+   * Queues a ping. The effect `pong` follows once a log check has confirmed that this process still owns the shard. The
+   * check must begin after `arrivedMonoMs`.
    */
   ping(sessionId: number, sentMs: number, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -258,8 +258,8 @@ export class ShardCore {
   }
 
   /**
-   * A worker without a session here is alive, but can't open one now. Keeps its leases in this app. Returns false if
-   * this process doesn't own the shard.
+   * Renews a worker's leases in this app while the worker is alive but can't open a session. Returns false if this
+   * process doesn't own the shard.
    */
   workerAlive(appId: number, workerId: string, incarnation: number, monoMs: number): boolean {
     if (this.#owner.isActive) this.#owner.workerHeartbeats.heard(appId, workerId, incarnation, monoMs);
@@ -295,7 +295,7 @@ export class ShardCore {
     });
   }
 
-  /** The session gets no more leases. Its present runs continue. */
+  /** Stops granting leases to the session. Its current runs continue. */
   draining(sessionId: number): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session !== undefined) session.isDraining = true;
@@ -359,7 +359,7 @@ export class ShardCore {
 
   /**
    * Returns whether the JobPut, JobPause, JobResume or JobDelete at `offset` was accepted. Returns undefined if it
-   * hasn't been decided yet, or if its verdict was forgotten because there are many newer ones.
+   * hasn't been decided yet, or if its verdict has been evicted.
    */
   verdict(offset: number): Verdict | undefined {
     return this.#state.verdicts.get(offset);

@@ -61,7 +61,7 @@ export class ShardState {
   keptAfter: number = Number.POSITIVE_INFINITY;
   readonly deadLetters: DeadLetters;
   readonly arguments: ArgumentsCache;
-  /** Timers for jobs, and for runs that start at a given time, by the wall clock. Only the owner advances this wheel. */
+  /** Wall-clock timers for jobs and for runs with a fixed start time. Only the owner advances this wheel. */
   readonly wheel: TimingWheel;
   readonly waits: RunWaits = new RunWaits(this.runs);
   readonly traces: Traces = new Traces();

@@ -13,7 +13,7 @@ export interface RunSnapshot {
   readonly lost: number;
   readonly dueMs: number;
   readonly createdMs: number;
-  /** When the last lease was given, or 0 if there was none. */
+  /** When the last lease was granted, or 0 if there was none. */
   readonly startedMs: number;
   /** 0 until the run has ended. */
   readonly endedMs: number;
@@ -63,7 +63,7 @@ export interface JobSnapshot {
    * another one.
    */
   readonly skipped: number;
-  /** Why the latest refused change of the job was refused, or empty. Cleared when a JobPut is accepted. */
+  /** The reason for the most recent refusal of a change to the job, or empty. Cleared when a JobPut is accepted. */
   readonly refusal: string;
   readonly refusedVersion: number | undefined;
 }
@@ -106,7 +106,7 @@ export interface WorkerSnapshot {
 }
 
 export interface AppSnapshot {
-  /** When the oldest run that waits for a worker was due. Undefined if there is none. */
+  /** Due time of the oldest run waiting for a worker. Undefined if there is none. */
   readonly earliestDueMs: number | undefined;
   readonly scheduled: number;
   readonly ready: number;

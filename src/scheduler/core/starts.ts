@@ -30,7 +30,7 @@ export class Starts {
     if (!session.isSuperseded && !session.isFenced) this.requested.set(run, token);
   }
 
-  /** The LeaseBegun of this run is on disk, so its worker may call the processor. */
+  /** Tells the worker that it may call the processor. Call this once the run's LeaseBegun is on disk. */
   begun(row: number): void {
     const { runs } = this.#state;
     const session = this.#sessions.at(runs.holder.get(row));

@@ -9,17 +9,17 @@ export const aheadMsMax: number = 10 * 366 * 24 * 60 * 60 * 1_000;
 /** Returns the reason for refusing a submitted run, or an empty string if the run is valid. */
 export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: number): string {
   const processorBytes = fields.processor.end - fields.processor.start;
-  if (processorBytes === 0) return 'it names no processor';
+  if (processorBytes === 0) return 'no processor was given';
   if (processorBytes > nameLengthMax)
     return `the processor's name is too long; at most ${nameLengthMax} bytes are allowed`;
   const argumentBytes = fields.arguments.end - fields.arguments.start;
   if (argumentBytes > runArgumentsBytesMax) {
     return `the arguments have ${argumentBytes} bytes; at most ${runArgumentsBytesMax} are allowed`;
   }
-  if (fields.priority > priorityMax) return `priority ${fields.priority} is not one of 0 to ${priorityMax}`;
-  if (fields.runAtMs >= 0 && fields.delayMs >= 0) return 'it names both an instant and a delay; give one of them';
+  if (fields.priority > priorityMax) return `priority ${fields.priority} is outside the range 0 to ${priorityMax}`;
+  if (fields.runAtMs >= 0 && fields.delayMs >= 0) return 'give a start time or a delay, not both';
   if (fields.runAtMs - appendMs > aheadMsMax || fields.delayMs > aheadMsMax) {
-    return 'it should run in more than ten years; that is further ahead than allowed';
+    return 'a run cannot be scheduled more than ten years ahead';
   }
   const retryBytes = fields.retry.end - fields.retry.start;
   if (retryBytes > retryBytesMax) {

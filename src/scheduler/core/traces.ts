@@ -1,9 +1,9 @@
-/** A W3C traceparent has 55 characters. Later versions of the standard may add some. */
+/** A W3C traceparent has 55 characters. The limit leaves room for future versions. */
 const lengthMax = 200;
 const runsMax = 100_000;
 const fromUtf8 = new TextDecoder();
 
-/** The trace contexts of the runs that have not ended. If too many runs have one, further runs go without. */
+/** Trace contexts of unfinished runs. While `runsMax` contexts are stored, new ones are dropped. */
 export class Traces {
   readonly #byRun: Map<number, string> = new Map<number, string>();
 

@@ -10,7 +10,7 @@ export interface EndPosition {
   readonly run: number;
 }
 
-/** Finds the ended runs that the history doesn't have yet, and keeps them in memory until it has them. */
+/** Finds ended runs that are not in the history yet, and keeps them in memory until they are written. */
 export class UnwrittenRuns {
   readonly #state: ShardState;
 
@@ -18,17 +18,17 @@ export class UnwrittenRuns {
     this.#state = state;
   }
 
-  /** The history has all runs up to `cause`. Later ones are kept, but at most twice as many runs as usual. */
+  /** Keeps runs that ended after offset `cause` in memory, up to twice the usual limit on ended runs. */
   keepAfter(cause: number): void {
     this.#state.keptAfter = cause;
   }
 
-  /** Another process writes the history of this shard. */
+  /** Stops keeping unwritten runs. Call this when another process writes the shard's history. */
   release(): void {
     this.#state.keptAfter = Number.POSITIVE_INFINITY;
   }
 
-  /** Returns the ids of the runs after `end`, sorted by their positions. */
+  /** Returns the ids of the runs that ended after the given position, in order. */
   after({ cause, run }: EndPosition): number[] {
     const { runs, ended, deadLetters } = this.#state;
     const rows: number[] = [];
@@ -36,7 +36,7 @@ export class UnwrittenRuns {
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
-      // A former dead letter is sorted by when it left the dead letters, and not by its end.
+      // Don't stop at a former dead letter: it is ordered by when it was replayed or dropped, not by when it ended.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);
     };
     ended.walkBack(visit);

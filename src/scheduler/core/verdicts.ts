@@ -2,10 +2,7 @@ import type { Verdict } from './snapshots.js';
 
 const verdictsMax = 10_000;
 
-/**
- * Says which of the latest changes of jobs were accepted. The key is the offset of the change's record. Clients wait
- * for these verdicts.
- */
+/** Verdicts on the most recent job changes, keyed by the offset of each change. Clients wait for these verdicts. */
 export class Verdicts {
   readonly #verdicts: Map<number, Verdict> = new Map<number, Verdict>();
 

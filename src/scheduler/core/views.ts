@@ -9,7 +9,7 @@ import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerS
 import type { Starts } from './starts.js';
 
 const { RunState } = taskd;
-/** Maximum number of runs to check for one page. This many block the event loop for some milliseconds. */
+/** Maximum number of runs to check for one page. A full scan blocks the event loop for a few milliseconds. */
 const checkedMax = 100_000;
 
 const isDead = (state: taskd.RunState): boolean => state === RunState.DEAD || state === RunState.TIMED_OUT;
@@ -182,7 +182,7 @@ export class Views {
       if (session.isCurrent && !session.isDraining && session.queues.includes(queue)) serving++;
     }
     if (serving === 0) return `a worker with a processor ${queue.processor}; none is connected`;
-    return `a free place at one of ${serving} workers; ${queue.size} runs are ready for ${queue.processor}`;
+    return `a free slot at one of ${serving} workers; ${queue.size} runs are ready for ${queue.processor}`;
   }
 
   #job(job: Job): JobSnapshot {

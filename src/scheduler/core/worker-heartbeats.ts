@@ -31,7 +31,7 @@ export class WorkerHeartbeats {
     this.#heard(workerId, incarnation, monoMs, (row) => listed.has(lease.get(row)));
   }
 
-  /** A worker is alive and keeps all its leases in this app. */
+  /** Renews all of the worker's leases in this app. */
   heard(appId: number, workerId: string, incarnation: number, monoMs: number): void {
     const { runs, queues } = this.#state;
     this.#heard(workerId, incarnation, monoMs, (row) => queues.at(runs.queue.get(row)).app.id === appId);

@@ -10,8 +10,8 @@ export interface WorkerIdentity {
   readonly bytes: Uint8Array;
   readonly incarnation: number;
   /**
-   * Leases that no session holds. For example, a previous owner of the shard gave them, and the worker hasn't claimed
-   * them yet.
+   * Leases that no session holds. For example, a previous owner of the shard granted them, and the worker hasn't
+   * claimed them yet.
    */
   readonly unclaimed: RunList;
 }
