@@ -121,7 +121,7 @@ function isSame<T>(entry: Entry<T>, source: Uint8Array, start: number, end: numb
   return true;
 }
 
-/** The hash FNV-1a of the bytes. `extra` changes its start value. */
+/** FNV-1a hash of the bytes, seeded with `extra`. */
 function hashOf(source: Uint8Array, start: number, end: number, extra: number): number {
   let hash = 0x811c_9dc5 ^ (extra >>> 0) ^ Math.imul(Math.floor(extra / 2 ** 32), 0x9e37_79b1);
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ source[i]!, 0x0100_0193);

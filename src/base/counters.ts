@@ -14,9 +14,7 @@ export interface Metric {
   readonly read: () => number;
 }
 
-/**
- * A metric whose rows are known only when it is read. The code that registers it must limit their number.
- */
+/** A metric whose rows are known only when it is read. The code that registers it must limit the number of rows. */
 export interface MetricFamily {
   readonly name: string;
   readonly help: string;

@@ -19,8 +19,8 @@ for (let byte = 0; byte < 256; byte++) {
 }
 
 /**
- * CRC-32 of the bytes from `from` up to but excluding `to`. For a short range, for example a header, it creates no
- * subarray.
+ * CRC-32 of the bytes from `from` up to but excluding `to`. For a short range, for example a header, it avoids
+ * allocating a subarray.
  */
 export function crc32Range(bytes: Uint8Array, from: number, to: number): number {
   if (to - from > tableBytesMax) return zlibCrc32(bytes.subarray(from, to));

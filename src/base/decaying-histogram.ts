@@ -23,7 +23,7 @@ export class DecayingHistogram {
     this.#countMax = countMax;
   }
 
-  /** Sum of the weights of all values. A new value has the weight 1. Each halving also halves the weight. */
+  /** Sum of the weights of all values. A value starts with weight 1, which is halved whenever the counts are halved. */
   get count(): number {
     return this.#count;
   }

@@ -46,7 +46,7 @@ export function isDelayTopic(name: string): boolean {
 
 const place = new Uint8Array(8);
 
-/** Returns the partition of each level in which the delayed records for a target partition wait. */
+/** Maps a target partition to the partition that holds its delayed records. The result is the same in every level. */
 export function delayPartition(topicId: number, partition: number, partitions: number): number {
   writeU32(place, 0, topicId);
   writeU32(place, 4, partition);

@@ -43,8 +43,8 @@ export const ErrorCode = {
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
 /**
- * What a caller may do after an error. NEVER: don't repeat the request. SAME: repeat it at the same node. OTHER: look
- * up the responsible node again and repeat the request there. AFTER: repeat it after `retryAfterMs`.
+ * What a caller may do after an error. NEVER: don't retry. SAME: retry on the same node. OTHER: look up the responsible
+ * node again and retry there. AFTER: retry after `retryAfterMs`.
  */
 export const Retry = { NEVER: 1, SAME: 2, OTHER: 3, AFTER: 4 } as const;
 export type Retry = (typeof Retry)[keyof typeof Retry];
@@ -108,7 +108,7 @@ export function isTaskdError(error: unknown, ...codes: ErrorCode[]): error is Ta
   return error instanceof TaskdError && (codes.length === 0 || codes.includes(error.code));
 }
 
-/** True if a repeat may succeed, perhaps later or at another node. Call it only for requests that may be repeated. */
+/** True if a retry may succeed, perhaps later or on another node. Use only for requests that are safe to retry. */
 export function mayRepeat(error: unknown): error is TaskdError {
   if (!isTaskdError(error)) return false;
   if (error.retry !== Retry.NEVER) return true;

@@ -11,5 +11,7 @@ export function groupPartition(group: string, partitions: number): number {
   return keyPartition(utf8.encode(group), partitions);
 }
 
-/** The schedulers are members of this group. Its partitions are their shards, so it never commits offsets. */
+/**
+ * The schedulers are members of this group. The group only distributes shards among them, and never commits offsets.
+ */
 export const schedulersGroup = 'taskd.schedulers';

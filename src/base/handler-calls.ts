@@ -1,12 +1,12 @@
 /**
  * Finds out which user handler has made a call. A handler may call `close()` or `drain()` on the object that runs it.
- * These functions wait for the running handlers, but they must not wait for the handler that called them: neither would
- * ever finish.
+ * These functions wait for the running handlers, but they must not wait for the handler that called them, or they would
+ * deadlock.
  *
- * `callingHandler` reads the handler from the call stack, because the stack of Node.js also lists the async functions
- * that await the current one. So for each running handler, a function whose name contains the handler's number awaits
- * its promise. The number of the calling handler then appears in the stack. An `AsyncLocalStorage` would be simpler,
- * but it would cost more per run than everything else that a worker does for a run.
+ * `callingHandler` reads the handler from the call stack, using async stack traces, which list the functions that await
+ * the current one. Each running handler's promise is awaited by a function with the handler's number in its name. The
+ * number of the calling handler then appears in the stack. An `AsyncLocalStorage` would be simpler, but it would cost
+ * more per run than everything else that a worker does for a run.
  */
 
 /**
@@ -126,7 +126,7 @@ export function callingHandler(): object | undefined {
 function awaitByName(wait: Wait): void {
   const { reported, number } = wait;
   if (reported === undefined) return;
-  // If two functions await the same promise, the stack lists neither of them.
+  // Await each promise only once. If two functions await the same promise, the stack lists neither of them.
   wait.reported = undefined;
   const name = `${functionName} ${number}`;
   const named = {

@@ -1,4 +1,4 @@
-/** The limits of the history of ended runs, which schedulers, brokers and clients share. */
+/** Limits for the history of ended runs. Shared by schedulers, brokers and clients. */
 import { assert } from './errors.js';
 import { metaBytesMax } from './limits.js';
 
@@ -6,19 +6,19 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const historyTopicName = 'taskd.history';
-/** What the history keeps of a run's arguments, and of its result. */
+/** The history truncates a run's arguments and its result to this size each. */
 export const historyPayloadBytesMax: number = 8 * KIB;
-/** What a search for text looks at in a run's arguments, in its result, and in its error. */
+/** Text search covers this many bytes each of a run's arguments, result and error. */
 export const historyTextBytesMax: number = 1 * KIB;
-/** The broker copies new runs from the topic into its files within seconds. It needs only the newest part of the topic. */
+/** Retention size of the topic. It can be small, because the broker copies new runs to its files within seconds. */
 export const historyTopicBytes: number = 256 * MIB;
 
-/** Runs in one page. */
+/** Maximum number of runs per page. */
 export const historyPageMax: number = 1_000;
-/** A page ends when it has this size. */
+/** A page ends once it reaches this size. */
 export const historyPageBytes: number = 512 * KIB;
 
 assert(
   historyPageBytes + 8 * historyPayloadBytesMax < metaBytesMax,
-  'a page fits in a frame, whatever its last run is',
+  'a full page plus one more run must fit in a frame',
 );

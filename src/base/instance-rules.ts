@@ -41,18 +41,19 @@ export function checkInstance(instance: InstanceFields): void {
   if (count < 1 || count > addressesMax) throw invalid(`an instance has 1 to ${addressesMax} addresses, not ${count}`);
   for (const { host, port } of addresses) {
     if (host === '' || host.length > hostLengthMax || !Number.isInteger(port) || port < 1 || port > 65_535) {
-      throw invalid(`an address has a host of at most ${hostLengthMax} characters and a port from 1 to 65535`);
+      throw invalid(`an address needs a host of at most ${hostLengthMax} characters and a port from 1 to 65535`);
     }
   }
   if (!(weight >= 0 && weight <= weightMax)) throw invalid(`a weight is 0 to ${weightMax}, not ${weight}`);
   if (tags.length > tagsMax || tags.some((tag) => tag === '' || tag.length > tagLengthMax)) {
-    throw invalid(`an instance has at most ${tagsMax} tags of 1 to ${tagLengthMax} characters`);
+    throw invalid(`an instance may have at most ${tagsMax} tags of 1 to ${tagLengthMax} characters`);
   }
   const metadata = Object.entries(instance.metadata);
   const bytes = metadata.reduce((sum, [key, value]) => sum + Buffer.byteLength(key) + Buffer.byteLength(value), 0);
   if (metadata.length > metadataEntriesMax || bytes > metadataBytesMax) {
     throw invalid(
-      `metadata has at most ${metadataEntriesMax} entries and ${metadataBytesMax} bytes, not ${metadata.length} and ${bytes}`,
+      `metadata has ${metadata.length} entries and ${bytes} bytes; ` +
+        `the limits are ${metadataEntriesMax} entries and ${metadataBytesMax} bytes`,
     );
   }
 }
@@ -71,8 +72,8 @@ export interface WeightFields {
 }
 
 /**
- * Encodes a weight. The field `weight` can only contain whole numbers, and 0 means the default. So for 0 and for
- * fractions, there is a second field. Older versions read only the first one, and get the nearest weight above 0.
+ * Encodes a weight. The field `weight` can only contain whole numbers, and 0 means the default. So 0 and fractions are
+ * also stored in `exactWeight`. Older versions read only `weight`, and get the nearest weight above 0.
  */
 export function weightFields(weight: number): { weight: number; exactWeight: number | null } {
   if (weight > 0 && Number.isInteger(weight)) return { weight, exactWeight: null };

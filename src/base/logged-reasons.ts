@@ -1,7 +1,7 @@
 /** Maximum number of reasons that are logged for one outage. */
 const reasonsMax = 10;
 
-/** The reasons that were logged for an outage. Each is logged once, because a repeated attempt often fails alike. */
+/** Ensures that each failure reason is logged only once per outage, because retries often fail in the same way. */
 export class LoggedReasons {
   readonly #reasons = new Set<string>();
 

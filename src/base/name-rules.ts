@@ -1,6 +1,6 @@
 /**
- * Rules for new names of apps, jobs and processors. They prevent different names that look the same. Existing names are
- * not checked, so names from before these rules stay valid.
+ * Rules for new names of apps, jobs and processors. They prevent look-alike names. Existing names are not checked, so
+ * names from before these rules stay valid.
  */
 
 /** Characters that are invisible or that reorder the text around them. */

@@ -12,7 +12,8 @@ import { shown } from './options.js';
 const secondsMin = 1e9;
 const secondsMax = 1e11;
 /**
- * A number from here on is probably in microseconds or nanoseconds. In milliseconds, it would be after the year 5138.
+ * A number of at least this size is probably in microseconds or nanoseconds. In milliseconds, it would be after the
+ * year 5138.
  */
 const microsecondsMin = 1e14;
 

@@ -46,8 +46,8 @@ function hint(name: string, names: Readonly<Record<string, true>>, remedies: Rea
 }
 
 /**
- * Returns the name that was probably meant, or undefined. It differs from `name` by at most two typos, or only in upper
- * and lower case, or one of the two abbreviates the other.
+ * Returns the name that was probably meant, or undefined. A candidate matches if, ignoring case, it is within two typos
+ * of `name`, or if either name abbreviates the other.
  */
 export function nearestName(name: string, names: readonly string[]): string | undefined {
   const wanted = name.toLowerCase();

@@ -1,8 +1,7 @@
 /**
- * The limits of runs' log lines. Workers apply those for lines and attempts, and schedulers those for the topic.
+ * Limits for run logs. Workers enforce the per-line and per-attempt limits; schedulers enforce the topic's limits.
  *
- * Lines are dropped before anything else suffers: a run never waits for its log. Dropped lines are counted, and a line of
- * its own says how many are missing.
+ * Logging never blocks a run. When a limit is reached, lines are dropped, and an extra line reports how many.
  */
 import { assert } from './errors.js';
 import { metaBytesMax } from './limits.js';
@@ -17,39 +16,39 @@ export const logLineBytesMax: number = 8 * KIB;
 export const logLinesPerSecondMax: number = 1_000;
 /** Bytes that one attempt may write. After that, only its last lines are kept. */
 export const logAttemptBytesMax: number = 1 * MIB;
-/** Size of the last lines that are kept of an attempt that has reached a limit. */
+/** Size of the log tail that is kept after an attempt reaches a limit. */
 export const logTailBytes: number = 64 * KIB;
-/** Lines that wait in a worker, over all its runs, for example while it has no connection. */
+/** Maximum bytes that a worker buffers across all its runs, for example while it is disconnected. */
 export const logWaitingBytesMax: number = 8 * MIB;
 /** A worker sends at most `logSendBytesMax` in each period of `logSendMs`. */
 export const logSendMs: number = 100;
 export const logSendBytesMax: number = 256 * KIB;
-/** Sent lines that the scheduler has not confirmed yet. */
+/** Maximum bytes sent to the scheduler but not yet acknowledged. */
 export const logUnconfirmedBytesMax: number = 1 * MIB;
-/** Lines that one record of the topic contains. */
+/** Maximum bytes of log lines in one record of the topic. */
 export const logPartBytesMax: number = 64 * KIB;
 
 /** Number of partitions of the topic taskd.run-logs. All lines of a run are in the same partition. */
 export const logPartitions: number = 8;
 export const logRetentionMs: number = 30 * dayMs;
-/** For each partition. */
+/** Retention size per partition. */
 export const logRetentionBytes: number = 512 * MIB;
-/** Lines that a scheduler is storing. Above this, workers get BUSY, and drop the lines. */
+/** Maximum bytes of a scheduler's log writes in flight. Above this, workers get BUSY, and drop the lines. */
 export const logStoringBytesMax: number = 8 * MIB;
-/** A page of lines ends when it has this size. */
+/** A page of lines ends once it reaches this size. */
 export const logPageBytes: number = 256 * KIB;
-/** A page ends when this much of the partition was searched for it. */
+/** Maximum bytes of the partition that are scanned for one page. */
 export const logSearchBytesMax: number = 16 * MIB;
 /**
- * The search continues for this much after the run's end. The log may contain lines with wrong times, from a time when
- * the broker's clock was ahead.
+ * Scan this many bytes past the run's end time, because lines stored while the broker's clock was ahead have wrong
+ * timestamps.
  */
 export const logPastEndBytes: number = 1 * MIB;
 /** If a worker has announced more lines of a run, its log counts as incomplete for at most this long. */
 export const logMoreMs: number = 10_000;
-/** Pages that a scheduler searches, or for which it waits, at the same time. */
+/** Maximum number of concurrent page requests per scheduler, whether scanning or waiting. */
 export const logReadersMax: number = 256;
 
-assert(logLineBytesMax < logPartBytesMax, 'a line fits in a part');
-assert(logPartBytesMax <= logSendBytesMax, 'a part may be sent at once');
-assert(logPageBytes + 2 * logPartBytesMax < metaBytesMax, 'a page fits in a frame, whatever its last part is');
+assert(logLineBytesMax < logPartBytesMax, 'a line must fit in a part');
+assert(logPartBytesMax <= logSendBytesMax, 'a part must fit in one send');
+assert(logPageBytes + 2 * logPartBytesMax < metaBytesMax, 'a full page plus one more part must fit in a frame');

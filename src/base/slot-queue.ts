@@ -1,4 +1,6 @@
-/** While both kinds of requests wait, one of this many consecutive slots goes to an ordinary request. */
+/**
+ * While urgent and ordinary requests are both queued, one slot in every `ordinaryEvery` goes to an ordinary request.
+ */
 const ordinaryEvery = 8;
 
 /**
@@ -25,7 +27,9 @@ export class SlotQueue<T> {
     return this.#urgent.length + this.#ordinary.length;
   }
 
-  /** Returns true if `user` gets a slot immediately. Otherwise `user` waits until a call of `release` returns it. */
+  /**
+   * Returns true if `user` gets a slot immediately. Otherwise `user` is queued, and a later `release` hands it a slot.
+   */
   acquire(user: T, isUrgent: boolean): boolean {
     if (this.#running < this.#runningMax) {
       this.#running++;

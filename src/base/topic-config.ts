@@ -13,8 +13,8 @@ export interface TopicConfig {
    */
   readonly flushIntervalMs?: number;
   /**
-   * When a consumer fails to process a record, it is delivered again after each of these delays. Default: 1 s, 10 s, 1
-   * min, 10 min.
+   * When a consumer fails to process a record, the record is retried after each of these delays. Default: 1 s, 10 s,
+   * 1 min, 10 min.
    */
   readonly retryDelaysMs?: readonly number[];
 }
@@ -70,12 +70,12 @@ export function topicConfigProblem(config: TopicConfig, replicas: number): strin
   if (retryDelaysMs === undefined) return undefined;
   if (!Array.isArray(retryDelaysMs))
     return `retryDelaysMs is ${shown(retryDelaysMs)}: give an array, such as [1000, 60000]`;
-  if (retryDelaysMs.length === 0) return 'retryDelaysMs is empty: name at least one wait';
+  if (retryDelaysMs.length === 0) return 'retryDelaysMs is empty: give at least one delay';
   if (retryDelaysMs.length > topicRetriesMax) {
     return `retryDelaysMs has ${retryDelaysMs.length} entries; at most ${topicRetriesMax} are allowed`;
   }
   const wrong = retryDelaysMs.find((delay) => !isWithin(delay, 1, yearMs));
-  return wrong === undefined ? undefined : `retryDelaysMs names ${wrong}: a wait must be 1 to ${yearMs} ms`;
+  return wrong === undefined ? undefined : `retryDelaysMs names ${wrong}: each delay must be 1 to ${yearMs} ms`;
 }
 
 function isWithin(value: number, min: number, max: number): boolean {

@@ -11,7 +11,7 @@ export type Compression = (typeof Compression)[keyof typeof Compression];
 /** A compressed body that expands to more than its reader allows. */
 export class RecordExpandedError extends RecordLimitError {}
 
-/** Returns the number of the compression in a header. A newer version may use numbers that are not in `Compression`. */
+/** Returns the codec number from a header. A newer version may use numbers that are not in `Compression`. */
 export const compressionOf = (header: BatchHeader): number => header.attributes & Attribute.COMPRESSION_MASK;
 
 /**

@@ -22,8 +22,8 @@ export class BatchBuilder {
   #isDelayed = false;
 
   /**
-   * The batches are built in buffers from `memory`. To reuse their buffers, the caller recycles them when it no longer
-   * needs the batches.
+   * The batches are built in buffers from `memory`. The caller can return a buffer with `memory.recycle` once it is
+   * done with the batch.
    */
   constructor(bytesWanted: number = recordBatchBytesMax, memory: BatchMemory = new BatchMemory()) {
     this.#bytesWanted = Math.min(bytesWanted, recordBatchBytesMax);

@@ -133,7 +133,7 @@ export function readBatch(bytes: Uint8Array, at: number): BatchHeader | BatchPro
   return bodyIsIntact(bytes, at, header) ? header : 'bodyCrc';
 }
 
-/** True when the body of the batch at `at` has the CRC that its header names. `bytes` must contain the whole batch. */
+/** True when the body of the batch at `at` matches the CRC in its header. `bytes` must contain the whole batch. */
 export function bodyIsIntact(bytes: Uint8Array, at: number, header: BatchHeader): boolean {
   return crc32(bytes.subarray(at + headerBytes, at + header.length)) === header.bodyCrc;
 }

@@ -27,8 +27,8 @@ export interface NewRecord {
 }
 
 /**
- * A record that was read. Its key, value and header values are views of the batch. Copy them if you need them longer
- * than the batch.
+ * A record that was read. Its key, value and header values are views of the batch. Copy them if you keep them after the
+ * batch is released.
  */
 export interface StoredRecord {
   readonly offset: number;
@@ -232,7 +232,7 @@ class Cursor {
     let value = 0;
     let scale = 1;
     for (;;) {
-      if (this.#at >= end) throw new RecordError('cut inside a number');
+      if (this.#at >= end) throw new RecordError('a number is cut off');
       const byte = this.#bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
       if (byte < 128) break;
@@ -246,7 +246,7 @@ class Cursor {
   #end(outer: number): number {
     const length = this.#varint(outer);
     const end = this.#at + length;
-    if (end > outer) throw new RecordError('a length beyond its message');
+    if (end > outer) throw new RecordError('a length goes beyond its message');
     return end;
   }
 
@@ -254,7 +254,7 @@ class Cursor {
     const end = this.#end(outer);
     const start = this.#at;
     this.#at = end;
-    // The constructor is faster than `subarray`. But the views of a Buffer must be Buffers.
+    // The constructor is faster than `subarray`, but can't be used for a Buffer, whose views must be Buffers too.
     if (this.#isBuffer) return this.#bytes.subarray(start, end);
     return new Uint8Array(this.#memory, this.#byteOffset + start, end - start);
   }
@@ -266,6 +266,6 @@ class Cursor {
     else if (wire === 2) this.#at = this.#end(end);
     else if (wire === 1 || wire === 5) this.#at += wire === 1 ? 8 : 4;
     else throw new RecordError(`wire type ${wire}`);
-    if (this.#at > end) throw new RecordError('a field beyond its record');
+    if (this.#at > end) throw new RecordError('a field goes beyond its record');
   }
 }

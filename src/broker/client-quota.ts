@@ -4,8 +4,8 @@
  * for example because the client sends without waiting for answers, its requests are refused with BUSY. For reads,
  * whose size is known only when they are answered, see `fetch-quota.ts`.
  *
- * A client is identified by the id in its hello, so all of its connections share one quota. A client may use the bytes
- * of one second in a single burst. Pure; time is a parameter.
+ * A client is identified by the id in its hello, so all of its connections share one quota. A client may use one
+ * second's worth of bytes in a single burst. Pure; time is a parameter.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 

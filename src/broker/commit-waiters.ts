@@ -14,8 +14,8 @@ export class CommitWaiters {
   #waiters: CommitWaiter[] = [];
 
   /**
-   * `reached` is the offset that the log has reached. If this is at least the waiter's `endOffset`, and no earlier
-   * waiter still waits, the new waiter is answered during this call.
+   * `reached` is the offset that the log has reached. The waiter is answered synchronously if `reached` is at least its
+   * `endOffset` and no other waiter is queued.
    */
   add(waiter: CommitWaiter, reached: number): void {
     this.#waiters.push(waiter);

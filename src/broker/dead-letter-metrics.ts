@@ -2,7 +2,7 @@ import type { MetricSet } from '../base/counters.js';
 import type { ClusterShard } from './cluster-shard.js';
 import type { Partitions } from './partitions.js';
 
-/** Number of topics in this metric. The topics with the most records are included. */
+/** The metric reports only this many topics, those with the most records. */
 const rowsMax = 100;
 const prefix = 'dlq.';
 

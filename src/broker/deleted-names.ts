@@ -4,7 +4,7 @@
  * has asked for the name for a while. Creating the topic explicitly is possible at any time. Pure; time is a parameter.
  */
 export const deletedNameKeptMs = 30_000;
-/** Limit on the names kept. Above it, the name that was requested longest ago is dropped. */
+/** Limit on the names kept. Above it, the least recently requested name is evicted. */
 const namesMax = 1_000;
 
 export class DeletedNames {
@@ -20,7 +20,7 @@ export class DeletedNames {
     }
   }
 
-  /** The topic exists again. */
+  /** Forgets the name, because the topic was created again. */
   created(name: string): void {
     this.#requestedMs.delete(name);
   }

@@ -1,9 +1,9 @@
 /**
  * Applies the fetch quota. The fetches of one client are answered one after another, in the order in which they came.
- * Each fetch waits until the client is within its limit. So a client gets no more bytes if it sends several fetches at
- * the same time. When the turn of a fetch comes, its maximum size is reserved, because its real size is known only
- * after the read. The reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't
- * come before its deadline, or if too many fetches of the client wait already.
+ * Each fetch waits until the client is within its limit. So a client gains nothing by sending fetches concurrently.
+ * When a fetch starts, its maximum size is reserved, because its real size is known only after the read. The
+ * reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't come before its
+ * deadline, or if the client's queue is full.
  */
 import type { ServerCall } from '../rpc/service.js';
 import type { Clock } from '../runtime/clock.js';
@@ -39,7 +39,7 @@ export class FetchQuota<F extends MeteredFetch> {
   readonly #timers: Timers;
   readonly #clock: Clock;
   readonly #serve: (fetch: F) => void;
-  /** By client id: the fetches that wait. Each entry has at least one. */
+  /** Queued fetches by client id. Empty queues are removed. */
   readonly #queues = new Map<string, ClientQueue<F>>();
   #isStopped = false;
 

@@ -11,7 +11,7 @@ export interface ReadBatch {
 
 const readBytes = 256 * 1024;
 const retryReadMs = 100;
-/** Try a damaged log again after this long: an operator may have repaired it. */
+/** Retry interval for a damaged log, in case an operator has repaired it. */
 const damagedRetryMs = 10_000;
 
 /**
@@ -115,7 +115,7 @@ export class BatchCursor {
 
   /**
    * Handles a failed read. Skips records that were trimmed or that are known to be lost. After any other error, the
-   * read is tried again.
+   * read is retried.
    */
   #readFailed(error: unknown): void {
     this.drop();

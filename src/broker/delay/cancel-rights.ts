@@ -7,12 +7,12 @@ import { useProblem } from '../topic-rights.js';
 import { eachDelayed } from './delayed-record.js';
 
 /**
- * Returns the id of the target topic of a delayed record that a client wants to cancel, or 0 if the topic is not known.
+ * Checks that a client may cancel a delayed record. Returns the id of the record's target topic, or 0 if it is unknown.
  * Returns undefined if there is nothing to cancel.
  *
  * A client with a token needs the right to produce to the target topic. The target is read from `stored`, the partition
- * where the record was first stored. After a trim of its log, the target is the one in `id`, and the last level checks
- * that it is right. If the target is unknown or was deleted, the client needs the right to produce to all topics.
+ * where the record was first stored. If the record was trimmed from that log, the target is taken from `id`, and the
+ * last level verifies it. If the target is unknown or was deleted, the client needs the right to produce to all topics.
  * Rejects with FORBIDDEN if the right is missing.
  */
 export async function cancelTarget(
@@ -54,7 +54,7 @@ async function storedTarget(
     const header = bytes === undefined ? 'short' : readHeader(bytes, 0);
     if (bytes === undefined || typeof header === 'string') return 'trimmed';
     eachDelayed({ header, bytes: bytes.subarray(0, header.length) }, offset, ({ offset: at, record }) => {
-      // A record with an origin was first stored elsewhere, so it has another id.
+      // A record with an origin was first stored elsewhere, so it has a different id.
       const isIt = at === offset && record.origin === 0 && record.deliverAtMs === deliverAtMs;
       if (isIt) target = record.targetTopicId;
     });

@@ -1,11 +1,11 @@
 import type { Clock } from '../../runtime/clock.js';
 
-/** A smaller change of the wall clock doesn't count as a jump. */
+/** The wall clock must change by more than this to count as a jump. */
 const jumpMs = 60_000;
 
 /**
  * Notices when the wall clock jumps ahead and is set back later. Due times that were computed in between are too late.
- * A jump back alone proves nothing: the clock may be wrong now.
+ * A backward jump on its own is ignored, because the new time may be the wrong one.
  */
 export class ClockError {
   readonly #clock: Clock;
@@ -19,7 +19,7 @@ export class ClockError {
     this.#offsetMs = clock.wallMs() - clock.monotonicMs();
   }
 
-  /** How far the clock was ahead before it was set right, or 0. Jumps are only noticed in calls of this method. */
+  /** How far the clock was ahead before it was corrected, or 0. Jumps are detected only when this method is called. */
   aheadMs(): number {
     const offsetMs = this.#clock.wallMs() - this.#clock.monotonicMs();
     const stepMs = Math.round(offsetMs - this.#offsetMs);

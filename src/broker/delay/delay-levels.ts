@@ -6,7 +6,7 @@
  * and waiting records use no memory.
  *
  * A delayed record has the same partition number in every level. So all levels have the same number of partitions. This
- * number is set when the last level is created, because that is always created first.
+ * number is set by the last level, which is always created first.
  */
 import type { MetricSet } from '../../base/counters.js';
 import { type DelayedId, delayTopicName, lastDelayLevel } from '../../base/delay-level.js';
@@ -159,9 +159,9 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 
   /**
-   * Cancels a delayed record. Resolves once the cancel is durable, with true if the record will not be delivered because
-   * of it. Rejects with INVALID if the record can't be due that late, and with FORBIDDEN if a client with a token may
-   * not produce to the record's target.
+   * Cancels a delayed record. Resolves once the cancel is durable. The result is true if this call prevented the
+   * delivery. Rejects with INVALID if the due time in `id` is too far ahead, and with FORBIDDEN if a client with a
+   * token may not produce to the record's target.
    */
   async cancel(id: DelayedId, principal?: Principal): Promise<boolean> {
     const { partition, level, offset, deliverAtMs: dueMs } = id;
@@ -169,8 +169,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     admitCancel(dueMs, nowMs);
     const last = this.#lastLevels[partition];
     const stored = this.#partitions.find(this.#levels[level]?.topicId ?? 0, partition);
-    // No record has this id. A client gets an id only when it stores a delayed record, and these partitions exist before
-    // that.
+    // Both partitions exist before any id is issued. If either is missing, no record can have this id.
     if (last === undefined || stored === undefined) return false;
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
     return topicId !== undefined && last.cancel({ origin: originOf(level, offset), dueMs, topicId });

@@ -59,8 +59,8 @@ export function admitDelayed(
     const leftMs = deliverAtMs - nowMs;
     if (leftMs > leftMsMax) throw isLast ? wrongLevel(leftMs) : tooFar(leftMs);
     if (known?.topicId !== targetTopicId) {
-      // Accept this record, because other records of the batch may have other targets. It is treated like a record
-      // whose target is deleted while the record waits.
+      // Accept a record whose target was deleted, so that the rest of the batch isn't refused. It is treated like a
+      // record whose target is deleted while the record waits.
       if (host.wasDeleted(targetTopicId)) return;
       known = target(host, targetTopicId);
       const problem = useProblem(principal, 'produce', known.name);

@@ -40,7 +40,7 @@ export function eachDelayed({ header, bytes }: ReadBatch, from: number, each: (d
       each({ offset: record.offset, record, timestampMs: baseTimestamp + timestampDelta, bytes: size });
     });
   } catch (error) {
-    // Not expected: brokers check every delayed batch before they accept it, and its CRC was right.
+    // Ignore a `RecordError`. It should not occur, because the batch was validated on arrival and its CRC matched.
     if (!(error instanceof RecordError)) throw error;
   }
 }
@@ -62,7 +62,7 @@ export interface MoverFields {
 /** A record in the form in which a mover writes it. It always has all fields, in this order, to keep the codec fast. */
 export interface ForwardedRecord extends Required<NewRecord> {}
 
-/** Returns a batch of a mover with `records`, each converted by `rewrite`. The records keep their timestamps. */
+/** Builds a mover's batch from `records`, each converted by `rewrite`. The records keep their timestamps. */
 export function moverBatch<T extends Delayed>(
   records: readonly T[],
   fields: MoverFields,

@@ -62,7 +62,7 @@ export interface Cancel {
   readonly dueMs: number;
   /** True for a copy of an earlier Cancel, written so that the log can be trimmed. */
   readonly carried: boolean;
-  /** If it isn't 0, only a record with this target topic is cancelled. */
+  /** If nonzero, the record is cancelled only if this is its target topic. */
   readonly topicId?: number;
 }
 

@@ -32,7 +32,7 @@ const fireRecordsMax = 8_192;
 const fireBytesMax = 1024 * 1024;
 
 /**
- * The Fires for one target partition. At most one is under way, from when it is appended until its batch is committed
+ * The Fires for one target partition. At most one is in flight, from when it is appended until its batch is committed
  * in the target. Records that become due meanwhile wait in `ready` for the next Fire.
  */
 export class FireTarget {
@@ -87,7 +87,7 @@ export class FireTarget {
     return this.#ready.reduce((first, { dueMs }) => Math.min(first, dueMs), Number.POSITIVE_INFINITY);
   }
 
-  /** True if a Fire for this target is under way. */
+  /** True if a Fire for this target is in flight. */
   get isFiring(): boolean {
     return this.isAppended || this.current !== undefined;
   }

@@ -71,8 +71,8 @@ export class LastLevelCore {
    */
   #outlived: number[] = [];
   /**
-   * By origin: records that are over although their due time is later than the timestamps of the log. They were
-   * cancelled, or fired before the clock was set back. A later Cancel of such a record is refused.
+   * Records that were cancelled or fired, but whose due time is still ahead of the log's timestamps, keyed by origin.
+   * For a fired record, this happens only if the clock was set back. A later Cancel of such a record is refused.
    */
   readonly #early = new Map<number, { readonly dueMs: number; readonly low: number }>();
   /** Pairs of offsets: a Cancel (`from`), and the record that arrived later and was dropped because of it (`to`). */
@@ -121,7 +121,7 @@ export class LastLevelCore {
     return this.held < this.#heldMax;
   }
 
-  /** True if memory is short, so that records should be diverted if their target accepts none. */
+  /** True if memory is short, in which case records for unavailable targets should be diverted. */
   get isCrowded(): boolean {
     return this.held * 2 >= this.#heldMax;
   }
@@ -228,7 +228,7 @@ export class LastLevelCore {
     this.#forgetIdle(target);
   }
 
-  /** Notes a Cancel. Returns true if it is the reason why the record will not be delivered. */
+  /** Notes a Cancel. Returns true if this Cancel prevents the record's delivery. */
   cancelled(offset: number, { origin, dueMs, carried, topicId = 0 }: Cancel, appendTimestampMs: number): boolean {
     this.#forgetEarly(appendTimestampMs);
     const record = this.#byOrigin.get(origin);
@@ -242,7 +242,7 @@ export class LastLevelCore {
       return true;
     }
     if (!carried && (appendTimestampMs >= dueMs || this.#early.has(origin))) return false;
-    // No record can be due that late. The Cancel would have no effect, but use memory for a long time.
+    // Ignore a Cancel with an impossibly late due time. It would only occupy memory until then.
     if (dueMs > appendTimestampMs + aheadMsMax) return false;
     // The due time comes from the client and may be too early. Such a Cancel must not replace a correct one.
     const known = this.#cancels.get(origin);
@@ -263,14 +263,14 @@ export class LastLevelCore {
     for (const [origin, { dueMs }] of this.#cancels) this.#cancelWheel.add(dueMs + cancelKeepMs, origin);
   }
 
-  /** Brings forward the records that were created and became almost due while the clock was ahead. */
+  /** Reschedules records `byMs` earlier if they were created while the clock was ahead and are not due yet. */
   clockWasAhead(byMs: number): void {
     for (const { offset, dueMs, timestampMs } of this.#pending.values()) {
       if (Math.min(dueMs, timestampMs) > this.#nowMs + setBackMsMax) this.#wheel.add(dueMs - byMs, offset);
     }
   }
 
-  /** Makes the records ready that are due by `nowMs`. */
+  /** Marks the records that are due by `nowMs` as ready. */
   advance(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#wheel.advance(nowMs, (offset) => {
@@ -285,7 +285,7 @@ export class LastLevelCore {
   }
 
   /**
-   * Returns the Fires to append now. Their records are *named* from now on. Skips targets for which `takes` returns
+   * Returns the Fires to append now. Their records enter the *named* state. Skips targets for which `takes` returns
    * false. Their records stay *ready*, so that they can still be diverted.
    */
   compose(takes: (target: FireTarget) => boolean = () => true): NewFire[] {
@@ -300,7 +300,7 @@ export class LastLevelCore {
 
   /**
    * Returns a Fire that sends the ready records of `target` to another partition. Returns undefined if another Fire to
-   * that partition is under way. *Named* records can't be diverted: the target may already have them, even if it
+   * that partition is in flight. *Named* records can't be diverted: the target may already have them, even if it
    * answered with an error.
    */
   divert(target: FireTarget, topicId: number, partition: number): NewFire | undefined {
@@ -321,7 +321,7 @@ export class LastLevelCore {
     this.#forgetIdle(target);
   }
 
-  /** The Fires to produce now, at most one per target. Targets without any work are no longer checked after this. */
+  /** The Fires to produce now, at most one per target. Also removes targets with no work left from `#busy`. */
   toProduce(): OpenFire[] {
     const fires: OpenFire[] = [];
     for (const target of this.#busy) {

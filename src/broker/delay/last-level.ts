@@ -98,7 +98,7 @@ export class LastLevel implements CommitListener {
   readonly #pump: Pump;
   /** Start of the log. The first batch may also contain trimmed records, below this offset. */
   readonly #from: number;
-  /** End of the log at the start. Records become due once the log has been read to this offset. */
+  /** End of the log at startup. Records become due once the log has been read to this offset. */
   readonly #startEnd: number;
   readonly #cancels = new Map<number, CancelWaiter>();
   #isActive = false;
@@ -144,9 +144,7 @@ export class LastLevel implements CommitListener {
     return this.#isActive && this.#batches.offset >= this.#partition.logEnd;
   }
 
-  /**
-   * Resolves when the Cancel is committed and read back, with true if the record will not be delivered because of it.
-   */
+  /** Resolves when the Cancel is committed and read back. The result is true if it prevented the delivery. */
   cancel(cancel: Omit<Cancel, 'carried'>): Promise<boolean> {
     if (!this.#isActive || this.#pump.isStopped) return Promise.reject(notReady());
     if (this.core.liveCancels + this.#cancels.size >= liveCancelsMax) return Promise.reject(tooManyCancels());

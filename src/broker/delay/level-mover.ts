@@ -58,7 +58,7 @@ const movedEveryMs = 1_000;
  * When a record's waiting time here is over, wait up to this much longer, so that several records are moved together.
  */
 const dueTogetherMs = 100;
-/** Don't wait for other records if that would leave a record less time than this until it is due. */
+/** Cut the `dueTogetherMs` wait short so that a record moves at least this long before it is due. */
 const moveMs = 500;
 /** If the next record must wait longer than this, release its batch from memory and read it again later. */
 const holdMs = 1_000;
@@ -72,7 +72,7 @@ interface Cursor {
   readonly producerId: number;
   readonly batches: BatchCursor;
   readonly queues: MoveQueues<Delayed>;
-  /** Position at the start. The first batch may also contain records below it, which were already moved. */
+  /** The cursor's initial offset. The first batch may also contain records below it, which were already moved. */
   readonly from: number;
 }
 
@@ -203,7 +203,7 @@ export class LevelMover implements CommitListener {
   #readDue(cursor: Cursor): number {
     const { batches, queues, from } = cursor;
     const nowMs = this.#host.runtime.clock.wallMs();
-    // If the clock was ahead when a batch was appended, nobody knows how long the batch has waited, so it moves on.
+    // If the clock was ahead when a batch was appended, the batch's age is unknown. Move it now.
     const isAhead = (appendMs: number): boolean => appendMs > nowMs + setBackMsMax;
     const aheadMs = this.#host.clockError.aheadMs();
     const head = this.#head;
@@ -221,7 +221,7 @@ export class LevelMover implements CommitListener {
         count++;
         const dueMs = delayed.record.deliverAtMs;
         if (dueMs < expiryMs && delayed.record.type !== parkedType) return;
-        // If the producer's clock was ahead too, so is the due time.
+        // If the producer's clock was ahead too, the due time is too late. Correct it by `aheadMs`.
         const isLate = isAhead(batch.header.appendTimestamp) && isAhead(delayed.timestampMs);
         const moved = isLate ? { ...delayed, record: { ...delayed.record, deliverAtMs: dueMs - aheadMs } } : delayed;
         if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), moved);

@@ -2,8 +2,9 @@ import type { Logger } from '../../base/logger.js';
 import type { Partition } from '../partition.js';
 
 /**
- * Trims the log of a delay level from time to time. A trim frees only whole segments and costs a few syncs. So it waits
- * until the log is large, much was appended after the last trim, and half of the log can be removed.
+ * Trims the log of a delay level from time to time. A trim frees only whole segments and costs a few syncs. So the
+ * trimmer waits until the log reaches `trimBytes`, a quarter of that has been appended since the last trim, and at
+ * least half of the log can be removed.
  */
 export class LogTrimmer {
   readonly #logger: Logger;

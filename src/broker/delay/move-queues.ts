@@ -26,7 +26,7 @@ const heldBytesMax = 1024 * 1024;
  * The records that one cursor of a mover has read, but not moved yet. Each destination has its own queue, in log order.
  * Pure.
  *
- * At most one batch per destination is under way, so records arrive there in log order. After a restart, the mover must
+ * At most one batch per destination is in flight, so records arrive there in log order. After a restart, the mover must
  * begin at `low`.
  */
 export class MoveQueues<T extends Moving> {
@@ -52,7 +52,7 @@ export class MoveQueues<T extends Moving> {
     return this.#records < heldRecordsMax && this.#bytes < heldBytesMax;
   }
 
-  /** All records below this offset that this cursor has to move are at their destinations. */
+  /** This cursor has nothing left to move below this offset. */
   get low(): number {
     let low = this.#position;
     for (const queue of this.#queues) {
@@ -78,7 +78,7 @@ export class MoveQueues<T extends Moving> {
     this.#position = position;
   }
 
-  /** Destinations that have records but no batch under way. */
+  /** Destinations that have records but no batch in flight. */
   idle(): number[] {
     const idle: number[] = [];
     this.#queues.forEach((queue, destination) => {
@@ -87,10 +87,10 @@ export class MoveQueues<T extends Moving> {
     return idle;
   }
 
-  /** The next batch for an idle destination. It counts as under way until `moved` or `failed` is called. */
+  /** The next batch for an idle destination. It counts as in flight until `moved` or `failed` is called. */
   next(destination: number): readonly T[] {
     const queue = this.#queues[destination]!;
-    assert(queue.sending === 0 && queue.items.length > 0, 'a mover has one batch under way for a destination');
+    assert(queue.sending === 0 && queue.items.length > 0, 'the destination must have records and no batch in flight');
     let count = 0;
     let bytes = 0;
     while (count < queue.items.length && count < batchRecordsMax) {
@@ -115,7 +115,7 @@ export class MoveQueues<T extends Moving> {
   }
 
   /**
-   * Notes that the outcome of the batch under way is unknown. Its records are sent again, perhaps in different batches.
+   * Notes that the outcome of the batch in flight is unknown. Its records are sent again, perhaps in different batches.
    */
   failed(destination: number): void {
     this.#queues[destination]!.sending = 0;

@@ -8,8 +8,8 @@ import type { ForwardedRecord } from './delayed-record.js';
 import type { Pending } from './fire-target.js';
 
 /**
- * Type of a parked record in a level. It waits its full time there although it is due. Part of the format: type 0 is a
- * delayed record, 1 to 4 are defined in moved-record.ts and fire-records.ts.
+ * Type of a parked record in a level. The record waits for the level's full time although it is already due. Part of
+ * the format: type 0 is a delayed record, 1 to 4 are defined in moved-record.ts and fire-records.ts.
  */
 export const parkedType = 5;
 

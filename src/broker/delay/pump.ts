@@ -32,7 +32,7 @@ export class Pump {
     });
   }
 
-  /** Looks for work in `delayMs` at the latest. */
+  /** Looks for work within `delayMs`. */
   wakeIn(delayMs: number): void {
     const atMs = this.#clock.monotonicMs() + delayMs;
     if (this.#isStopped || atMs >= this.#timerMs) return;

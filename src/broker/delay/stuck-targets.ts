@@ -22,7 +22,7 @@ export class StuckTargets {
     this.#logger = logger;
   }
 
-  /** Targets that have been stuck for half a minute. */
+  /** Number of targets that have been stuck for at least `stuckMs`. */
   get count(): number {
     const beforeMs = this.#clock.monotonicMs() - stuckMs;
     let count = 0;

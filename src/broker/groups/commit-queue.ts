@@ -1,8 +1,8 @@
 /**
  * Combines the commits of many members into few writes. The first commit is written immediately. Commits that arrive
- * while it is being written, or within `lingerMs` after that, are written together. For each member, only the latest
- * offset of a partition is written. All calls that committed an offset of this partition are answered when the latest
- * one is durable.
+ * during that write, or within `lingerMs` after it, are written together. For each member, only the latest offset of a
+ * partition is written. All calls that committed an offset of this partition are answered when the latest one is
+ * durable.
  */
 import { partitionKey } from '../../base/partition-key.js';
 import type { NewRecord } from '../../batch/record.js';

@@ -12,8 +12,8 @@
  * A heartbeat causes a record only if it reports that the member has released partitions. So nothing is written for a
  * group that doesn't change.
  *
- * Timeouts only decide when members are removed. After a start, all timeouts of the members begin again. They also
- * begin again after a late tick, because this process was paused and could not receive heartbeats.
+ * Timeouts only decide when members are removed. After a start, all member timeouts are reset. They are also reset
+ * after a late tick, because this process was paused and could not receive heartbeats.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { groupBeatMs } from '../../base/limits.js';
@@ -60,7 +60,7 @@ import { TargetPlanner } from './target-planner.js';
 /** Forget a group and its offsets after this long without members, measured by the timestamps of the log. */
 export const offsetsKeptMs: number = 7 * 24 * 60 * 60 * 1_000;
 
-/** The plan of this assignor depends on the load that members report in their heartbeats. */
+/** The assignor that balances by the load that members report in their heartbeats. */
 const byLoad = 'least-dispatched';
 
 const Reason = taskd.MemberOutReason;
@@ -116,7 +116,7 @@ export class GroupCoordinator {
     this.shard.onLost = () => this.#lost();
   }
 
-  /** The error for all requests while this coordinator can't serve any. Undefined if it can. */
+  /** The error to return for every request while this coordinator is unavailable; otherwise undefined. */
   get refusal(): TaskdError | undefined {
     if (this.#trouble !== undefined) return this.#trouble;
     if (this.#state === 'active') return undefined;
@@ -150,7 +150,7 @@ export class GroupCoordinator {
     return this.#sessions.get(member);
   }
 
-  /** Writes all waiting commits, then `records`. Resolves with the verdicts of replay on `records`. */
+  /** Writes all waiting commits, then `records`. Resolves with each record's replay verdict. */
   write(records: readonly NewRecord[]): Promise<readonly GroupVerdict[]> {
     this.commits.flush();
     return this.#log.write(records);
@@ -331,8 +331,8 @@ export class GroupCoordinator {
     const session = this.#sessionOf(member, nowMs);
     const held = new Set(request.memberEpoch === 0 ? [] : partitionKeysOf(request.owned));
     if (session.isReleaseOverdue(nowMs) && [...member.revoking.keys()].some((key) => held.has(key))) {
-      // The release timeout is over. After that, the coordinator no longer answered the member's heartbeats, so the
-      // member joined again. It starts no work until it gets its assignment, so it can be removed immediately.
+      // The member rejoined because its heartbeats went unanswered after its release timeout expired. It starts no work
+      // until it gets its assignment, so it can be removed immediately.
       stream.end(unknownMember(request.group, request.memberId));
       this.#removeMember(session, Reason.MEMBER_OUT_REASON_RELEASE_TIMEOUT);
       return;
@@ -398,7 +398,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** The clock was ahead when the last member left. An empty commit sets that time to the present one. */
+  /** Resets `idleSinceMs` to now with an empty commit. Used if the clock was ahead when the last member left. */
   #idleSinceNow({ name }: Group): void {
     this.#logFailure(this.write([offsetsCommitted({ group: name, offsets: [] })]));
   }

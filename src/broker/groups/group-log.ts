@@ -3,7 +3,7 @@
  * records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
  *
  * The pieces contain only the effects of replayed records. So while they are written, no other record of this shard may
- * be under way. New writes wait until all earlier writes have ended, and are written directly after the pieces. If
+ * be in flight. New writes wait until all earlier writes have ended, and are written directly after the pieces. If
  * there is another record between the pieces anyway, replay rejects them. In that case, nothing is deleted, and the
  * pieces are written again later.
  *
@@ -26,7 +26,7 @@ export interface GroupPartition {
 }
 
 export interface GroupLogOptions {
-  /** Write all groups again only after at least this many bytes. Default 16 MiB. */
+  /** Minimum growth of the log, in bytes, before all groups are rewritten. Default 16 MiB. */
   readonly rewriteBytes?: number;
 }
 
@@ -37,7 +37,7 @@ interface HeldWrite {
 }
 
 const rewriteBytes = 16 * 1024 * 1024;
-/** Also wait until the log has grown by this many times the size of the last pieces. */
+/** Before a rewrite, also wait until the log has grown by this many times the size of the last pieces. */
 const rewriteShare = 4;
 
 export class GroupLog {
@@ -46,7 +46,7 @@ export class GroupLog {
   readonly #logger: Logger;
   readonly #runtime: ShardRuntime<GroupVerdict>;
   readonly #rewriteBytes: number;
-  /** Number of writes that have not ended. */
+  /** Number of writes in flight. */
   #open = 0;
   #isRewriting = false;
   /** True while new writes wait, because the pieces must be written first. */

@@ -4,7 +4,7 @@ import type { GroupTopics } from './broker-topics.js';
 import type { GroupCoordinator } from './coordinator.js';
 import { groupLag } from './group-report.js';
 
-/** Number of groups in the metric of lags. The groups with the largest lags are included. */
+/** The lag metric reports only this many groups, those with the largest lag. */
 const lagRowsMax = 100;
 
 interface GroupNumbers {

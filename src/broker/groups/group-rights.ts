@@ -14,8 +14,8 @@ import type { Group } from './core/group.js';
 import type { Member } from './core/member.js';
 
 /**
- * Returns an error if the joining member names a topic that its token does not allow it to consume. Also returns an
- * error if it would take the place of a member that consumes such a topic.
+ * Returns an error if the joining member subscribes to a topic that its token may not consume. Also returns an error if
+ * it would take the place of a member that consumes such a topic.
  */
 export function joinRefusal(
   principal: Principal | undefined,
@@ -34,16 +34,17 @@ export function memberRefusal(principal: Principal | undefined, member: Member |
 }
 
 /**
- * Returns the topics of a joining member that its token allows. If `joinRefusal` has returned no error, only retry
- * topics with a name from the first release can be missing. Such a topic may hold records of another topic (see
- * `retryTopicNames`).
+ * Returns the topics of a joining member that its token allows. If `joinRefusal` has returned no error, the only topics
+ * filtered out are retry topics that use the first release's naming scheme. Such a topic may hold records of another
+ * topic (see `retryTopicNames`).
  */
 export function joinedTopics(principal: Principal | undefined, topics: string[]): string[] {
   return principal === undefined ? topics : topics.filter((topic) => mayUse(principal, 'consume', topic));
 }
 
 /**
- * Returns the check for the topics of groups that the holder of the token may see: all, or those that it may consume.
+ * Returns a predicate that tells whether the caller may see a topic of a group. Servers and tokens with the `view`
+ * right see all topics. Other tokens see only the topics that they may consume.
  */
 export function groupSight(principal: Principal | undefined): (topic: string) => boolean {
   if (principal === undefined || principal.isServer || principal.rights.includes('view')) return () => true;

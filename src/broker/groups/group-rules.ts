@@ -38,7 +38,7 @@ export function groupNameProblem(name: string): TaskdError | undefined {
     return invalid(`a group's name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
   }
   if (groupName.test(name)) return undefined;
-  return invalid(`group ${JSON.stringify(name)}: a name has letters, digits, ".", "_" and "-"`);
+  return invalid(`group ${JSON.stringify(name)}: a name may contain only letters, digits, ".", "_" and "-"`);
 }
 
 /** Checks a request to join, without looking at the group. Returns the error, if there is one. */
@@ -63,7 +63,7 @@ export function joinProblem(
   }
   if (topics.length === 0) return invalid('a member must subscribe to at least one topic');
   if (topics.length > memberTopicsMax) {
-    const message = `a member may subscribe to at most ${memberTopicsMax} topics, but this one names ${topics.length}: use several groups`;
+    const message = `a member may consume at most ${memberTopicsMax} topics, not ${topics.length}: use several groups`;
     return new TaskdError(ErrorCode.QUOTA, message);
   }
   const long = topics.find((topic) => topic.length === 0 || topic.length > nameLengthMax);
@@ -138,7 +138,9 @@ export function stopping(): TaskdError {
 }
 
 export function busy(waiting: number): TaskdError {
-  const message = `${waiting} committed offsets already wait for the disk; commit less often, or several partitions in one request`;
+  const message =
+    `${waiting} committed offsets are already waiting for the disk; ` +
+    'commit less often, or commit several partitions in one request';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 

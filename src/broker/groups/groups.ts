@@ -37,7 +37,7 @@ import { groupNameProblem, joinProblem, listedGroupsMax, notReady, stopping } fr
 import { OffsetService } from './offset-service.js';
 
 const tickMs = 250;
-/** If a tick is this late, this process was paused and could not receive heartbeats. */
+/** If a tick is this late, assume that this process was paused and could not receive heartbeats. */
 const lateMs = 750;
 const sweepEveryTicks = 240;
 

@@ -34,7 +34,7 @@ export class MemberSession {
   #dueMs: number;
   #releaseDueMs = Number.POSITIVE_INFINITY;
   /**
-   * When the member's time was last extended. The member may start new work until one session timeout after that. Each
+   * When the member's lease was last extended. The lease lets the member start new work for one session timeout. Each
    * extension is confirmed to the member with a push.
    */
   #grantedMs: number;
@@ -85,9 +85,9 @@ export class MemberSession {
     if (!this.#isDisconnected) this.#dueMs = nowMs + this.member.sessionTimeoutMs;
   }
 
-  /** Notes a heartbeat and extends the member's time. Confirms this to the member, unless it did so a moment ago. */
+  /** Notes a heartbeat and extends the member's lease. Sends at most one confirmation per half heartbeat interval. */
   heard(number: number, nowMs: number): void {
-    // The time of a member that is about to be removed must not be extended.
+    // Don't extend the lease of a member that is about to be removed.
     if (number <= this.#heard || this.isOutPending || this.#isDisconnected || this.isReleaseOverdue(nowMs)) return;
     this.#heard = number;
     this.#grantedMs = nowMs;
@@ -112,7 +112,7 @@ export class MemberSession {
     else if (this.#releaseDueMs === Number.POSITIVE_INFINITY) this.#releaseDueMs = nowMs + this.member.releaseTimeoutMs;
   }
 
-  /** Starts all timeouts again, because this process was paused. */
+  /** Resets all timeouts after this process was paused. */
   restartTimers(nowMs: number): void {
     this.#dueMs = nowMs + this.member.sessionTimeoutMs;
     this.#grantedMs = nowMs;
@@ -120,14 +120,14 @@ export class MemberSession {
     this.changed(nowMs);
   }
 
-  /** True if the release timeout is over. From then on, the member's time is not extended any more. */
+  /** True if the release timeout has expired. From then on, the member's lease is no longer extended. */
   isReleaseOverdue(nowMs: number): boolean {
     return nowMs >= this.#releaseDueMs;
   }
 
   /**
-   * Returns the reason to remove the member now, if there is one. After a release timeout, the member's time is no
-   * longer extended. But the member may start work until its time is over, so it is removed only then.
+   * Returns the reason to remove the member now, if there is one. After a release timeout, the member is removed only
+   * once its lease has expired too, because it may start new work until then.
    */
   overdue(nowMs: number): taskd.MemberOutReason | undefined {
     if (nowMs >= this.#dueMs) {

@@ -3,8 +3,8 @@
  * clients. Such a group is created by a commit without a member id, or by a reset of offsets. Clients are identified by
  * the id in their hello, as for quotas. Pure.
  *
- * The creators are known only until this process ends. Groups that existed before its start don't count for any client,
- * but `memberlessGroupsMax` still applies.
+ * Creators are tracked only in memory. Groups that existed before this process started don't count for any client, but
+ * `memberlessGroupsMax` still applies.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { memberlessGroupsPerClientMax, tooManyMemberless } from './group-rules.js';

@@ -111,7 +111,7 @@ export class OffsetService {
       groupNameProblem(request.group) ?? coordinator.refusal ?? memberlessProblem(coordinator, request.group, clientId);
     if (refusal !== undefined) throw refusal;
     const changes = await this.#changes(coordinator, request);
-    // Looking up offsets by time reads files. Meanwhile, the topic may have been deleted, and its offsets with it.
+    // Looking up offsets by time reads files. The topic may have been deleted meanwhile, so check again.
     for (const change of changes) {
       const problem = this.#problem(change);
       if (problem !== undefined) throw problem;

@@ -55,7 +55,7 @@ export class TargetPlanner {
     if (this.#planned.get(group) !== group.epoch) this.changed(group);
   }
 
-  /** Must be called when anything else has changed that the plan depends on. */
+  /** Must be called when any other input of the plan has changed. */
   changed(group: Group): void {
     this.#due.add(group);
     this.planSoon();

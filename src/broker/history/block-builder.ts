@@ -7,16 +7,16 @@ import { type BlockIndex, blockRunsMax, newIndex } from './block-index.js';
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
-/** A block is full when its entries have this size. */
+/** A block is full when its entries reach this size. */
 const entryBytesMax = 4 * 1024 * 1024;
 
 export function isDead(state: number): boolean {
   return state === taskd.RunState.DEAD || state === taskd.RunState.TIMED_OUT;
 }
 
-/** The runs that aren't in a file yet. Searches can already find them. */
+/** Collects runs in memory until they are written to a block file. They are searchable in the meantime. */
 export class BlockBuilder {
-  /** The block has all runs of the topic from this offset on. */
+  /** Offset in taskd.history at which the block begins. */
   readonly base: number;
   /** Offset after the last record that was read. */
   end: number;
@@ -24,11 +24,11 @@ export class BlockBuilder {
   untilMs = 0;
   storedMs = 0;
   readonly #index = newIndex([[], [], []]);
-  /** For the apps, the jobs and the workers: the index of each name. */
+  /** Three tables that map names to indexes: one each for apps, jobs and workers. */
   readonly #names = this.#index.names.map(
     (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
   );
-  /** By the index of the app's name. */
+  /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
   #entries: Buffer = Buffer.allocUnsafeSlow(512 * 1024);
@@ -48,7 +48,7 @@ export class BlockBuilder {
     return this.count === blockRunsMax || this.#bytes >= entryBytesMax;
   }
 
-  /** Adds a run. `entry` is the record at `offset`. `storedMs`: when it was appended. */
+  /** Adds a run. `entry` is the record at `offset`, and `storedMs` is its append time. */
   add(offset: number, entry: Entry, storedMs: number): void {
     const { value } = entry;
     const index = this.#index;
@@ -104,7 +104,7 @@ export class BlockBuilder {
   #append(value: Uint8Array): void {
     const end = this.#bytes + value.length;
     if (end > this.#entries.length) {
-      // Not in place, because a search may be reading the old memory.
+      // Copy to a new buffer instead of resizing, because a search may still be reading the old buffer.
       const larger = Buffer.allocUnsafeSlow(Math.max(end, 2 * this.#entries.length));
       larger.set(this.#entries.subarray(0, this.#bytes));
       this.#entries = larger;

@@ -1,5 +1,5 @@
 /**
- * A file with some thousand ended runs. It never changes; to remove some of its runs, a new file replaces it.
+ * An immutable file that holds a few thousand ended runs. Runs are removed by replacing the whole file.
  *
  * ```
  * entries     the values of the records in taskd.history, one after another
@@ -17,11 +17,11 @@ import { type BlockIndex, decodeIndex, encodeIndex } from './block-index.js';
 
 const magic = 0x544b_4831;
 const tailBytes = 12;
-/** Most heads are smaller, so that one read is enough. */
+/** Size of the first read from the end of the file. Most heads fit, so no second read is needed. */
 const headBytesUsual = 16 * 1024;
 const namePattern = /^(\d{16})-(\d{16})-(\d+)\.runs$/;
 
-/** For each shard: the position of its last run that the history has. */
+/** The position of each shard's latest run in the history. */
 export type Ends = readonly (readonly [shard: number, cause: number, run: number])[];
 
 export interface BlockHead extends BlockRange {
@@ -29,7 +29,7 @@ export interface BlockHead extends BlockRange {
   readonly indexBytes: number;
   readonly signatureBytes: number;
   readonly indexCrc: number;
-  /** The first and the last end of a run. */
+  /** The earliest and latest end times of the block's runs. */
   readonly fromMs: number;
   readonly untilMs: number;
   /** When the newest run was added to the history. Retention counts from then on. */
@@ -64,19 +64,21 @@ export function encodeBlock(
   return { head, bytes: Buffer.concat([entries, indexed, json, tail]) };
 }
 
-/** A block has the runs of taskd.history from offset `base` to `end`, without those that have expired. */
+/** A block holds the unexpired runs of taskd.history from offset `base` up to but excluding `end`. */
 export interface BlockRange {
   readonly base: number;
   readonly end: number;
   readonly count: number;
 }
 
-/** Each file has its own name: one that replaces others has more offsets, or fewer runs. */
+/**
+ * Returns a block's file name. A replacement always gets a new name, because it spans more offsets or has fewer runs.
+ */
 export function blockName({ base, end, count }: BlockRange): string {
   return `${String(base).padStart(16, '0')}-${String(end).padStart(16, '0')}-${count}.runs`;
 }
 
-/** Reads the name of a block's file. Returns undefined for other names. */
+/** Parses the name of a block's file. Returns undefined for other names. */
 export function parseBlockName(name: string): BlockRange | undefined {
   const match = namePattern.exec(name);
   return match === null ? undefined : { base: Number(match[1]), end: Number(match[2]), count: Number(match[3]) };
@@ -89,7 +91,7 @@ async function readAt(handle: FileHandle, position: number, length: number): Pro
   return bytes;
 }
 
-/** The entries of a block, while a search reads them. */
+/** An open handle for reading the entries of a block. */
 export interface EntryReader {
   /** Returns the bytes between two positions of the index. */
   read(from: number, to: number): Promise<Buffer>;
@@ -115,7 +117,7 @@ export class BlockFile {
       const start = Math.max(0, size - headBytesUsual);
       const end = await readAt(handle, start, size - start);
       const tail = end.subarray(Math.max(0, end.length - tailBytes));
-      if (tail.length < tailBytes || readU32(tail, 8) !== magic) throw new Error('it has no valid end');
+      if (tail.length < tailBytes || readU32(tail, 8) !== magic) throw new Error('its footer is missing or damaged');
       const length = readU32(tail, 0);
       const headAt = size - tailBytes - length;
       if (headAt < 0) throw new Error('its head is damaged');

@@ -1,6 +1,6 @@
 /**
- * The index of a block: what a search must know of each run to find out whether it matches. All columns are sorted like
- * the runs, oldest first. On disk, numbers are little-endian.
+ * The index of a block: the fields of each run that searches filter on. All columns are in the same order as the runs,
+ * oldest first. On disk, numbers are little-endian.
  *
  * ```
  * f64 × runs         offset of the run in taskd.history
@@ -14,7 +14,7 @@
  */
 import { signatureBytesMax } from './run-text.js';
 
-/** Runs in a block. */
+/** Maximum number of runs in a block. */
 export const blockRunsMax = 4_096;
 
 type Names = readonly [apps: readonly string[], jobs: readonly string[], workers: readonly string[]];
@@ -24,7 +24,7 @@ export interface BlockIndex {
   readonly offsets: Float64Array;
   readonly endedMs: Float64Array;
   readonly positions: Uint32Array;
-  /** Indexes of names: of the apps, the jobs and the workers. */
+  /** Each run's app, job and worker, as indexes into `names`. */
   readonly apps: Uint16Array;
   readonly jobs: Uint16Array;
   readonly workers: Uint16Array;
@@ -71,7 +71,9 @@ export function encodeIndex(index: BlockIndex): Buffer {
   return Buffer.concat([fixed, signatures, Buffer.from(JSON.stringify(names))]);
 }
 
-/** `bytes` must begin at the start of its memory, because the columns are views of it. */
+/**
+ * `bytes` must begin at the start of its ArrayBuffer, because the columns are typed-array views and must be aligned.
+ */
 export function decodeIndex(bytes: Buffer, count: number, signatureBytes: number): BlockIndex {
   const signaturesAt = columnBytes(count);
   const namesAt = signaturesAt + Math.ceil(count / 64) * signatureBytes;

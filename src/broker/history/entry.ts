@@ -4,8 +4,8 @@ const reader = new FieldReader();
 const view = range();
 
 /**
- * The fields of an encoded `EndedRun` that the index needs. One object is reused for many runs, because decoding each
- * of them would take longer than scheduling it.
+ * The fields of an encoded `EndedRun` that the index needs. One object is reused for many runs, because fully decoding
+ * a run would take longer than scheduling it.
  */
 export class Entry {
   value: Uint8Array = new Uint8Array(0);
@@ -14,7 +14,7 @@ export class Entry {
   run = 0;
   state = 0;
   endedMs = 0;
-  /** -1: the run is no replay. */
+  /** The run that this run replays, or -1 if it is not a replay. */
   replayOf = -1;
   readonly app: Range = range();
   readonly job: Range = range();

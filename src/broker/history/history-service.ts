@@ -8,13 +8,13 @@ import type { HistoryStore } from './history-store.js';
 import { foldCase, runBits, textBits } from './run-text.js';
 import { type HistoryQuery, searchBlocks } from './search.js';
 
-/** Longer texts are refused. */
+/** Maximum length of a search text. */
 const textLengthMax = 256;
 const searchesMax = 16;
 
 const retryMs = 10_000;
 
-/** Answers searches in the history. */
+/** Serves history search requests. */
 export class HistoryService {
   readonly #clock: Clock;
   readonly #open: () => Promise<HistoryStore> | undefined;
@@ -34,7 +34,7 @@ export class HistoryService {
     this.#opened().catch(() => this.#clock.timer(retryMs, () => this.start()));
   }
 
-  /** For each shard, the last run that the history has. */
+  /** Returns each shard's latest run in the history. */
   async ends(): Promise<taskd.HistoryEnd[]> {
     return (await this.#opened())?.ends ?? [];
   }
@@ -43,7 +43,7 @@ export class HistoryService {
     const query = queryOf(request, call);
     if (this.#searches >= searchesMax) {
       const options = { retry: Retry.AFTER, retryAfterMs: 100 };
-      throw new TaskdError(ErrorCode.BUSY, `${searchesMax} searches in the history are running already`, options);
+      throw new TaskdError(ErrorCode.BUSY, `${searchesMax} history searches are already running`, options);
     }
     this.#searches++;
     this.#search(query)
@@ -72,9 +72,9 @@ export class HistoryService {
   }
 
   #opened(): Promise<HistoryStore | undefined> {
-    // Otherwise a late request would open the history again, and nothing would close it.
+    // Refuse requests after `stop`. They would reopen the store, and nothing would close it.
     if (this.#isStopped)
-      return Promise.reject(new TaskdError(ErrorCode.DRAINING, 'this broker stops: ask another one'));
+      return Promise.reject(new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one'));
     if (this.#store === undefined) {
       this.#store = this.#open();
       this.#store?.catch(() => {

@@ -1,7 +1,7 @@
 /**
- * The history of ended runs on disk. Schedulers write it to the topic taskd.history. The broker copies each run from
- * there into a block. A full block becomes a file, which never changes. A start reads only the heads of the files, and
- * the runs in the topic that are in no file yet.
+ * The history of ended runs on disk. Schedulers write ended runs to the topic taskd.history. The broker copies each run
+ * from there into a block. A full block becomes a file, which never changes. At startup, the store reads only the heads
+ * of the files, plus any runs in the topic that are not in a file yet.
  *
  * ```
  * taskd.history ──▶ open block ──full──▶ full blocks ──written──▶ files ──expired──▶ removed
@@ -26,7 +26,7 @@ import type { SearchedBlock } from './search.js';
 export interface HistoryOptions {
   /** How long to keep runs. */
   readonly retentionMs: number;
-  /** How much to keep of each app. */
+  /** How many bytes to keep per app. */
   readonly retentionBytes: number;
 }
 
@@ -36,7 +36,7 @@ export const historyDefaults: HistoryOptions = {
 };
 
 const indexBytesMax = 64 * 1024 * 1024;
-/** Full blocks that wait for the disk. If there are more, stop reading the topic. */
+/** Stop reading the topic when more than this many full blocks are waiting to be written. */
 const fullBlocksMax = 4;
 const retryMs = 5_000;
 const retentionRoundMs = 600_000;
@@ -52,7 +52,7 @@ export class HistoryStore {
   readonly #log: TaskLog;
   readonly #retention: HistoryRetention;
   readonly #indexes = new IndexCache(indexBytesMax);
-  /** The oldest first. */
+  /** Block files, oldest first. */
   #files: BlockFile[] = [];
   #full: FullBlock[] = [];
   #open = new BlockBuilder(0);
@@ -76,7 +76,7 @@ export class HistoryStore {
     });
   }
 
-  /** `log`: the topic taskd.history. Resolves when all runs in it can be found. */
+  /** Opens the store. `log` is the topic taskd.history. Resolves once all of its runs are searchable. */
   static async open(runtime: Runtime, folder: string, log: TaskLog, options: HistoryOptions): Promise<HistoryStore> {
     const store = new HistoryStore(runtime, folder, log, options);
     await store.#openFiles();
@@ -88,12 +88,12 @@ export class HistoryStore {
     return store;
   }
 
-  /** For each shard, the last run that the history has. */
+  /** Each shard's latest run in the history. */
   get ends(): taskd.HistoryEnd[] {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
-  /** The newest first. */
+  /** Returns all blocks, newest first. */
   blocks(): SearchedBlock[] {
     const files = this.#files.map((file) => ({
       ...{ base: file.head.base, end: file.head.end, fromMs: file.head.fromMs, untilMs: file.head.untilMs },
@@ -103,7 +103,7 @@ export class HistoryStore {
     return [...files, ...this.#full.map(({ builder }) => builder), this.#open].reverse();
   }
 
-  /** A block from `blocks` could not be read. Returns true if it was replaced meanwhile, because runs have expired. */
+  /** Handles a failed read of a block. Returns true if retention has replaced or removed its file in the meantime. */
   failed({ base }: SearchedBlock, error: unknown): boolean {
     const file = this.#files.find((each) => each.head.base === base);
     const isGone = error instanceof FileError && error.code === 'ENOENT';
@@ -134,7 +134,7 @@ export class HistoryStore {
     let end = 0;
     for (const range of ranges) {
       const path = `${this.#folder}/${blockName(range)}`;
-      // After a crash, a file may still be there although another one has replaced it.
+      // Delete files that were already replaced, but left behind by a crash.
       if (range.end <= end) await files.remove(path);
       else await this.#openFile(path);
       end = Math.max(end, range.end);
@@ -157,7 +157,7 @@ export class HistoryStore {
     this.#subscription = this.#log.read(this.#open.end, {
       batch: (batch) => this.#batch(batch),
       caughtUp: () => this.#caughtUp(),
-      // The topic is damaged. The runs in files can still be found.
+      // The topic is damaged. Finish opening anyway, so that the runs in files are searchable.
       trouble: () => this.#caughtUp(),
       lost: (logStart, error) => this.#lost(logStart, error),
     });
@@ -186,7 +186,7 @@ export class HistoryStore {
     const { shard, cause, run } = entry;
     const last = this.#ends.get(shard);
     if (last === undefined) this.#ends.set(shard, { cause, run });
-    // Two schedulers have written the same run.
+    // Skip duplicates, which occur when two schedulers write the same run.
     else if (cause < last.cause || (cause === last.cause && run <= last.run)) return;
     else {
       last.cause = cause;
@@ -216,7 +216,7 @@ export class HistoryStore {
         this.#files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
       } catch (error) {
-        // The runs are still in the topic, where the next start finds them.
+        // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;
         this.#runtime.logger.warn({ path, error: String(error) }, 'ended runs could not be written: trying again');
         await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
@@ -250,4 +250,4 @@ export class HistoryStore {
   }
 }
 
-const damage = 'a file of the history is damaged: its runs can not be found';
+const damage = 'a file of the history is damaged: searches will miss its runs';

@@ -1,10 +1,10 @@
 import type { BlockFile } from './block-file.js';
 import type { BlockIndex } from './block-index.js';
 
-/** Keeps the indexes that were used last in memory. A million runs need about 40 MiB. */
+/** An LRU cache of block indexes. A million runs need about 40 MiB. */
 export class IndexCache {
   readonly #bytesMax: number;
-  /** The index that was used last is at the end. */
+  /** Ordered from least to most recently used. */
   readonly #indexes = new Map<BlockFile, Promise<BlockIndex>>();
   #bytes = 0;
 

@@ -1,7 +1,7 @@
 /**
- * Removes old runs from the history, and the oldest runs of apps that have too many. Dead letters are kept while they
- * can be replayed. A file is replaced only if at least half of it can go, so some runs stay longer. The dead letters that
- * remain of several files are put into one.
+ * Removes expired runs from the history, and the oldest runs of apps that exceed their size limit. Dead letters are
+ * kept while they can be replayed. A file is rewritten only if at least half of it can be removed, so some runs stay
+ * longer. Dead letters left over from adjacent files are merged into one file.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -10,13 +10,13 @@ import { BlockBuilder, isDead } from './block-builder.js';
 import { BlockFile, blockName } from './block-file.js';
 import { Entry } from './entry.js';
 
-/** Each shard lists this many dead letters. Older ones can't be replayed. */
+/** Each shard lists at most this many dead letters. Older ones can't be replayed. */
 const shardDeadMax = 100_000;
-/** Dead letters of several files that are put into one. */
+/** Adjacent files are merged only if the result holds at most this many runs. */
 const joinedMax = 1_024;
 
 export interface RetentionLimits {
-  /** For each app. */
+  /** Size limit per app. */
   readonly bytesMax: number;
   /** True if runs that were stored at `storedMs` have expired. */
   isOld(storedMs: number): boolean;
@@ -30,14 +30,14 @@ interface Shrinking {
   readonly keptMax: number;
 }
 
-/** Replaces adjacent files by one, or removes them if it is undefined. */
+/** Replaces the adjacent files `old` with `fresh`, or just removes them if `fresh` is undefined. */
 export type ReplaceBlocks = (old: readonly BlockFile[], fresh: BlockFile | undefined) => void;
 
 export class HistoryRetention {
   readonly #files: Files;
   readonly #folder: string;
   readonly #limits: RetentionLimits;
-  /** Files from which nothing could be removed, and how many replays were known then. */
+  /** Files with nothing left to remove, each mapped to the number of replays known when it was checked. */
   readonly #complete = new WeakMap<BlockFile, number>();
 
   constructor(files: Files, folder: string, limits: RetentionLimits) {
@@ -46,7 +46,10 @@ export class HistoryRetention {
     this.#limits = limits;
   }
 
-  /** `blocks`: all files, the oldest first. The newest one always stays, because it says how far the history reaches. */
+  /**
+   * Applies retention to `blocks`, which must list all files, oldest first. The newest file is always kept, because it
+   * records where the history ends.
+   */
   async apply(blocks: readonly BlockFile[], replace: ReplaceBlocks): Promise<void> {
     const replayed = new Set<string>();
     for (const { head } of blocks) for (const id of head.replays) replayed.add(id);
@@ -59,7 +62,7 @@ export class HistoryRetention {
     }
   }
 
-  /** Returns the files that shrink, the newest first. Those in one group are adjacent, and become one file. */
+  /** Groups the files that can shrink, newest group first. Each group's files are adjacent and are merged into one. */
   #groups(blocks: readonly BlockFile[], replayed: ReadonlySet<string>): Shrinking[][] {
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
@@ -96,8 +99,8 @@ export class HistoryRetention {
   }
 
   /**
-   * Returns a file with the runs that are kept of a group: the same file if these are all, or undefined if there are
-   * none.
+   * Writes the group's surviving runs to a new file and returns it. Returns the existing file if nothing would change,
+   * and undefined if no run survives.
    */
   async #rewrite(group: readonly Shrinking[]): Promise<BlockFile | undefined> {
     const [first, last] = [group[0]!.block, group.at(-1)!.block];
@@ -112,7 +115,7 @@ export class HistoryRetention {
     return new BlockFile(this.#files, path, head);
   }
 
-  /** If a crash comes before all old files are removed, the next start removes them. */
+  /** Swaps in `fresh` and deletes the old files. After a crash, leftover files are deleted at the next start. */
   async #replace(group: readonly Shrinking[], fresh: BlockFile | undefined, replace: ReplaceBlocks): Promise<void> {
     const old = group.map(({ block }) => block);
     replace(old, fresh);

@@ -1,21 +1,22 @@
 /**
- * The text of a run, in which searches look, and its signature. The signature says quickly that a text can't be in any
- * run of a group: each sequence of three bytes sets one bit, and a text that is in a run has only bits that the run has.
+ * The searchable text of a run, and the signatures that let a search skip whole groups of runs. A signature is a Bloom
+ * filter in which each trigram (three consecutive bytes) sets one bit. A group can contain the search text only if all
+ * of that text's bits are set.
  *
- * Signatures have 32,768 bits at first. If a group needs fewer, its signature is folded: the second half is added to the
- * first. So a bit of the long signature is found in the short one by its lowest digits.
+ * Signatures start with 32,768 bits. Sparse signatures are folded by ORing the second half into the first. A bit's
+ * index in a folded signature is its original index modulo the new length.
  */
 import { historyTextBytesMax } from '../../base/history-limits.js';
 import type { Range } from '../../wire/fields.js';
 import type { Entry } from './entry.js';
 
-/** Runs that share a signature. */
+/** Number of runs that share a signature. */
 export const groupRuns = 64;
 export const signatureBytesMax: number = 4_096;
 const signatureBytesMin = 128;
-/** Fold signatures while less than this part of their bits is set afterwards. */
+/** Keep folding as long as at most this fraction of the result's bits is set. */
 const fillMax = 0.2;
-/** Bits for the run's id as a whole, by which a single run is found. */
+/** Number of bits set for a run's full id, for lookups by id. */
 const idBits = 8;
 
 const lineBreak = 0x0a;
@@ -23,10 +24,10 @@ const zero = 0x30;
 const colon = 0x3a;
 const scratch = Buffer.allocUnsafeSlow(8 * historyTextBytesMax);
 
-/** Each byte, with the letters A to Z replaced by small ones. */
+/** Lookup table that converts ASCII letters to lower case. */
 const small = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 32 : byte));
 
-/** Returns the text of a run, with small letters. It is only valid until the next call. */
+/** Returns the text of a run in lower case. The result is only valid until the next call. */
 export function textOf(entry: Entry): Buffer {
   return scratch.subarray(0, writeText(entry));
 }
@@ -63,17 +64,17 @@ function writeLine(at: number, value: Uint8Array, { start, end }: Range): number
   return at + length + 1;
 }
 
-/** Replaces the letters A to Z by small ones. */
+/** Converts ASCII letters to lower case, in place. */
 export function foldCase(text: Buffer): Buffer {
   for (let i = 0; i < text.length; i++) text[i] = small[text[i]!]!;
   return text;
 }
 
 const bitOf = (bytes: number): number => Math.imul(bytes, 0x9e37_79b1) >>> 17;
-/** The bit of the three bytes from `at` on. */
+/** The signature bit for the trigram that starts at `at`. */
 const bitAt = (text: Uint8Array, at: number): number => bitOf((text[at]! << 16) | (text[at + 1]! << 8) | text[at + 2]!);
 
-/** The bits that a run must have if its text contains `text`. None if the text is shorter than three bytes. */
+/** Returns the signature bits for the trigrams of `text`. Empty if `text` is shorter than three bytes. */
 export function textBits(text: Uint8Array): readonly number[] {
   const bits = new Set<number>();
   for (let i = 0; i + 2 < text.length; i++) bits.add(bitAt(text, i));
@@ -82,7 +83,7 @@ export function textBits(text: Uint8Array): readonly number[] {
 
 const bitsOfId = new Uint16Array(idBits);
 
-/** The bits of a run's id as a whole. They are only valid until the next call. */
+/** Returns the signature bits for a run's full id. The result is only valid until the next call. */
 export function runBits(shard: number, run: number): Uint16Array {
   let hash = Math.imul(shard + 1, 0x85eb_ca6b) ^ Math.imul(run, 0xc2b2_ae35) ^ Math.floor(run / 2 ** 32);
   for (let i = 0; i < idBits; i++) {
@@ -92,7 +93,7 @@ export function runBits(shard: number, run: number): Uint16Array {
   return bitsOfId;
 }
 
-/** Adds a run to the signature at `at`, which has `signatureBytesMax`. */
+/** Adds a run to the signature at `at`, which is `signatureBytesMax` bytes long. */
 export function sign(signatures: Uint8Array, at: number, entry: Entry): void {
   const length = writeText(entry);
   for (let i = 0; i + 2 < length; i++) setBit(signatures, at, bitAt(scratch, i));
@@ -104,13 +105,13 @@ function setBit(signatures: Uint8Array, at: number, bit: number): void {
   signatures[at + (bit >>> 3)]! |= 1 << (bit & 7);
 }
 
-/** True if the signature at `at`, which has `size` bytes, has all `bits`. */
+/** True if all `bits` are set in the `size`-byte signature at `at`. */
 export function hasBits(signatures: Uint8Array, at: number, size: number, bits: readonly number[]): boolean {
   for (const bit of bits) if ((signatures[at + ((bit >>> 3) & (size - 1))]! & (1 << (bit & 7))) === 0) return false;
   return true;
 }
 
-/** Folds `groups` signatures of `signatureBytesMax`, all to the same size. */
+/** Folds `groups` signatures of `signatureBytesMax` bytes each, all to the same size. */
 export function foldSignatures(signatures: Uint8Array, groups: number): { bytes: Uint8Array; size: number } {
   let size = signatureBytesMax;
   let words = new Int32Array(signatures.buffer, signatures.byteOffset, (groups * size) / 4);
@@ -131,7 +132,7 @@ export function foldSignatures(signatures: Uint8Array, groups: number): { bytes:
   return { bytes: new Uint8Array(words.buffer, words.byteOffset, words.byteLength), size };
 }
 
-/** Adds up the bits of each pair, then those of each half byte, then all. */
+/** Counts the set bits in a 32-bit word (popcount). */
 function countBits(word: number): number {
   const pairs = (word - ((word >>> 1) & 0x5555_5555)) | 0;
   const halves = (pairs & 0x3333_3333) + ((pairs >>> 2) & 0x3333_3333);

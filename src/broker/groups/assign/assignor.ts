@@ -1,5 +1,5 @@
 /**
- * An assignor decides which member gets which partition. It is pure: the same question always has the same answer. A
+ * An assignor decides which member gets which partition. It is pure: the same input always gives the same result. A
  * custom assignor is passed to the constructor of `Groups`. Members request an assignor by its name.
  */
 export interface Assignor {

@@ -1,6 +1,6 @@
 import type { Assignor, AssignQuestion } from './assignor.js';
 
-/** Move partitions only if the busiest member is above the mean by more than this share. */
+/** Move partitions only if the busiest member's load exceeds the mean by more than this fraction. */
 const tolerance = 0.1;
 /** Minimum weight of a partition, as a share of the mean load, so that idle partitions are spread too. */
 const idleShare = 0.25;

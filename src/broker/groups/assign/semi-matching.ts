@@ -71,9 +71,8 @@ class Matching {
     for (let isBetter = true; isBetter; ) {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
-      // Marks members from which no cost-reducing path leads away, so that no search needs to begin there. A failed
-      // search marks the member where it began, and all members that it reached, except members with more partitions
-      // than the first one.
+      // Marks members at which no cost-reducing path starts, so that they can be skipped. A failed search marks its
+      // starting member, and every visited member with the same number of partitions or fewer.
       const isDone = new Uint8Array(members.length);
       // Follow at most one path per member in each round, beginning with the member that has most partitions.
       // Otherwise, a member could give away too many partitions and then need some back.

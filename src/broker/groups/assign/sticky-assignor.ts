@@ -18,8 +18,9 @@ export class StickyAssignor implements Assignor {
 }
 
 /**
- * For members that all subscribe to the same topics. If the partitions can't be divided evenly, some members get one
- * more. These are the members that already have the most partitions, because this needs the fewest moves.
+ * Handles the case where all members subscribe to the same topics. If the partitions can't be divided evenly, some
+ * members get one more. These are the members that already have the most partitions, because this needs the fewest
+ * moves.
  */
 function assignEvenly({ members, partitionCount, former, holder, result }: AssignQuestion): void {
   const owned: number[][] = members.map(() => []);

@@ -16,14 +16,15 @@ export function offsetBytes(metadata: string): number {
 }
 
 /**
- * Returns the replayed state of a group in pieces, for `Group.restore`. Members come before the seats that name them.
+ * Returns the replayed state of a group in pieces, for `Group.restore`. Members come before the seats that refer to
+ * them.
  */
 export function piecesOf(group: Group): Piece[] {
   const { name, assignor, epoch, idleSince, idleSinceMs } = group;
   const head = { group: name, assignor, epoch, idleSince, idleSinceMs };
   const former = [...group.former()].map(([instanceId, memberIds]) => ({ instanceId, memberIds }));
   const pieces: Piece[] = [{ ...head, former }];
-  // One piece per member, because a member may name many topics.
+  // One piece per member, because a member may subscribe to many topics.
   for (const member of group.members.values()) pieces.push({ ...head, members: [memberState(member)] });
   const seats = seatsOf(group);
   for (let at = 0; at < seats.length; at += seatsPerPiece) {

@@ -37,11 +37,11 @@ export class GroupShard implements Shard<GroupVerdict> {
   readonly groups: Map<string, Group> = new Map<string, Group>();
   /** Called after each batch. */
   onReplayed: () => void = () => {};
-  /** Called each time when replay has reached the end of the log. */
+  /** Called whenever replay has reached the end of the log. */
   onCaughtUp: () => void = () => {};
   onLost: (logStart: number) => void = () => {};
   onTrouble: (error: TaskdError) => void = () => {};
-  /** Groups that were named by replayed records. The coordinator clears this set. */
+  /** Groups affected by replayed records. The coordinator clears this set. */
   readonly touched: Set<Group> = new Set<Group>();
   /** Approximate bytes of the records since all groups were last written as pieces. */
   bytes = 0;
@@ -51,7 +51,10 @@ export class GroupShard implements Shard<GroupVerdict> {
   base: number | undefined;
   /** Offset of the last record that is not a piece. */
   #last: number | undefined;
-  /** The series of pieces that is being read. `isRestoring`: the log begins with it, so it restores the groups. */
+  /**
+   * The series of pieces that is being read. If the log begins with it, `isRestoring` is true and the groups are
+   * restored from it.
+   */
   #series: { readonly first: number; next: number; bytes: number; readonly isRestoring: boolean } | undefined;
 
   replay(record: StoredRecord, batch: CommittedBatch): GroupVerdict {

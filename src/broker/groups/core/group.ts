@@ -21,7 +21,7 @@ import { Member } from './member.js';
 import { partitionKeysOf } from './topic-partitions.js';
 
 /**
- * When a process takes over an instance id, the process before it gets MEMBER_FENCED. The group remembers at most this
+ * When a process takes over an instance id, the previous process gets MEMBER_FENCED. The group remembers at most this
  * many earlier processes for each instance id.
  */
 const formerMax = 8;
@@ -62,7 +62,7 @@ export interface GroupChanges {
 
 export class Group {
   readonly name: string;
-  /** The assignor that the members use; empty if the group never had any. */
+  /** The assignor that the members use; empty if the group has never had members. */
   assignor = '';
   readonly members: Map<string, Member> = new Map<string, Member>();
   readonly offsets: Map<number, StoredOffset> = new Map<number, StoredOffset>();
@@ -106,8 +106,8 @@ export class Group {
   }
 
   /**
-   * True if the member may commit an offset of the partition. For this, it must own the partition now, and must have
-   * owned it at `memberEpoch`.
+   * True if the member may commit an offset of the partition. It must own the partition now, and must have owned it at
+   * `memberEpoch`.
    */
   mayCommit(member: Member, memberEpoch: number, key: number): boolean {
     const seat = this.#seats.get(key);
@@ -242,9 +242,7 @@ export class Group {
     return this.#former;
   }
 
-  /**
-   * Restores the part of the group that is in one piece of `piecesOf`. The pieces of a group must be restored in order.
-   */
+  /** Restores one piece produced by `piecesOf`. The pieces of a group must be restored in order. */
   restore(piece: taskd.GroupPiece): void {
     this.assignor = piece.assignor;
     this.epoch = piece.epoch;
@@ -392,7 +390,7 @@ export class Group {
     this.#changed(member, epoch);
   }
 
-  /** The partition was being revoked, but its owner is the target again. */
+  /** Cancels the revocation of a partition, because its owner is the target again. */
   #keep(key: number, seat: Seat, owner: Member, epoch: number): void {
     seat.revokedEpoch = 0;
     owner.revoking.delete(key);

@@ -8,7 +8,7 @@ export class Member {
   readonly instanceId: string;
   clientId = '';
   host = '';
-  /** Names of the topics that it subscribes to, in ascending order, without duplicates. */
+  /** Names of the topics that the member subscribes to, in ascending order, without duplicates. */
   topics: readonly string[] = [];
   sessionTimeoutMs = 0;
   releaseTimeoutMs = 0;
@@ -16,11 +16,11 @@ export class Member {
   epoch = 0;
   /** Epoch of its latest join. */
   joinEpoch = 0;
-  /** Partitions that it may consume. */
+  /** Partitions that the member may consume. */
   readonly assigned: Set<number> = new Set<number>();
-  /** Partitions that it still owns, but must release. */
+  /** Partitions that the member still owns, but must release. */
   readonly revoking: Set<number> = new Set<number>();
-  /** Partitions that it should own according to the latest plan. */
+  /** Partitions that the member should own according to the latest plan. */
   readonly target: Set<number> = new Set<number>();
 
   constructor(group: string, memberId: string, instanceId: string) {
@@ -37,19 +37,19 @@ export class Member {
     return this.instanceId === '' ? this.memberId : this.instanceId;
   }
 
-  /** Partitions that it gets once other members have released them. */
+  /** Partitions that the member gets once other members have released them. */
   standby(): number[] {
     const keys: number[] = [];
     for (const key of this.target) if (!this.assigned.has(key)) keys.push(key);
     return keys;
   }
 
-  /** True if it owns the partition, even if it must release it. */
+  /** True if the member owns the partition, even while it is being revoked. */
   owns(key: number): boolean {
     return this.assigned.has(key) || this.revoking.has(key);
   }
 
-  /** Stores what the member says about itself. Returns true if its topics have changed. */
+  /** Stores the settings from the member's join record. Returns true if its topics have changed. */
   describe(fields: taskd.MemberJoined): boolean {
     const topics = [...new Set(fields.topics)].sort();
     const isOther = topics.length !== this.topics.length || topics.some((topic, i) => topic !== this.topics[i]);

@@ -12,7 +12,7 @@ export function partitionKeysOf(list: readonly taskd.TopicPartitions.$Properties
   return keys;
 }
 
-/** Returns the partitions with these keys, in the form for a message: by topic, in ascending order. */
+/** Converts partition keys to their wire form: grouped by topic, in ascending order. */
 export function topicPartitionsOf(keys: Iterable<number>): taskd.TopicPartitions.$Properties[] {
   const sorted = [...keys].sort((a, b) => a - b);
   const list: { topicId: number; partitions: number[] }[] = [];
