@@ -4,11 +4,11 @@ import type { Peer } from '../rpc/service.js';
 const viewBytesMin = 32 * 1024;
 
 /**
- * Limits how much memory of the logs is queued for sending. A log keeps its newest batches in large buffers, called
- * slabs, and answers use these without a copy. So a client that stops reading keeps slabs in memory that the log no
- * longer needs. Above the limit, fetches are served from files instead.
+ * Limits how much log memory is queued for sending. A log keeps its newest batches in large buffers, called
+ * slabs, and responses reference the slabs without copying. So a client that stops reading keeps slabs in memory that
+ * the log no longer needs. Above the limit, fetches are served from files instead.
  *
- * There is no notification when bytes have been sent. So when the limit seems to be reached, the count of each peer is
+ * There is no notification when bytes have been sent. So when the limit seems to be reached, each peer's byte count is
  * lowered to the number of bytes that are still queued for it.
  */
 export class LentBytes {

@@ -3,10 +3,10 @@ import type { LogStore } from '../log/log-store.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Partitions } from './partitions.js';
 
-/** Pause between two rounds. Expired records may stay this much longer. */
+/** Pause between two rounds. Records may outlive their retention by this long. */
 const roundMs = 10_000;
 
-/** Regularly applies the retention of all partitions, and completes interrupted trims. */
+/** Periodically enforces retention on all partitions, and completes interrupted trims. */
 export class Maintenance {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -30,7 +30,7 @@ export class Maintenance {
     });
   }
 
-  /** Starts no further round. Resolves when the current one has ended. */
+  /** Stops scheduling rounds. Resolves when the current round has finished. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();

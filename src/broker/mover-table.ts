@@ -1,9 +1,9 @@
 /**
- * Recognises repeated batches of the movers that write into one partition. Pure: its only input is batch headers.
+ * Detects duplicate batches from the movers that write into one partition. Pure: its only input is batch headers.
  *
- * A mover copies records from one partition, its source, to other partitions. Its sequences are offsets of the source.
- * So there are gaps between them, and a batch may have more or fewer records than sequences. To recognise a repeat, one
- * number per mover is enough: L, the last sequence of its latest batch in this partition.
+ * A mover copies records from one partition, its source, to other partitions. It uses source offsets as sequence
+ * numbers, so the numbers have gaps, and a batch's record count may differ from the length of its sequence range. To
+ * detect a duplicate, one number per mover is enough: L, the last sequence of its latest batch in this partition.
  *
  * | a batch from first to last | verdict                                                                       |
  * |----------------------------|-------------------------------------------------------------------------------|
@@ -17,10 +17,13 @@ import { assert } from '../base/errors.js';
 import { moverProducerIdMin } from '../base/limits.js';
 import { partitionKey } from '../base/partition-key.js';
 
-/** The highest number of a cursor. A source may have several cursors, which write independently of one another. */
+/** The highest cursor number. A source may have several cursors, which write independently of one another. */
 const cursorsMax = 15;
 
-/** The producer id of a mover: cursor · 2^48 + topic id · 2^16 + partition. Topic and partition are its source. */
+/**
+ * The producer id of a mover: cursor · 2^48 + topic id · 2^16 + partition. The topic and partition identify the mover's
+ * source.
+ */
 export function moverProducerId(cursor: number, topicId: number, partition: number): number {
   assert(cursor >= 1 && cursor <= cursorsMax, `a mover's cursor is 1 to ${cursorsMax}, not ${cursor}`);
   return cursor * moverProducerIdMin + partitionKey(topicId, partition);

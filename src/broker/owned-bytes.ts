@@ -1,7 +1,7 @@
 import type { Peer } from '../rpc/service.js';
 
 interface Account {
-  /** Bytes reserved for running reads. */
+  /** Bytes reserved for reads in flight. */
   reading: number;
   /** Bytes that were read for the peer and may still be queued for sending. */
   given: number;
@@ -11,7 +11,7 @@ interface Account {
  * Limits the memory for data that is read from disk for one answer and kept until it is sent. Without limits, peers
  * that send requests but read no answers could fill the memory.
  *
- * There is no notification when bytes have been sent. So when a limit seems to be reached, the count of each peer is
+ * There is no notification when bytes have been sent. So when a limit seems to be reached, each peer's byte count is
  * lowered to the number of bytes that are still queued for it.
  */
 export class OwnedBytes {
@@ -21,7 +21,8 @@ export class OwnedBytes {
   #bytes = 0;
 
   /**
-   * `bytesMax` is the limit for all peers together. No further read begins for a peer that has `peerBytesMax` or more.
+   * `bytesMax` is the limit for all peers together. A peer that already holds `peerBytesMax` bytes or more can't start
+   * another read.
    */
   constructor(bytesMax: number, peerBytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -50,7 +51,7 @@ export class OwnedBytes {
     return true;
   }
 
-  /** Ends a read for which `reserved` bytes were reserved. `given` bytes go to the peer. */
+  /** Ends a read: releases the `reserved` bytes and charges the peer for the `given` bytes sent to it. */
   end(peer: Peer, reserved: number, given: number): void {
     const account = this.#accounts.get(peer);
     if (account === undefined) return; // The peer has disconnected, and its account is gone.

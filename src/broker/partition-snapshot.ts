@@ -30,7 +30,8 @@ export interface PartitionSnapshot {
   readonly trimOffset: number;
   readonly logTimeMs: number;
   /**
-   * Number of control records directly below the end of the snapshot. 0 if there are none, or if the number is unknown.
+   * Number of control records immediately before the snapshot's end offset. 0 if there are none, or if the number is
+   * unknown.
    */
   readonly controlTail: number;
   readonly producers: ReadonlyMap<number, ProducerState>;
@@ -73,7 +74,7 @@ export function encodePartitionSnapshot(snapshot: PartitionSnapshot): Uint8Array
 }
 
 /**
- * Returns undefined if `bytes` is not a snapshot of this version, or has values that are impossible at `end`. Never
+ * Returns undefined if `bytes` is not a snapshot of this version, or is inconsistent with the end offset `end`. Never
  * throws.
  */
 export function decodePartitionSnapshot(bytes: Uint8Array, end: number): PartitionSnapshot | undefined {

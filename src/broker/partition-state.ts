@@ -3,9 +3,10 @@
  * trimmed. This state can be computed from the committed log. With regular snapshots, only the part of the log after
  * the last snapshot must be read when the partition is opened.
  *
- * The content of a snapshot and its end offset are taken in the same turn, so the content is exactly the committed
- * state at that offset. If a snapshot is invalid, the log is read from its start instead. But after a trim, only the
- * snapshot has the state of the deleted records. So a snapshot is written to disk before the start of the log moves.
+ * The content of a snapshot and its end offset are captured in the same event-loop turn, so the content is exactly the
+ * committed state at that offset. If a snapshot is invalid, the log is read from its start instead. But after a trim,
+ * only the snapshot holds the state derived from the deleted records. So a snapshot is written to disk before the start
+ * of the log moves.
  */
 import { readU64, writeU64 } from '../base/bytes.js';
 import type { Logger } from '../base/logger.js';
@@ -47,8 +48,8 @@ export class PartitionState {
   }
 
   /**
-   * One past the last record that is not a control record, committed or not. Only control records follow, which readers
-   * don't need.
+   * One past the last record that is not a control record, committed or not. Everything from this offset on is a
+   * control record, which readers don't need.
    */
   get recordsEnd(): number {
     return this.#recordsEnd;
@@ -140,7 +141,7 @@ export class PartitionState {
     await this.#log.trimTo(offset);
   }
 
-  /** Bytes of the log that the next open reads in addition to the snapshot. */
+  /** Bytes appended since the last snapshot. They must be replayed when the partition is next opened. */
   get unsavedBytes(): number {
     return this.#log.bytesAppended - this.#savedBytes;
   }

@@ -191,8 +191,8 @@ class TaskLogReader implements LogSubscription {
     try {
       this.#advance();
     } catch (error) {
-      // A callback of the reader threw. Throw its error in a later turn, because the partition must complete this turn
-      // first.
+      // A callback of the reader threw. Rethrow in a later event-loop turn, so that the partition can finish its
+      // current work first.
       this.close();
       this.#runtime.clock.defer(() => {
         throw error;

@@ -21,7 +21,7 @@ import { RecordLimitError, walkRecords } from '../batch/record-walk.js';
 
 export const requestBatchesMax = 64;
 
-/** The batches that the destination partition accepts. */
+/** Describes which batches the destination partition accepts. */
 export interface Destination {
   readonly batchClass: BatchClass;
   /** Brokers read the records of internal topics, so these are never compressed. */
@@ -37,10 +37,10 @@ export interface ProducedBatch {
 }
 
 /**
- * Checks every batch of a produce payload. Its CRCs, class and attributes must be valid, and it must have as many
- * readable records as its header says. The sequences of all batches must be consecutive. Compressed bodies are unpacked
- * for this, to at most `producedExpandedBytesMax` per request. Returns all batches, or throws for the first one that is
- * invalid.
+ * Checks every batch of a produce payload. Each batch's CRCs, class and attributes must be valid, and it must have as
+ * many readable records as its header says. The sequences of all batches must be consecutive. Compressed bodies are
+ * decompressed for the check, up to `producedExpandedBytesMax` per request. Returns all batches, or throws for the
+ * first one that is invalid.
  */
 export function readProduced(payload: Uint8Array, destination: Destination): ProducedBatch[] {
   if (payload.length === 0) throw invalid('the request carries no batch');
@@ -92,7 +92,7 @@ function checkHeader(header: BatchHeader, destination: Destination): void {
     throw invalid(`the attributes 0x${attributes.toString(16)} have bits that this version does not know`);
   }
   if (header.producerId >= moverProducerIdMin) {
-    const text = `producer id ${header.producerId} was not given out by this cluster; ids lie below 2^48`;
+    const text = `producer id ${header.producerId} was not issued by this cluster; ids must be below 2^48`;
     throw new TaskdError(ErrorCode.FORBIDDEN, text);
   }
   if (header.lastSequence - header.baseSequence + 1 !== header.recordCount) {
@@ -151,7 +151,7 @@ const problems: Record<BatchProblem, string> = {
   magic: 'does not begin with the magic "TKB1"',
   length: '',
   headerCrc: 'has a header that does not match its CRC',
-  field: 'has a header field that makes no sense, or another format version',
+  field: 'has a header field that is invalid, or an unsupported format version',
   bodyCrc: 'has a body that does not match its CRC',
 };
 

@@ -13,7 +13,7 @@ import { producerExpiryMs } from './producer-table.js';
 const burst = 10_000;
 /** Ids that a host may take per second after the burst. */
 const perSecond = 1;
-/** Limit on the hosts tracked. Above it, the host is dropped that has asked for no id for the longest time. */
+/** Maximum number of hosts to track. Beyond it, the least recently seen host is evicted. */
 const hostsMax = 10_000;
 
 const perExpiry = burst + (producerExpiryMs / 1_000) * perSecond;
@@ -25,7 +25,7 @@ interface Share {
 }
 
 export class ProducerIdShares {
-  /** By host, the least recent request first. */
+  /** One token bucket per host, least recently used first. */
   readonly #shares = new Map<string, Share>();
 
   /** Takes one id from the share of `host`. If the share is used up, throws BUSY with the time until the next id. */

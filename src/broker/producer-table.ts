@@ -2,7 +2,7 @@
  * The idempotent producers of one partition. Pure: its input is batch headers, and it has no clock.
  *
  * For each producer it keeps the epoch and the last five batches, with their sequences and offsets. A producer may have
- * at most five unacknowledged batches, so a repeat of any of them is recognised. A new batch is checked against the
+ * at most five unacknowledged batches, so a retry of any of them is recognised. A new batch is checked against the
  * *overlay*, which includes all appended batches. The *committed* map has only the durable ones. Truncating the log
  * removes batches from the overlay, never from the committed map.
  *

@@ -3,7 +3,7 @@
  *
  * A waiting fetch is removed when data arrives (`wake`), when its wait time is over or its call is cancelled
  * (`remove`), and when the broker stops (`drain`). The code that removes a fetch must answer it. The cost of a fetch
- * grows with its partitions, so their number is limited too, in total and per connection.
+ * grows with the number of its partitions, so partition counts are limited too, in total and per connection.
  */
 
 export interface Waiting {
@@ -15,9 +15,9 @@ export interface Waiting {
 
 export interface PurgatoryLimits {
   readonly waitingMax: number;
-  /** Limit on the partitions that all waiting fetches name together. */
+  /** Maximum partition count, summed over all waiting fetches. */
   readonly keysMax: number;
-  /** Limit on the partitions that the waiting fetches of one connection name together. */
+  /** Maximum partition count, summed over the waiting fetches of one connection. */
   readonly peerKeysMax: number;
 }
 
@@ -37,7 +37,7 @@ export class Purgatory<W extends Waiting> {
     return this.#all.size;
   }
 
-  /** Number of partitions that the waiting fetches name together. */
+  /** Partition count, summed over all waiting fetches. */
   get keys(): number {
     return this.#keys;
   }
@@ -59,7 +59,7 @@ export class Purgatory<W extends Waiting> {
     return true;
   }
 
-  /** Removes `waiting`. Returns false if it was no longer there. */
+  /** Removes `waiting`. Returns false if it had already been removed. */
   remove(waiting: W): boolean {
     if (!this.#all.delete(waiting)) return false;
     const { keys, peerId } = waiting;
@@ -77,8 +77,8 @@ export class Purgatory<W extends Waiting> {
   }
 
   /**
-   * Removes and returns the fetches that wait for `key` and are ready according to `isReady`, in the order in which
-   * they came. `index` is the position of `key` in the `keys` of the fetch.
+   * Removes and returns the fetches that wait for `key` and are ready according to `isReady`, in arrival order. `index`
+   * is the position of `key` in the `keys` of the fetch.
    */
   wake(key: number, isReady: (waiting: W, index: number) => boolean): W[] {
     const waiters = this.#byKey.get(key);

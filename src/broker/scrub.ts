@@ -6,7 +6,7 @@ import type { Partition } from './partition.js';
 const roundMsMin = 3_600_000;
 
 /**
- * Reads full segments again, at a limited rate, to find bit rot before a reader needs the lost records. Gaps are logged
+ * Re-reads full segments at a limited rate to find bit rot before a reader needs the lost records. Gaps are logged
  * and appear in the partition's description. Readers get DATA_LOSS with the bounds of the gap.
  */
 export class Scrub {

@@ -27,7 +27,8 @@ export function checkTopicName(name: string): void {
   if (name.length === 0 || name.length > nameLengthMax) {
     throw invalid(`a topic's name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
   }
-  if (!allowed.test(name)) throw invalid(`topic ${JSON.stringify(name)}: a name has letters, digits, ".", "_" and "-"`);
+  if (!allowed.test(name))
+    throw invalid(`topic ${JSON.stringify(name)}: a name may contain only letters, digits, ".", "_" and "-"`);
   if (name === '.' || name === '..') throw invalid(`"${name}" can't be the name of a topic`);
 }
 

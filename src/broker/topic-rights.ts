@@ -3,7 +3,7 @@
  * everything is allowed.
  *
  * The right to consume a topic includes its retry and dead-letter topics, for all groups. Consumers create these
- * topics. They store records there that they could not process, and read them again later.
+ * topics to store records that they could not process, and re-read those records later.
  */
 
 import { isDelayTopic } from '../base/delay-level.js';
@@ -27,7 +27,7 @@ export function useProblem(principal: Principal | undefined, use: TopicUse, name
   return principal.forbidden(what, rightFor(use, name));
 }
 
-/** The right for a use of a topic. Retry and dead-letter topics need the right to consume the original topic. */
+/** Returns the right required for `use`. Retry and dead-letter topics need the right to consume the original topic. */
 function rightFor(use: TopicUse, name: string): string {
   if (isClusterName(name)) return 'admin';
   const origin = retriedTopic(name);
@@ -35,8 +35,8 @@ function rightFor(use: TopicUse, name: string): string {
 }
 
 /**
- * Returns an error if the token does not allow creating the topic. `isThere`: the topic exists, and the client accepts
- * that.
+ * Returns an error if the token does not allow creating the topic. `isThere` is true if the topic already exists and
+ * the request has `ifAbsent` set.
  */
 export function createProblem(
   principal: Principal | undefined,
@@ -57,25 +57,25 @@ export function isListed(principal: Principal | undefined, name: string): boolea
 }
 
 /**
- * True if the holder of the token may see the topic when a request names it. This includes the topics for groups and
- * delayed records, because every client needs them to find the right broker.
+ * True if the holder of the token may see the topic when asking for it explicitly. This includes the topics for groups
+ * and delayed records, because every client needs them to find the right broker.
  */
 export function isShown(principal: Principal | undefined, name: string): boolean {
   return name === groupsTopic || isDelayTopic(name) || isListed(principal, name);
 }
 
-/** Returns the error for a request that names a topic for which `isShown` is false. */
+/** Returns the error for a topic that `isShown` hides from the caller. */
 export function notShown(principal: Principal, name: string): TaskdError {
   const wanted = isClusterName(name) ? ['view'] : new Set([rightFor('produce', name), rightFor('consume', name)]);
   return principal.forbidden(`using the topic "${name}"`, [...wanted].join(' or '));
 }
 
-/** Limit on the topics that `TopicRights` remembers for each connection and each `TopicUse`. */
+/** Maximum number of topics that `TopicRights` caches for each connection and each `TopicUse`. */
 const rememberedMax = 10_000;
 
 /**
- * Checks requests that name topics by id. Remembers which topics it has allowed, because the name of a topic never
- * changes.
+ * Checks requests that refer to topics by id. Successful checks are cached, which is safe because the name of a topic
+ * never changes.
  */
 export class TopicRights {
   readonly #nameOf: (topicId: number) => string | undefined;

@@ -156,8 +156,8 @@ export class TopicService {
   }
 
   /**
-   * Returns the topics that the client may see. With `prefixes`, only those whose names begin with one of them. Throws
-   * FORBIDDEN if there are such topics, but the client may see none of them.
+   * Returns the topics that the client may see, filtered by `prefixes` if any are given. Throws FORBIDDEN if some
+   * topics match but the client may see none of them.
    */
   #listed(principal: Principal | undefined, prefixes: readonly string[]): TopicInfo[] {
     const all = [clusterTopic, ...this.#cluster.shard.topics()];
@@ -206,8 +206,8 @@ export class TopicService {
   #describe(topic: TopicInfo): taskd.ITopic {
     const leaders = numbers(topic.partitions).map((i) => {
       const partition = this.#partitions.find(topic.topicId, i);
-      // Name a leader for a damaged partition too, because its answers tell the client what is wrong. Without a leader,
-      // the client would search for one until it times out.
+      // Report a leader even for a damaged partition, so that the client gets an error that explains the problem.
+      // Without a leader, the client would search for one until it times out.
       return partition?.isServing || partition?.problem !== undefined ? this.#address() : {};
     });
     return { ...topic, config: writeTopicConfig(topic.config), leaders };

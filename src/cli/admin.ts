@@ -22,9 +22,9 @@ const notEncrypted =
 
 /**
  * The admin port serves the console at `/`, `/metrics` for Prometheus, `/livez`, `/readyz` and `/healthz` for probes,
- * and the HTTP API, over plain HTTP. The API answers only on loopback addresses, because its tokens allow changes. If
- * other machines can reach the port, `/metrics` and the API demand a token. Local requests need one too, because a proxy
- * on this machine may have forwarded them.
+ * and the HTTP API, over plain HTTP. The API answers only on loopback addresses, because its tokens grant write access
+ * and would be sent unencrypted. If other machines can reach the port, `/metrics` and the API require a token. This
+ * applies even to local requests, because a proxy on this machine may have forwarded them.
  */
 export class AdminServer {
   readonly #server: Server;
@@ -103,7 +103,7 @@ export class AdminServer {
         response,
         404,
         'text/plain',
-        'there are /, /api/v1/openapi.json, /metrics, /livez, /readyz and /healthz\n',
+        'available paths: /, /api/v1/openapi.json, /metrics, /livez, /readyz and /healthz\n',
       );
     }
   }
@@ -164,7 +164,8 @@ export class AdminServer {
     const read = () =>
       Array.from(family.read(), ({ labels, value, suffix = '' }) => ({ labels, value, metricName: name + suffix }));
     this.#registry.removeSingleMetric(name);
-    // The registry only calls `get`. The classes of prom-client would keep rows that no longer exist.
+    // Register a plain object, because prom-client's metric classes would keep stale label sets. The registry only
+    // calls `get`.
     const metric = {
       name,
       help,

@@ -8,7 +8,7 @@ import { ExitCode, exitCodeOf } from './exit-codes.js';
 import type { JobFileEntry } from './job-file.js';
 import { appName, checkZone, findJob, newName, processorName } from './new-names.js';
 
-/** The checked change for one entry of the file. */
+/** The validated change for one entry of the file. */
 interface Step {
   readonly place: string;
   readonly app: string;
@@ -63,8 +63,8 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
 }
 
 /**
- * Restores the previous definitions, and deletes new jobs. Returns a text for the error message that says whether this
- * worked.
+ * Restores the previous definitions, and deletes new jobs. Returns a summary of the rollback, for use in the error
+ * message.
  */
 async function restore(client: ControlClient, steps: readonly Step[]): Promise<string> {
   const left: string[] = [];
@@ -91,7 +91,7 @@ function definitionOf(job: Job): JobDefinition {
   };
 }
 
-/** Runs `action`. If it fails, adds the place in the file and the outcome for the whole file to the error message. */
+/** Runs `action`. If it fails, adds `place` (the file location) and `outcome` to the error message. */
 async function at<T>(place: string, outcome: string, action: () => Promise<T>): Promise<T> {
   try {
     return await action();

@@ -16,13 +16,12 @@ Examples:
   taskd --role=scheduler --listen 127.0.0.1:7430 --admin-port 0 --name-servers 127.0.0.1:7410
 
 Signals: SIGTERM or SIGINT drains for at most 10 s and exits with 0; a second signal exits immediately.
-SIGHUP reads the files of --tls-cert, --tls-key and --alarms again. Closing the terminal drains, too, except with nohup.
+SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal drains, too, except with nohup.
 Exit codes: 0 stopped normally, 1 failed, 2 wrong flag or variable, 8 data folder unusable, 9 address unusable.`;
 
 /**
  * Flags whose value is a list. They can't be given twice, because the second list would silently replace the first one.
- * Other flags may be given twice, and the last value counts, because wrapper scripts use this to override earlier
- * flags.
+ * Other flags may be given twice, and the last value wins, so that wrapper scripts can override earlier flags.
  */
 const lists: ReadonlySet<string> = new Set(['--role', '--name-servers', '--produce-quota', '--fetch-quota']);
 

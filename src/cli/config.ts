@@ -45,8 +45,8 @@ export interface DaemonConfig {
   /** Where the process runs, so that clients can choose servers nearby. May be empty. */
   readonly zone: string;
   /**
-   * For clusters with two name servers. If one can't reach the other, it keeps the instances of the other (`freeze`),
-   * or removes them after a while (`expire`).
+   * For clusters with two name servers. A name server that can't reach its peer either keeps the peer's instances
+   * (`freeze`) or removes them after a while (`expire`).
    */
   readonly onPeerLoss: 'freeze' | 'expire';
   /** Absolute path of the file with static instances, which a name server lists although they never register. */
@@ -87,7 +87,7 @@ export type LogFormat = 'auto' | 'json' | 'pretty';
 const reserveBytesMax = 64 * 1024 * 1024;
 const scrubBytesPerSecond = 4 * 1024 * 1024;
 
-/** All errors in the settings. Each line names the setting, its value without tokens, and what to do. */
+/** All errors in the settings. Each line gives the setting, its value (with tokens redacted), and what to do. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
   readonly lines: readonly string[];
@@ -209,7 +209,8 @@ export function readConfig(
   for (const name of Object.keys(settings) as SettingName[]) {
     const setting = settings[name];
     if (!setting.commands.includes(command)) {
-      // Variables may be meant for other servers that share this environment, but not a connection string to join.
+      // Ignore variables that don't apply to this command, because they may be meant for other servers in the same
+      // environment. TASKD_JOIN is the exception and is reported as an error.
       const isVariable = name === 'join' && Boolean(environment[setting.env]?.trim());
       const given = flags[name] !== undefined ? flagOf(name) : isVariable ? setting.env : undefined;
       if (given !== undefined && partsOfClusters.has(name)) {
@@ -231,8 +232,8 @@ export function readConfig(
     raw[name] = value;
     origin.set(name, key);
   }
-  // The two settings of each pair mean the same. If both are given, a flag overrides a variable. Two flags or two
-  // variables are an error.
+  // Both settings in a pair configure the same address. If both are given, a flag overrides a variable. Two flags or
+  // two variables are an error.
   for (const [short, long] of [
     ['port', 'listen'],
     ['adminPort', 'adminListen'],
@@ -381,7 +382,7 @@ export function readConfig(
   };
 }
 
-/** Removes duplicates from the list, and the name server that listens at `self`. */
+/** Returns `nameServers` without duplicates and without `self`. */
 export function otherNameServers(nameServers: readonly Address[], self: Address): Address[] {
   const plain = ({ host, port }: Address): string =>
     formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });

@@ -63,7 +63,7 @@ Exit codes:
   6  no answer in time: the request may or may not have been carried out
   7  with --wait: the run did not succeed`;
 
-/** Everything outside the program that taskctl uses. Tests use other implementations. */
+/** The external dependencies of taskctl. Tests substitute their own implementations. */
 export interface ControlWorld {
   readonly sink: Sink;
   readonly environment: Readonly<Record<string, string | undefined>>;
@@ -171,7 +171,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addLogs(program, withOffline);
 
   try {
-    // `--server` may be given twice. The last value counts, so that a user can override the one in a shell alias.
+    // `--server` may be given twice. The last value wins, so that a user can override the one in a shell alias.
     checkFlags(program, argv, (option) => isGathering(option) || option.long === '--server');
     refuseEmpty(program);
     await program.parseAsync(argv as string[], { from: 'user' });
@@ -214,7 +214,7 @@ function refuseEmpty(command: Command): void {
   for (const each of command.commands) refuseEmpty(each);
 }
 
-/** Returns the cluster that `--server` names, otherwise the one in TASKD_SERVER, otherwise the one on this machine. */
+/** Returns the cluster given by `--server`, falling back to TASKD_SERVER and then to the local cluster. */
 function clusterOf({ server }: GlobalFlags, { environment, adminString }: ControlWorld): ClusterEntry {
   const key = server === undefined ? 'TASKD_SERVER' : '--server';
   const given = server ?? environment['TASKD_SERVER'] ?? adminString ?? defaultServer;

@@ -92,7 +92,7 @@ export class Daemon {
       const { staticInstancesFile } = config;
       const staticInstances = staticInstancesFile === undefined ? [] : readStaticInstances(staticInstancesFile);
       if (staticInstancesFile !== undefined && staticInstances.length === 0) {
-        this.#log.warn({ file: staticInstancesFile }, 'the file of --static-instances is empty: it lists no instances');
+        this.#log.warn({ file: staticInstancesFile }, 'the --static-instances file is empty: it lists no instances');
       }
       if (config.alarmsFile !== undefined) {
         const { FileOutlet } = await import('./alarms/file-outlet.js');
@@ -133,7 +133,7 @@ export class Daemon {
     );
   }
 
-  /** The API is loaded at its first request, so that it doesn't delay the start. */
+  /** The API is loaded on the first request, so that it doesn't delay startup. */
   #openApi(): Promise<HttpApi> | undefined {
     const roles = this.#roles;
     if (roles === undefined) return undefined;
@@ -152,17 +152,14 @@ export class Daemon {
   #reload(): void {
     const { certificateFiles, alarmsFile } = this.#config;
     if (certificateFiles === undefined && alarmsFile === undefined) {
-      this.#log.info(
-        {},
-        'SIGHUP has no effect: it reads the files of --tls-cert, --tls-key and --alarms again, and there are none',
-      );
+      this.#log.info({}, 'SIGHUP has no effect: there are no --tls-cert, --tls-key or --alarms files to reload');
     }
     if (certificateFiles !== undefined) void this.#protection?.reload();
     this.#alarms?.reload();
   }
 
   /**
-   * Returns the cluster's certificates and tokens, from this machine or from the cluster that it joins. Undefined if
+   * Returns the cluster's certificates and tokens, from this machine or from the cluster being joined. Undefined if
    * the server needs no TLS and tokens.
    */
   async #joinOrCreate(runtime: Runtime): Promise<ClusterKeeper | ClusterMember | undefined> {
@@ -177,7 +174,8 @@ export class Daemon {
       if (roles.includes('nameserver')) await new SecurityFolder(dataFolder).remove('admin');
       return undefined;
     }
-    // A scheduler has a data folder if --data names one. Then the discovery cache is there, too.
+    // A scheduler-only process has a data folder only if --data was given. Detect that case by checking whether the
+    // discovery cache is in `dataFolder`.
     const hasFolder =
       roles.some((role) => role !== 'scheduler') ||
       (discoveryCacheFile !== undefined && dirname(discoveryCacheFile) === dataFolder);

@@ -5,8 +5,8 @@ type Gather = (text: string, before: never) => unknown;
 const gatherers = new WeakSet<object>();
 
 /**
- * Marks `parse` as the parser of a flag that may be repeated. Commander calls it for each value, with its previous
- * result as the second argument.
+ * Marks `parse` as the parser of a flag that may be repeated. Commander calls `parse` once per value and passes the
+ * previous result as the second argument.
  */
 export function gathering<T extends Gather>(parse: T): T {
   gatherers.add(parse);

@@ -4,13 +4,13 @@ import { isatty } from 'node:tty';
 export interface HangupListener {
   /** The terminal in which the process was started has closed. Called once, although several signals may follow. */
   readonly closed: () => void;
-  /** Someone has sent the signal, to make the process read its files again. */
+  /** SIGHUP was sent explicitly, to make the process reload its files. */
   readonly received: () => void;
 }
 
 /**
- * Handles SIGHUP, which has two meanings. The terminal doesn't count if the process doesn't use it: with `nohup`, it
- * continues after the terminal has closed.
+ * Handles SIGHUP, which means either that the terminal has closed or that a reload is requested. A process whose
+ * standard streams aren't attached to the terminal, as with `nohup`, keeps running after the terminal closes.
  */
 export function onHangup({ closed, received }: HangupListener): void {
   const usesTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor)) && hasTerminal();
@@ -23,7 +23,7 @@ export function onHangup({ closed, received }: HangupListener): void {
   });
 }
 
-/** Ends the process by SIGHUP. After its terminal has closed, `process.exit` of Node.js 20 would crash. */
+/** Exits by raising SIGHUP, because `process.exit` crashes in Node.js 20 once the terminal has closed. */
 export function endByHangup(): void {
   process.removeAllListeners('SIGHUP');
   process.kill(process.pid, 'SIGHUP');

@@ -59,7 +59,7 @@ export function parseInstant(text: string): number {
   return ms;
 }
 
-/** Returns the beginning of an error message, for common spellings that are not accepted. */
+/** Returns an error message prefix that explains why a common format is rejected. */
 function why(plain: string): string {
   if (/^\d{1,2}[./-]\d{1,2}[./-]\d{2,4}/.test(plain))
     return 'it is not clear which number is the day and which the month: ';
@@ -109,7 +109,7 @@ function numberOf(names: readonly string[], typed: string): number {
 
 function instantOf({ year, month, day, clock, offset }: Fields, plain: string): number {
   const [hour, minute, second, ms] = clock ?? [0, 0, 0, 0];
-  // Convert the fields to a timestamp, as if they were in UTC, and back. If that changes them, the date doesn't exist.
+  // Round-trip the fields through a UTC timestamp. If they change, the date doesn't exist.
   const wallMs = Date.UTC(year, month - 1, day, hour, minute, second, ms);
   const wall = new Date(wallMs);
   if (

@@ -21,7 +21,7 @@ export interface JobFileEntry {
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */
   readonly place: string;
-  /** Messages about ambiguous arguments, which say how taskd reads them. */
+  /** Notes that tell the user how ambiguous arguments were interpreted. */
   readonly notes: readonly string[];
 }
 
@@ -85,8 +85,8 @@ interface JobSettings {
 }
 
 /**
- * Reads the jobs in a file, or in standard input if `path` is `-`. Throws an `InvalidArgumentError` that names the
- * line.
+ * Reads the jobs in a file, or in standard input if `path` is `-`. Throws an `InvalidArgumentError` with the line
+ * number.
  */
 export function readJobFile(path: string): JobFileEntry[] {
   return parseJobFile(readTextFile(path, bytesMax), path === '-' ? 'standard input' : path);

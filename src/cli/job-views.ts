@@ -9,7 +9,8 @@ export function jobColumns(nowMs: number): Column<Job>[] {
 }
 
 /**
- * The columns after a change. They show the full time of the next fire, so that the user can check the cron expression.
+ * The columns printed after jobs are changed. They include the full time of the next fire, so that the user can check
+ * the cron expression.
  */
 export function changedJobColumns(nowMs: number): Column<Job>[] {
   return [...firstColumns, ['NEXT', (job) => next(job, nextFire(job, nowMs) || '-')], ...lastColumns];
@@ -69,8 +70,8 @@ export function jobJson(job: Job): Record<string, unknown> {
 }
 
 /**
- * True if the printed value is enough to restore the arguments. It is not enough if they aren't JSON, or if they are
- * the JSON value null, which is also printed for missing arguments.
+ * True if the printed value is enough to restore the arguments. False for non-JSON arguments, and for JSON null, which
+ * is indistinguishable from missing arguments.
  */
 function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;

@@ -15,7 +15,7 @@ import { undamaged } from './typed-text.js';
  */
 const unsafe: RegExp = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
-/** Writes `value` as JSON. It may contain numbers from `losslessValue`. */
+/** Writes `value` as JSON. `value` may contain numbers from `losslessValue`. */
 export function jsonText(value: unknown, indent?: number): string {
   const text = stringify(value, null, indent) ?? 'null';
   return text.replace(unsafe, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);

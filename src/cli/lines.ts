@@ -2,8 +2,8 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { recordBytesMax } from '../base/limits.js';
 
 /**
- * Splits a stream into lines. Removes the line feed at the end of each line, and a carriage return before it. All other
- * bytes stay unchanged. Bytes after the last line feed are a line too.
+ * Splits a stream into lines. Strips the trailing LF or CRLF from each line. All other
+ * bytes stay unchanged. Bytes after the last line feed form the final line.
  */
 export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const begun: Uint8Array[] = [];

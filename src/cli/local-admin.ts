@@ -14,20 +14,20 @@ export class LocalAdmin {
     this.#folder = new SecurityFolder(dataFolder);
   }
 
-  /** Reads the string. There is none if the folder isn't here, or isn't readable for this user. */
+  /** Loads the connection string. Leaves it undefined if the folder is missing or unreadable. */
   async read(): Promise<void> {
     this.#text = (await this.#folder.read('admin').catch(() => undefined))?.trim();
   }
 
-  /** Call this only if the command uses the string. */
+  /** Returns the connection string and marks it as in use, which enables `refresh`. */
   use(): string | undefined {
     this.#isUsed = true;
     return this.#text;
   }
 
   /**
-   * Puts the present string into `cluster`, if the command uses it. When a server starts for the first time, taskctl may
-   * already wait for it before there is a string.
+   * Re-reads the connection string and updates `cluster`, provided that `use` was called. On a server's first start,
+   * taskctl may begin waiting before the server has written the string.
    */
   async refresh(cluster: ClusterEntry): Promise<void> {
     if (!this.#isUsed) return;

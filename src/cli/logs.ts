@@ -5,7 +5,7 @@ import type { LogFormat, LogLevel } from './config.js';
 
 /**
  * Opens the log of a daemon, which goes to standard output: lines of JSON, or text that people can read. If the program
- * that reads the log stands still or has ended, taskd continues and drops lines.
+ * that reads the log stalls or exits, taskd continues and drops lines.
  */
 export function openLog(
   level: LogLevel,
@@ -27,7 +27,7 @@ export function openLog(
   process.on('exit', () => output.flush());
   const log = pino(options, { write: (line) => output.write(shown(line)) });
   output.onDropped = (lines) => {
-    log.warn({ lines }, 'lines of this log were dropped, because the program that reads it stood still');
+    log.warn({ lines }, 'lines of this log were dropped, because the program that reads it stalled');
   };
   return log;
 }

@@ -1,10 +1,11 @@
 /**
- * The registrations of this server's roles at the name servers.
+ * Registers this server's roles with the name servers.
  *
  *   CHECKING ──no rival answers──▶ REGISTERED ──another process takes the node id──▶ DISPLACED
  *                                       ▲────────────────that one has stopped────────────┘
  *
- * If no name server answers, but the discovery cache has the other servers, a role can be used before it is registered.
+ * If no name server answers, but the discovery cache lists the other servers, a role can be used before it is
+ * registered.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { NewInstance } from '../discovery/instance.js';
@@ -32,7 +33,7 @@ export class Membership {
     return this.#displaced.has(service);
   }
 
-  /** Rejects with CONFLICT if this server must not run next to another one. See `Rivals`. */
+  /** Rejects with CONFLICT if this server conflicts with a running server. See `Rivals`. */
   async check(service: string): Promise<void> {
     // The watch keeps the list in the discovery cache up to date.
     this.#registry.watch(service, () => {});
@@ -64,7 +65,7 @@ export class Membership {
   /** Keeps the instance registered. Resolves when a name server has registered it. */
   register(instance: NewInstance): Promise<void> {
     const { registered } = this.#registry.register(instance, (error) => {
-      // The rejection means that this server is stopping.
+      // Ignore a rejection, which only means that this server is stopping.
       if (isTaskdError(error, ErrorCode.DUPLICATE_ID)) this.#registerAgain(instance).catch(() => {});
     });
     return registered;
@@ -88,7 +89,7 @@ export class Membership {
     this.#displaced.add(service);
     logger.error(
       { service, nodeId: instanceId },
-      'clients do not find this server, because another one has its node id: give that one another --node-id, or stop it',
+      'clients do not find this server, because another one has its node id: stop that one, or change its --node-id',
     );
     await this.#rivals.gone(this.#registry, service);
     await this.register(instance);

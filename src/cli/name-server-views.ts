@@ -5,7 +5,7 @@ import { taskd } from '../wire/generated/messages.js';
 
 export type OwnerStateText = 'self' | 'alive' | 'suspect' | 'gone' | 'hidden' | 'left' | 'unknown';
 
-/** The state of the name server `owner`, as the name server that was asked sees it. */
+/** The state of the name server `owner`, as seen by the responding name server. */
 export interface OwnerView {
   readonly owner: string;
   readonly state: OwnerStateText;
@@ -59,7 +59,7 @@ export interface InstanceOverride {
   readonly service: string;
   readonly instanceId: string;
   readonly mode: OverrideModeText;
-  /** 0: not overridden, so the instance has the weight that it registers. */
+  /** 0 means no override: the instance keeps its registered weight. */
   readonly weight: number;
   /** When the override was last changed. */
   readonly atMs: number;

@@ -31,7 +31,7 @@ const answerMs = 3_000;
 /** Maximum number of name servers that `nodes` asks, including those that it discovers. */
 const addressesMax = 32;
 
-/** The answer of one name server in `view`, or the reason for a missing answer in `error`. */
+/** The result of querying one name server: `view` on success, `error` on failure. */
 export interface NodeAnswer {
   readonly address: string;
   readonly view: NameServerView | undefined;
@@ -39,8 +39,8 @@ export interface NodeAnswer {
 }
 
 /**
- * A list from a name server. The list may be old if `isFrozen` is true: that name server can't reach most of the other
- * name servers.
+ * A list from a name server. The list may be stale if `isFrozen` is true, which means that the name server can't reach
+ * most of the other name servers.
  */
 export interface Listed<T> {
   readonly items: readonly T[];
@@ -54,7 +54,7 @@ export interface Word {
   readonly service: string;
   readonly instanceId: string;
   readonly mode?: OverrideModeText;
-  /** 0 removes the override of the weight. The instance then has the weight that it registers. */
+  /** 0 removes the weight override and restores the instance's registered weight. */
   readonly weight?: number;
 }
 
@@ -63,11 +63,11 @@ export interface OpenWatch {
   readonly isConnected: boolean;
 }
 
-/** The requests of taskctl to name servers. Tests use another implementation. */
+/** The requests that taskctl sends to name servers. Tests substitute their own implementation. */
 export interface NameServers {
   readonly tokens: TokenManager;
   /**
-   * Asks every name server of the cluster, also those that taskctl learns only from other name servers. Rejects if none
+   * Asks every name server of the cluster, including those discovered through other name servers. Rejects if none
    * answers.
    */
   nodes(): Promise<readonly NodeAnswer[]>;
@@ -232,8 +232,8 @@ export class NameServerClient implements NameServers {
   }
 
   /**
-   * Asks one name server after the other, until one answers that isn't frozen. If there is none, returns the first
-   * answer of a frozen one. Rejects with the first error if no name server answers.
+   * Tries the name servers in order and returns the first answer from a server that isn't frozen. Falls back to the
+   * first answer from a frozen server. Rejects with the first error if no name server answers.
    */
   #first<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
     return this.#patience(() => this.#tryEach(ask));
@@ -286,7 +286,7 @@ export class NameServerClient implements NameServers {
 }
 
 /**
- * True if taskctl should ask another name server after this error. Repeating a request is safe, even if the first name
+ * True if taskctl should ask another name server after this error. Retrying a request is safe, even if the first name
  * server has carried it out.
  */
 function isWorthAnother(error: unknown): boolean {

@@ -55,8 +55,8 @@ export async function jobNames(client: ControlClient, app: string, name: string)
 }
 
 /**
- * Returns the job with exactly these names, or the job with their composed form. Returns undefined if neither exists, or
- * if the token doesn't allow seeing them: the refusal of the next request then names the right that the command needs.
+ * Looks up a job by its exact app and name, then by their NFC forms. Returns undefined if neither exists. Also returns
+ * undefined on FORBIDDEN, so that the command's next request fails and reports the right that is actually needed.
  */
 export async function findJob(client: ControlClient, app: string, name: string): Promise<Job | undefined> {
   const composed = [app.normalize('NFC'), name.normalize('NFC')] as const;

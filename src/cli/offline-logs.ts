@@ -9,7 +9,7 @@ import { type Examination, examineLog, goodBatches } from '../log/examination.js
 import { type ReplicaState, replicaFolder } from '../log/replica-state.js';
 import type { Files } from '../runtime/files.js';
 
-/** The state of a log, from the best to the worst. If a log has several problems, this is the worst one. */
+/** The state of a log, ordered from best to worst. A log with several problems gets the worst verdict. */
 export type Verdict = 'good' | 'torn' | 'gaps' | 'damaged' | 'unreadable';
 
 export interface ExaminedLog {

@@ -29,8 +29,8 @@ export class Output {
   }
 
   /**
-   * Prints a list. `json` converts an item for JSON output. If there are no items, the text output is the message in
-   * `empty`, on standard error.
+   * Prints a list. `json` converts an item for JSON output. If there are no items, text mode prints `empty` to standard
+   * error.
    */
   list<T>(items: readonly T[], columns: readonly Column<T>[], json: (item: T) => unknown, empty: string): void {
     if (this.isJson) this.#document(items.map(json));
@@ -78,8 +78,8 @@ export class Output {
   }
 
   /**
-   * Prints how taskctl has read a value, so that the user notices a mistake. With JSON output, prints nothing, because
-   * the output contains the value.
+   * Prints how taskctl interpreted a value, so that the user notices a mistake. With JSON output, prints nothing,
+   * because the output contains the value.
    */
   understood(message: string): void {
     if (!this.isJson) this.note(message);

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { InvalidArgumentError } from 'commander';
 import { emptyProblem } from './typed-text.js';
 
-/** Forms of text that are probably mistakes. A path of such a form is accepted only if it exists. */
+/** Patterns that suggest a mistake. A matching path is accepted only if it exists. */
 const strange: readonly (readonly [form: RegExp, problem: string])[] = [
   [/\$\{?[A-Za-z_]|\$\(|`|%\w+%/, 'it contains a variable, which is not replaced here: write the whole path.'],
   [/^(?!file:)[a-z][a-z\d+.-]+:\/\//i, 'it is a URL, not a path: name a file or folder of this machine.'],
@@ -43,8 +43,8 @@ export function parsePath(text: string): string {
   }
   if (text === '~' || text.startsWith('~/')) {
     const path = homedir() + text.slice(1);
-    // The first release did not replace `~`, so it created folders with the name `~`. If there is one, the user must
-    // choose. Otherwise its data would seem to be lost after an update.
+    // The first release did not expand `~` and created a folder literally named `~`. If that path exists, make the user
+    // choose, so that the data doesn't appear to vanish after an upgrade.
     if (!existsSync(text)) return path;
     throw new InvalidArgumentError(`there is also a folder named ~ here: write ./${text} for that one, or ${path}.`);
   }

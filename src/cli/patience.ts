@@ -6,12 +6,12 @@ import { NetError } from '../runtime/net.js';
 const waitMsMax = 15_000;
 const pauseMs = 200;
 
-/** Makes a request, and repeats it while the server is starting. Rejects with the error of the last try. */
+/** Makes a request, and retries it while the server is starting. Rejects with the error of the last attempt. */
 export type Patience = <T>(ask: () => Promise<T>) => Promise<T>;
 
 export const noPatience: Patience = (ask) => ask();
 
-/** All requests together wait for at most 15 s. `note` receives the reason when the first one has to wait. */
+/** All requests share one 15 s retry deadline. `note` is called once, with the reason for the first retry. */
 export function newPatience(clock: Clock, note: (text: string) => void): Patience {
   let endMs: number | undefined;
   return async (ask) => {

@@ -7,7 +7,7 @@ const minuteMs = 60_000;
 const hourMs = 60 * minuteMs;
 const dayMs = 24 * hourMs;
 
-/** From the largest unit to the smallest. A duration must name its units in this order. */
+/** From the largest unit to the smallest. A duration must list its units in this order. */
 const durationUnits: readonly (readonly [ms: number, names: RegExp])[] = [
   [7 * dayMs, /^(?:w|weeks?)$/],
   [dayMs, /^(?:d|days?)$/],
@@ -55,8 +55,8 @@ function toMs(text: string): number {
 }
 
 /**
- * Rejects numbers with a comma, and numbers whose point may separate thousands. `thousands` matches numbers with such a
- * point.
+ * Rejects ambiguous numbers: those with a comma, and those whose point could be a thousands separator, as matched by
+ * `thousands`.
  */
 function refuseUnclear(plain: string, thousands: RegExp): void {
   const number = thousands.exec(plain)?.[1] ?? /\d+,\d+/.exec(plain)?.[0];
@@ -161,7 +161,7 @@ export function orDefault<T>(parse: (text: string) => T): (text: string) => T | 
 
 const byteUnits: Readonly<Record<string, number>> = { B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 };
 
-/** Formats a size for people, in the largest unit in which it is at least 1. */
+/** Formats a size for people, using the largest unit that gives a value of at least 1. */
 export function byteSize(bytes: number): string {
   const [unit, size] = Object.entries(byteUnits).findLast(([, each]) => bytes >= each) ?? ['B', 1];
   const value = bytes / size;
@@ -180,7 +180,7 @@ export function parseCount(min: number, max: number): (text: string) => number {
   };
 }
 
-/** Parses a list of partitions, for a flag that may be repeated. `before` has the partitions of earlier flags. */
+/** Parses a list of partitions, for a flag that may be repeated. `before` holds the partitions from earlier flags. */
 export function parsePartitions(text: string, before: readonly number[] = []): number[] {
   const numbers = plainText(text).split(',').map(parseCount(0, 65_535));
   return [...new Set([...before, ...numbers])];

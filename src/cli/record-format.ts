@@ -18,8 +18,8 @@ const fields: Readonly<Record<string, (record: ConsumerRecord) => Piece | readon
 };
 
 /**
- * Parses a pattern with `%t %p %o %k %v %h %T %%`, `\n` and `\t`. Returns a function that formats a record. It copies
- * the bytes of the key, the value and the headers unchanged, and adds no line break at the end.
+ * Parses a pattern with `%t %p %o %k %v %h %T %%`, `\n` and `\t`. Returns a function that formats a record. That
+ * function copies the bytes of the key, the value and the headers unchanged, and adds no line break at the end.
  */
 export function parseFormat(text: string): (record: ConsumerRecord) => Uint8Array {
   const parts: (string | (typeof fields)[string])[] = [];
@@ -60,7 +60,7 @@ export function headersJson(headers: Readonly<Record<string, Buffer>>): Record<s
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, bytesJson(value)]));
 }
 
-/** Returns null for undefined, and an empty text for an empty array. */
+/** Returns null for undefined, and an empty string for an empty array. */
 export function bytesJson(bytes: Uint8Array | undefined): unknown {
   if (bytes === undefined) return null;
   return utf8Text(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };

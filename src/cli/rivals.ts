@@ -1,5 +1,5 @@
 /**
- * Finds servers next to which this one must not run:
+ * Finds rivals, which are servers that must not run at the same time as this one:
  *
  * - Another server with the same node id, as on cloned machines. Name servers would replace one of the two with the
  *   other. So clients would suddenly use, for example, a broker with an empty data folder.
@@ -7,8 +7,9 @@
  *   not find all of them.
  *
  * Name servers may list a server that has ended, so a server counts only if it answers. If a listed broker doesn't
- * answer, but its port is open, it may only be paused. Then a new broker waits until the name servers have removed the
- * other one. Of two rivals that register within two minutes, the one that started first stays.
+ * answer, but its port is open, it may only be paused. In that case, a new broker waits until the name servers have
+ * removed the unresponsive broker. If two rivals register within two minutes of each other, the one that started first
+ * keeps running.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
@@ -20,19 +21,19 @@ import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 
 const dialMs = 2_000;
-/** A live name server needs only milliseconds. */
+/** Short, because a live name server answers within milliseconds. */
 const nameServerDialMs = 1_000;
 const retryMs = 1_000;
-/** Name servers remove a silent server earlier than this. */
+/** Maximum wait for a broker that may be paused. Name servers remove an unresponsive server within this time. */
 const pausedMsMax = 30_000;
 
 /**
- * How often, and at what intervals, to look for rivals after the registration. Other servers register again if they were
- * paused, or if the name servers have just started.
+ * Number and interval of the checks for rivals after registration. A rival can appear late, because servers re-register
+ * after a pause or after the name servers restart.
  */
 const checks = 40;
 const checkMs = 3_000;
-/** How often to look whether a rival has gone. */
+/** Interval for checking whether a rival has gone. */
 const goneMs = 15_000;
 
 export class Rivals {
@@ -118,7 +119,7 @@ export class Rivals {
 
   /**
    * Rejects with CONFLICT if one of these name servers has the node id of this one. Call this before this name server
-   * sends them anything, because of two name servers with the same id, the one that started first would stop.
+   * sends them anything. Otherwise the duplicate id would make the older name server stop.
    */
   async refuseNameServers(others: readonly Address[]): Promise<void> {
     const servers = await Promise.all(others.map((address) => this.#answering(address, nameServerDialMs)));
@@ -127,7 +128,7 @@ export class Rivals {
     }
   }
 
-  /** The address may lead to this process, for example after `--advertise` was changed. */
+  /** True if the server that answered is this process. That can happen, for example after `--advertise` was changed. */
   #isSelf({ nodeId, incarnation }: ServerInfo): boolean {
     return nodeId === this.#self.nodeId && incarnation === this.#self.incarnation;
   }
@@ -138,7 +139,7 @@ export class Rivals {
     return connection?.server;
   }
 
-  /** The operating system accepts connections even while the process is paused. */
+  /** True if the port accepts TCP connections, as it does even while the listening process is paused. */
   async #isOpen(address: Address): Promise<boolean> {
     const connection = await this.#runtime.net.dial(address, dialMs).catch(() => undefined);
     connection?.start({ data: () => {}, end: () => {}, drained: () => {}, closed: () => {} });

@@ -1,6 +1,6 @@
 /**
- * Runs all roles of one process, with one server for their connections. The simulator runs the same code, because it
- * uses the operating system only through the interfaces in `runtime/`.
+ * Runs all roles of one process, with one server for their connections. The simulator can run this code unchanged,
+ * because the code accesses the operating system only through the interfaces in `runtime/`.
  *
  * - Start: bind the port, before anything on disk changes; start the broker and the name server; accept connections;
  *   check that no other server has the same node id; wait until the scheduler has started; register with the name servers.
@@ -104,7 +104,7 @@ const outageCheckMs = 1_000;
 
 /**
  * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit. If
- * no name server answers, but the discovery cache has the other servers, doesn't wait for the registration.
+ * no name server answers, but the discovery cache lists the other servers, doesn't wait for the registration.
  * If a step fails, closes everything and rejects with the error of that step, for example from `Net.listen` or
  * `LogStore.open`.
  */
@@ -218,7 +218,7 @@ class RolesProcess implements RunningRoles {
       // `starting` is awaited below. Until then, its rejection must not be reported as unhandled.
       starting.catch(() => {});
     }
-    // All handlers are registered now, so requests get an answer. It may be NOT_READY.
+    // All handlers are registered now, so requests get an answer, even if it is only NOT_READY.
     const { protection } = this.#options;
     protection?.register(server);
     protection?.addMetrics(metrics);
@@ -235,7 +235,8 @@ class RolesProcess implements RunningRoles {
     if (this.#has('nameserver')) known.push(membership.register(this.#instance(nameServerService)));
     if (this.#has('broker')) await membership.check(brokerService);
     if (this.#has('scheduler')) await membership.check(schedulerService);
-    // Only now does a scheduler find the brokers. So one with a wrong node id never takes shards from another one.
+    // Let the scheduler discover brokers only after these checks, so that a scheduler with a duplicate node id never
+    // takes shards from the running scheduler.
     found(registry);
     if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
     if (starting !== undefined) {
@@ -286,7 +287,8 @@ class RolesProcess implements RunningRoles {
       connection?.close();
       return connection !== undefined;
     };
-    // If the broker has the same address, no other scheduler could do better.
+    // Don't probe our own address if the broker is in this process. If that address is unreachable, so is the broker,
+    // and handing the shards to another scheduler wouldn't help.
     const isIndirect = this.#broker === undefined && formatAddress(this.address) !== formatAddress(this.#listen);
     this.#assignment = new ProbedAssignment(this.#runtime, create, {
       answers,
@@ -295,7 +297,10 @@ class RolesProcess implements RunningRoles {
     return this.#assignment;
   }
 
-  /** Logs when the scheduler loses its broker, and when it is back. `wasReady` is undefined until it was first ready. */
+  /**
+   * Logs when the scheduler loses or regains its broker. `wasReady` is undefined until the scheduler first becomes
+   * ready.
+   */
   #logOutages(scheduler: Scheduler, wasReady: boolean | undefined): void {
     if (this.#isStopping) return;
     const { clock, logger } = this.#runtime;

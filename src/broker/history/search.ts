@@ -16,7 +16,7 @@ import { groupRuns, hasBits, textOf } from './run-text.js';
 const searchMsMax = 50;
 /** After this time, let the broker handle other requests. */
 const turnMs = 5;
-/** Indexes that are read ahead. */
+/** Maximum number of block indexes to prefetch. */
 const aheadMax = 16;
 
 export interface SearchedBlock {
@@ -29,7 +29,7 @@ export interface SearchedBlock {
 }
 
 export interface HistoryQuery {
-  /** Empty: all. */
+  /** If empty, all apps match. */
   readonly app: string;
   readonly maySee: (app: string) => boolean;
   readonly states: ReadonlySet<number>;
@@ -37,14 +37,14 @@ export interface HistoryQuery {
   readonly worker: string;
   readonly sinceMs: number;
   readonly untilMs: number;
-  /** Has small letters; see `textOf`. Empty: any text. */
+  /** Lowercase search text; see `textOf`. If empty, any text matches. */
   readonly text: Buffer;
-  /** The bits that the signature of a matching run has. */
+  /** Bits that must be set in the signature of a matching run. */
   readonly bits: readonly number[];
   /** The run's id, or undefined. */
   readonly id: { readonly shard: number; readonly run: number } | undefined;
   readonly countMax: number;
-  /** Only runs with a lower offset in taskd.history. */
+  /** Match only runs whose offset in taskd.history is below this value. */
   readonly before: number;
 }
 
@@ -55,8 +55,8 @@ interface Page {
 }
 
 /**
- * `blocks`: the newest first. `failed` is called for a block that can't be read, and returns true if it was replaced
- * meanwhile. The next page then continues with the new block. A damaged block is skipped.
+ * `blocks` must be sorted newest first. `failed` is called for a block that can't be read, and returns true if that
+ * block has since been replaced. The next page then continues with the new block. A damaged block is skipped.
  */
 export async function searchBlocks(
   clock: Clock,
@@ -124,7 +124,7 @@ class Search {
     }
   }
 
-  /** Ends the page if the time is over. Otherwise lets the broker handle other requests now and then. */
+  /** Ends the page once `searchMsMax` has elapsed. Until then, yields to the event loop every `turnMs`. */
   async pause(next: number): Promise<void> {
     if (this.next !== undefined) return;
     const nowMs = this.#clock.monotonicMs();
@@ -136,12 +136,12 @@ class Search {
   }
 
   /**
-   * Returns a function that is true if the text may be in the entry between two positions. It must be called for the last
-   * entry first. It is much faster than decoding the entries.
+   * Returns a prefilter that reports whether the entry between `from` and `to` may contain the search text. This is
+   * much faster than decoding the entry. Call the prefilter on entries in reverse order, last entry first.
    */
   #finder(entries: Buffer): (from: number, to: number) => boolean {
     const text = this.#query.text.toString('latin1').toLowerCase();
-    // Entries contain the run's id as numbers, and not as text.
+    // Run ids are stored as numbers, so skip the prefilter if the text could be part of an id.
     if (/^[\d:]*$/.test(text)) return () => true;
     const all = entries.toString('latin1').toLowerCase();
     let at = Number.POSITIVE_INFINITY;
@@ -180,7 +180,7 @@ class Search {
   }
 }
 
-/** Returns a function that tells whether a run matches, as far as the index knows, or undefined if none can. */
+/** Returns a predicate that tests a run's indexed fields, or undefined if no run in the block can match. */
 function matcher(index: BlockIndex, query: HistoryQuery): ((i: number) => boolean) | undefined {
   const { offsets, endedMs, states, apps, jobs, workers, names } = index;
   const { before, sinceMs, untilMs } = query;

@@ -1,4 +1,6 @@
-/** Reads the file of `--alarms`: who gets alarms, and which. Errors name the line, but never quote a secret. */
+/**
+ * Reads the `--alarms` file, which defines receivers and rules. Errors give the line number but never quote a secret.
+ */
 import { dirname, resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { isNode, LineCounter, parseDocument } from 'yaml';
@@ -24,7 +26,7 @@ const receiversMax = 50;
 const rulesMax = 1_000;
 const minuteMs = 60_000;
 
-/** Throws INVALID if the file is wrong. The message names the line and the remedy. */
+/** Throws INVALID if the file is invalid. The message gives the line number and suggests a fix. */
 export function readAlarmFile(path: string, environment: Environment): AlarmFile {
   try {
     return parseAlarmFile(readTextFile(path, fileBytesMax), path, environment);
@@ -49,7 +51,7 @@ export function parseAlarmFile(text: string, path: string, environment: Environm
   const [issue] = found.error.issues;
   const place = [...issue!.path] as (string | number)[];
   let node = document.getIn(place, true);
-  // If a setting is missing, name the line of the object to which it belongs.
+  // If a setting is missing, report the line of the enclosing object.
   for (let depth = place.length - 1; !isNode(node) && depth > 0; depth--)
     node = document.getIn(place.slice(0, depth), true);
   const line = isNode(node) && node.range != null ? lines.linePos(node.range[0]).line : 1;
@@ -58,7 +60,7 @@ export function parseAlarmFile(text: string, path: string, environment: Environm
   );
 }
 
-/** An explanation of a fault may quote the line. Its value may be a secret, so only the remedy remains then. */
+/** If the error text `why` quotes the line's value, which may be a secret, returns a generic hint instead. */
 function withoutValue(why: string, line: string): string {
   const value = line.slice(line.indexOf(':') + 1);
   const isQuoted = value.split(/[\s"',{}[\]&*]+/).some((part) => part.length > 2 && why.includes(part));
@@ -70,7 +72,7 @@ function whyOf(issue: z.core.$ZodIssue): string {
   return /received undefined$/.test(issue.message) ? 'it is missing' : issue.message;
 }
 
-/** Runs a parser that throws an `InvalidArgumentError` if the value is wrong. */
+/** Runs `parse`, and converts an `InvalidArgumentError` into a Zod issue. */
 function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
   try {
     return parse();
@@ -81,7 +83,7 @@ function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
   }
 }
 
-/** A condition of a rule. `false`: the rule says that there is no such alarm. */
+/** A condition of a rule. The value `false` disables that kind of alarm. */
 function condition<T>(parse: (text: string) => T): z.ZodType<T | false | undefined> {
   return z
     .union([z.string(), z.number(), z.boolean()], { error: 'must be one value' })
@@ -112,7 +114,7 @@ const rule = z
 type Rule = z.infer<typeof rule>;
 type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'to'>>;
 
-/** The conditions of rules that name none. */
+/** Default conditions, used when a rule specifies none. */
 const usual: Conditions = { dead: true, skipped: true, noWorker: minuteMs };
 
 function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> {
@@ -199,7 +201,7 @@ function parseServer(text: string): Address {
   throw new InvalidArgumentError(badServer);
 }
 
-/** Parses the secret of a webhook as Standard Webhooks writes it. */
+/** Parses a webhook secret in the Standard Webhooks format. */
 function parseSigningKey(text: string): Uint8Array {
   const encoded = text.replace(/^whsec_/, '');
   const key = Buffer.from(encoded, 'base64');

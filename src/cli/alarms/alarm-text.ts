@@ -5,7 +5,7 @@ import { printable } from '../output.js';
 import { duration } from '../quantities.js';
 import { isoInstant } from '../shown-instants.js';
 
-/** The part of an alarm that its text needs. `count`: see the message `Alarm`. */
+/** The fields needed to describe an alarm. For `count`, see the protobuf message `Alarm`. */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
 
 const partLengthMax = 300;
@@ -18,14 +18,14 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
   queueAge: ['queue with old runs', 'queues with old runs'],
 };
 
-/** Contains no text of users. */
+/** Returns the message title, which never contains user-supplied text. */
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
   if (kind === 'test') return 'taskd: a trial message';
   const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
   return `taskd: ${isOver ? 'over: ' : ''}${count} ${noun}`;
 }
 
-/** Returns one line for an alarm that lasts. Text of users is cut, and has no control characters. */
+/** Returns one line for an active alarm. User-supplied text is truncated and its control characters are replaced. */
 export function lineOf(alarm: DescribedAlarm): string {
   const { kind, sinceMs, error, limit, ready, count = 0 } = alarm;
   const subject = subjectOf(alarm);
@@ -43,7 +43,7 @@ export function lineOf(alarm: DescribedAlarm): string {
     case 'queueLength':
       return `${subject}: ${ready} runs are ready, limit ${limit}`;
     default:
-      return `${subject}: the oldest ready run waits since ${since}, limit ${duration(limit)}`;
+      return `${subject}: the oldest ready run has been waiting since ${since}, limit ${duration(limit)}`;
   }
 }
 
@@ -65,11 +65,11 @@ export function describe({ alarm }: AlarmChange): DescribedAlarm {
 }
 
 /**
- * Returns the lines of a message with at most `sizeMax`. The last line has the number of alarms that were left out.
- * `sizeOf` measures a text.
+ * Returns the lines of a message, limited to a total size of `sizeMax` as measured by `sizeOf`. If some alarms don't
+ * fit, the last line says how many were omitted.
  */
 export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {
-  if (message.kind === 'test') return ['This receiver gets alarms of taskd.'];
+  if (message.kind === 'test') return ['This receiver gets alarms from taskd.'];
   const lines: string[] = [];
   let size = sizeOf(more(message.count));
   let left = message.count;

@@ -11,7 +11,7 @@ const timeoutMs = 15_000;
 const answerBytesMax = 2_048;
 const mailLengthMax = 50_000;
 
-/** Delivers a message. Rejects with the reason, which contains no secret of the receiver. */
+/** Delivers a message. On failure, rejects with an error in which the receiver's secrets are redacted. */
 export async function deliver(receiver: Receiver, message: AlarmMessage): Promise<void> {
   try {
     if (receiver.type === 'mail') {

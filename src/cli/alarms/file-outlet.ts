@@ -3,14 +3,14 @@ import type { AlarmMessage, AlarmOutlet, AlarmSettings } from '../../scheduler/a
 import { type AlarmFile, readAlarmFile } from './alarm-file.js';
 import { deliver } from './deliver.js';
 
-/** Sends alarms to the receivers in the file of `--alarms`. */
+/** Sends alarms to the receivers listed in the `--alarms` file. */
 export class FileOutlet implements AlarmOutlet {
   readonly #path: string;
   readonly #environment: Readonly<Record<string, string | undefined>>;
   readonly #logger: Logger;
   #file: AlarmFile;
 
-  /** Throws INVALID if the file is wrong. */
+  /** Throws INVALID if the file is invalid. */
   constructor(path: string, environment: Readonly<Record<string, string | undefined>>, logger: Logger) {
     this.#path = path;
     this.#environment = environment;
@@ -22,7 +22,7 @@ export class FileOutlet implements AlarmOutlet {
     return this.#file.settings;
   }
 
-  /** Reads the file again. If it is wrong, keeps the present settings. */
+  /** Reloads the file. If it is invalid, keeps the current settings. */
   reload(): void {
     try {
       this.#file = readAlarmFile(this.#path, this.#environment);
@@ -35,7 +35,7 @@ export class FileOutlet implements AlarmOutlet {
 
   async send(name: string, message: AlarmMessage): Promise<void> {
     const receiver = this.#file.receivers.get(name);
-    if (receiver === undefined) throw new Error('the receiver is no longer in the file of --alarms');
+    if (receiver === undefined) throw new Error('the receiver is no longer in the --alarms file');
     await deliver(receiver, message);
   }
 }

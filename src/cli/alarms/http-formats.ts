@@ -1,6 +1,6 @@
 /**
- * The requests with which alarms are sent by HTTP. Each format has a rule by which users' text stays text, and a limit
- * for its size.
+ * Builds the HTTP requests that deliver alarms. Each format has its own size limit and its own way to keep
+ * user-supplied text from being interpreted as markup.
  */
 import { createHmac } from 'node:crypto';
 import type { AlarmMessage } from '../../scheduler/alarms/alarm-rules.js';
@@ -16,13 +16,13 @@ export interface HttpMessage {
   readonly body: string;
 }
 
-/** The recommendation of Standard Webhooks. */
+/** The maximum payload size recommended by Standard Webhooks. */
 const webhookBytesMax = 20_000;
-/** Slack: a text object has at most 3,000 characters. */
+/** Slack: a text object is limited to 3,000 characters. */
 const slackLengthMax = 2_900;
-/** WeCom: the content of a text message has at most 2,048 bytes. */
+/** WeCom: the content of a text message is limited to 2,048 bytes. */
 const wecomBytesMax = 2_000;
-/** Feishu: a request has at most 20 KB. In JSON, a character can take twice its size. DingTalk gets the same. */
+/** Feishu limits a request to 20 KB, and JSON escaping can double the size of the text. Also used for DingTalk. */
 const chatBytesMax = 8_000;
 
 export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs: number): HttpMessage {
@@ -35,7 +35,7 @@ export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs
     case 'wecom':
       return json(url, { msgtype: 'text', text: { content: wecomText(message) } });
     case 'dingtalk':
-      // Texts of the type `text` are shown unchanged; `markdown` would need escapes. Only `at` can mention people.
+      // Messages of type `text` are shown unchanged; `markdown` would need escapes. Only `at` can mention people.
       return json(dingtalkUrl(url, receiver.secret, nowMs), {
         msgtype: 'text',
         text: { content: textOf(message, chatBytesMax) },
@@ -46,14 +46,16 @@ export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs
 }
 
 /**
- * Returns why the service has refused a message, or undefined if it was accepted. `text`: the beginning of the answer.
+ * Returns why the service has refused a message, or undefined if it was accepted. `text` is the start of the response
+ * body.
  */
 export function refusalIn({ type }: HttpReceiver, status: number, text: string): string | undefined {
   const isAccepted = status >= 200 && status < 300;
   if (type === 'webhook') return isAccepted ? undefined : `the server answered with the HTTP status ${status}`;
   // Slack explains errors with a word, such as `no_service`.
   if (type === 'slack') return isAccepted ? undefined : `Slack answered ${status} ${text}`;
-  // The others answer 200 with an error code. DingTalk and WeCom call it `errcode`, Feishu `code` (older: StatusCode).
+  // The other services answer 200 with an error code. DingTalk and WeCom call it `errcode`, Feishu `code` (older:
+  // StatusCode).
   let answer: Record<string, unknown> = {};
   try {
     answer = Object(JSON.parse(text)) as Record<string, unknown>;
@@ -65,8 +67,9 @@ export function refusalIn({ type }: HttpReceiver, status: number, text: string):
 }
 
 /**
- * Standard Webhooks 1.0.0 (standard-webhooks/standard-webhooks, spec/standard-webhooks.md): the HMAC-SHA256 of
- * `id.timestamp.body`, in seconds, as `v1,` and base64. The id stays the same when a message is repeated.
+ * Standard Webhooks 1.0.0 (standard-webhooks/standard-webhooks, spec/standard-webhooks.md): the signature is `v1,`
+ * followed by the base64 HMAC-SHA256 of `id.timestamp.body`. The timestamp is in seconds. The id stays the same across
+ * retries.
  */
 function webhook(url: URL, key: Uint8Array, message: AlarmMessage, nowMs: number): HttpMessage {
   const timestamp = Math.floor(nowMs / 1_000);
@@ -104,8 +107,8 @@ function webhookBody(message: AlarmMessage): string {
 }
 
 /**
- * Slack (docs.slack.dev, text object): a text object of the type `plain_text` isn't parsed. `text` is for notifications.
- * It would be parsed, so it contains no text of users.
+ * Slack (docs.slack.dev, text object): a text object of the type `plain_text` isn't parsed. The top-level `text` field,
+ * used for notifications, is parsed, so it must not contain user-supplied text.
  */
 function slackBody(message: AlarmMessage): object {
   const title = titleOf(message);
@@ -119,14 +122,17 @@ function slackBody(message: AlarmMessage): object {
   };
 }
 
-/** WeCom (developer.work.weixin.qq.com, path 91770): `<@userid>` mentions a member, also in texts. */
+/**
+ * WeCom (developer.work.weixin.qq.com, path 91770): `<@userid>` mentions a member even in plain text, so insert a space
+ * after the `<`.
+ */
 function wecomText(message: AlarmMessage): string {
   return textOf(message, wecomBytesMax, (line) => line.replaceAll('<@', '< @'));
 }
 
 /**
- * DingTalk (open.dingtalk.com, custom robots): the HMAC-SHA256 of the time in milliseconds, a line break and the secret,
- * with the secret as key. It is a parameter of the URL.
+ * DingTalk (open.dingtalk.com, custom robots): the URL parameter `sign` is the HMAC-SHA256 of `timestamp\nsecret`,
+ * keyed with the secret. The timestamp is in milliseconds.
  */
 function dingtalkUrl(url: URL, secret: string | undefined, nowMs: number): URL {
   if (secret === undefined) return url;
@@ -137,8 +143,8 @@ function dingtalkUrl(url: URL, secret: string | undefined, nowMs: number): URL {
 }
 
 /**
- * Feishu (open.feishu.cn, custom bots): the HMAC-SHA256 of nothing. The key is the time in seconds, a line break and the
- * secret.
+ * Feishu (open.feishu.cn, custom bots): the signature is the HMAC-SHA256 of an empty message, keyed with
+ * `timestamp\nsecret`. The timestamp is in seconds.
  */
 function feishuSignature(secret: string | undefined, nowMs: number): object {
   if (secret === undefined) return {};
@@ -147,8 +153,8 @@ function feishuSignature(secret: string | undefined, nowMs: number): object {
 }
 
 /**
- * Feishu: elements with the tag `text` in a message of the type `post` are shown unchanged. In the type `text`, `<at …>`
- * would mention people.
+ * Uses Feishu's `post` message type, whose `text` elements are shown verbatim. In a `text` message, `<at …>` would
+ * mention people.
  */
 function feishuBody(message: AlarmMessage): object {
   const lines = linesOf(message, chatBytesMax, Buffer.byteLength);

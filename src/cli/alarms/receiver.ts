@@ -1,6 +1,6 @@
 import type { Address } from '../../runtime/net.js';
 
-/** A receiver of alarms with its secrets. The URLs of chats are secrets, too: they contain a key. */
+/** An alarm receiver, including its secrets. Chat webhook URLs count as secrets, because they contain a key. */
 export type Receiver =
   | { readonly type: 'webhook'; readonly url: URL; readonly secret: Uint8Array }
   | { readonly type: 'slack' | 'wecom'; readonly url: URL }
@@ -18,7 +18,7 @@ export interface MailReceiver {
 
 export const receiverTypes = ['webhook', 'mail', 'slack', 'dingtalk', 'wecom', 'feishu'] as const;
 
-/** Replaces the secrets of a receiver in an error message, because servers may repeat them in their answers. */
+/** Redacts a receiver's secrets from an error message, because servers may echo them in their responses. */
 export function withoutSecretsOf(receiver: Receiver, text: string): string {
   const secrets: (string | undefined)[] =
     receiver.type === 'mail'

@@ -25,12 +25,12 @@ export function addAlarms(program: Command, withSession: WithSession): void {
 
   alarms
     .command('ls')
-    .description('list the alarms that last now, and the receivers of their messages')
+    .description('list the active alarms and the alarm receivers')
     .addHelpText('after', '\nExample:\n  taskctl alarms ls')
     .action(() =>
       withSession(async ({ client, output, nowMs }) => {
         const { alarms, more, receivers } = await client.alarms.list();
-        output.list(alarms, alarmColumns(nowMs), alarmJson, 'no alarms last now');
+        output.list(alarms, alarmColumns(nowMs), alarmJson, 'no active alarms');
         if (more > 0) output.note(`there are ${more} older alarms`);
         if (!output.isJson) output.list(receivers, receiverColumns, receiverJson, noReceivers);
         return undefined;
@@ -50,13 +50,13 @@ export function addAlarms(program: Command, withSession: WithSession): void {
 
   alarms
     .command('test')
-    .argument('<receiver>', 'a receiver in the file of --alarms')
+    .argument('<receiver>', 'a receiver defined in the --alarms file')
     .description('send a trial message to a receiver')
     .addHelpText('after', '\nExample:\n  taskctl alarms test chat')
     .action((receiver: string) =>
       withSession(async ({ client, output }) => {
         await client.alarms.test(receiver);
-        output.done(`${receiver} has got a trial message`, { receiver, delivered: true });
+        output.done(`${receiver} received a trial message`, { receiver, delivered: true });
         return undefined;
       }),
     );

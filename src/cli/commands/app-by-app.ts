@@ -22,7 +22,7 @@ export interface AppByApp<T> {
 }
 
 /**
- * Calls `ask` for each app. Different shards are asked in parallel, but the apps of one shard one after the other. If a
+ * Calls `ask` for each app. Shards are queried in parallel, and the apps within a shard sequentially. If a
  * shard doesn't answer, reports this once on standard error, and skips the remaining apps of that shard.
  */
 export async function appByApp<T>(

@@ -33,7 +33,7 @@ export function addConsume(program: Command, withSession: WithSession): void {
     .option('--max <n>', 'stop after this many records', parseCount(1, 999_999_999))
     .option(
       '--follow',
-      'print new records until Ctrl-C; begins after the last stored record, unless another beginning is given',
+      'print new records until Ctrl-C; begins after the last stored record, unless a start position is given',
     )
     .option(
       '--skip-lost',
@@ -108,7 +108,7 @@ async function printAll(
   try {
     checkOffset(topic, (await client.topics.describe(topic)).states, flags);
   } catch (error) {
-    // `run` is refused too, and its error names the right to consume.
+    // Ignore FORBIDDEN here. `run` will fail too, with an error that mentions the missing `consume` right.
     if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
   }
   if (flags.fromTime !== undefined) output.understood(`records since ${shownInstant(flags.fromTime, nowMs)}`);
@@ -140,8 +140,8 @@ function checkOffset(
 }
 
 /**
- * Replaces the advice in a consumer's error message. It recommends a callback, but users of taskctl need the flag
- * --skip-lost.
+ * Replaces the advice in a consumer's error message. The original message recommends a callback, but users of taskctl
+ * need the flag --skip-lost.
  */
 function forPeople(error: Error): Error {
   const { DATA_LOSS, MALFORMED } = ErrorCode;

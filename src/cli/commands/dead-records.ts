@@ -33,7 +33,7 @@ export function hasFilter({ topic, error, since, before }: DeadFlags): boolean {
   return [topic, error, since, before].some((each) => each !== undefined);
 }
 
-/** Converts the flags to a filter. Also prints how taskctl has read the times. */
+/** Converts the flags to a filter. Also prints how taskctl interpreted --since and --before. */
 export function filterOf({ output, nowMs }: Session, { topic, error, since, before }: DeadFlags): DeadFilter {
   if (since !== undefined) output.understood(`failed since ${shownInstant(since, nowMs)}`);
   if (before !== undefined) output.understood(`failed before ${shownInstant(before, nowMs)}`);

@@ -10,7 +10,7 @@ export function addDelayed(program: Command, withSession: WithSession): void {
 
   delayed
     .command('cancel')
-    .argument('<id>', 'the id that `taskctl produce --delay` has printed', parseId)
+    .argument('<id>', 'the id printed by `taskctl produce --delay`', parseId)
     .description('cancel a record before it is delivered')
     .addHelpText('after', '\nExample:\n  taskctl delayed cancel 2:5:1234:1764120000000:17')
     .action((id: string) =>

@@ -68,7 +68,7 @@ export function addGroups(program: Command, withSession: WithSession): void {
 
   groups
     .command('reset <group>')
-    .description('set the offsets at which a group continues; the group must have no members')
+    .description('set the offsets from which a group resumes; the group must have no members')
     .requiredOption('--topic <topic>', 'the topic whose offsets to set')
     .option(
       '--to <place>',

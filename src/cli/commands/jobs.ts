@@ -155,7 +155,7 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
     )
     .action(async (app: string | undefined, name: string | undefined, flags: PutFlags, command: Command) => {
       if (flags.file !== undefined) {
-        // Load the YAML library only here, because that takes a third of the program's start time.
+        // Load the YAML library lazily, because it would account for a third of the startup time.
         const { readJobFile } = await import('../job-file.js');
         const entries = readJobFile(flags.file);
         if (app !== undefined || Object.keys(flags).length > 1) {

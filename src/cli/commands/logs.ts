@@ -13,7 +13,7 @@ import type { Output, Sink } from '../output.js';
 import { parsePath } from '../paths.js';
 import { plainText } from '../typed-text.js';
 
-/** The parameter of a command that needs no server. */
+/** The context passed to a command that needs no server. */
 export interface Offline {
   readonly output: Output;
   readonly sink: Sink;
@@ -85,7 +85,9 @@ interface ExportFlags {
 function logName(text: string): string {
   const name = plainText(text);
   if (/^\d{1,10}\/\d{1,5}$/.test(name)) return name;
-  throw new InvalidArgumentError('it is a topic id and a partition, such as 7/0; "taskctl log inspect" lists them.');
+  throw new InvalidArgumentError(
+    'it must be a topic id and a partition, such as 7/0; "taskctl log inspect" lists them.',
+  );
 }
 
 function withFolder(

@@ -85,10 +85,10 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
   setMode(
     'drain',
     'draining',
-    'send an instance no new requests; it finishes its current ones',
+    'stop sending new requests to an instance; requests in flight finish',
     'gets no new requests',
   );
-  setMode('disable', 'disabled', 'send an instance no requests at all', 'is not called any more');
+  setMode('disable', 'disabled', 'stop all requests to an instance', 'is not called any more');
   setMode('enable', 'enabled', 'undo drain and disable; a weight set with "ns weight" stays', 'may be called');
 
   inScope(ns.command('weight <service> <instance> <weight>'))
@@ -141,7 +141,7 @@ export async function instancesOf(
   return { items, isFrozen, said };
 }
 
-/** Returns a function that converts an instance for JSON output. `said`: see `instancesOf`. */
+/** Returns a function that converts an instance for JSON output. `said` maps instance ids to overrides. */
 export function registeredJson(said: ReadonlyMap<string, InstanceOverride>): (instance: RegisteredInstance) => object {
   return (each) => ({ ...instanceJson(each), override: overrideJson(said.get(each.instanceId)) });
 }
@@ -193,7 +193,7 @@ async function noService(names: NameServers, scope: Required<ScopeFlags>, servic
   return new TaskdError(ErrorCode.NOT_FOUND, `${what}; ${there}${hint}`);
 }
 
-/** Names the namespace and group in an error message. Empty for the default ones. */
+/** Formats the namespace and group for an error message. Empty if both are the defaults. */
 function place({ namespace, group }: { readonly namespace: string; readonly group: string }): string {
   const inNamespace = namespace === defaultNamespace && group === '' ? '' : ` in the namespace ${namespace}`;
   return group === '' ? inNamespace : `${inNamespace} and the group ${group}`;

@@ -102,7 +102,9 @@ async function produceOne({ client, output, nowMs }: Session, topic: string, rec
   output.done(sentence, { topic, partition, offset, appendTimestampMs });
 }
 
-/** Stores each line as a record. Stops at the first error, whose message then says how many records were stored. */
+/**
+ * Stores each line as a record. Stops at the first error, and adds to the error message how many records were stored.
+ */
 async function produceLines(
   { client, output }: Session,
   topic: string,

@@ -10,7 +10,7 @@ export interface Screen {
   readonly columns: number;
 }
 
-/** The parameter of a command for name servers. */
+/** The context passed to a command that talks to name servers. */
 export interface RegistrySession {
   readonly names: NameServers;
   readonly output: Output;

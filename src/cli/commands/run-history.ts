@@ -24,7 +24,7 @@ export function addRunHistory(runs: Command, withSession: WithSession): void {
     .option('--app <name>', 'only runs of this app')
     .option('--state <list>', `only runs in these states: ${runStates.slice(-5).join(', ')}`, parseStates)
     .option('--job <name>', 'only runs of this job')
-    .option('--worker <id>', 'only runs that this worker had last')
+    .option('--worker <id>', 'only runs last assigned to this worker')
     .option('--since <instant>', 'only runs that ended at this time or later, such as "2h ago"', parseInstant)
     .option('--until <instant>', 'only runs that ended before this time', parseInstant)
     .option('--text <text>', 'only runs with this text in their id, job, processor, error, arguments or result')

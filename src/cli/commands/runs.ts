@@ -212,7 +212,7 @@ export function runJson(run: Run): Record<string, unknown> {
     error: run.error || null,
     waitsFor: run.waitsFor || null,
     replayOf: run.replayOf ?? null,
-    // Only for runs in the history whose arguments or results were cut.
+    // Only for runs in the history whose arguments or results were truncated.
     ...(run.argumentsBytes === undefined ? {} : { argumentsBytes: run.argumentsBytes }),
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
   };

@@ -2,12 +2,12 @@ import type { ControlClient } from '../control-client.js';
 import type { ExitCode } from '../exit-codes.js';
 import type { Output } from '../output.js';
 
-/** The parameter of a command that needs a server. */
+/** The context passed to a command that needs a server. */
 export interface Session {
   readonly client: ControlClient;
   readonly output: Output;
   readonly nowMs: number;
-  /** Calls `callback` when the user stops the command, so that it can end properly. */
+  /** Calls `callback` when the user stops the command, so that the command can shut down cleanly. */
   onStop(callback: () => void): void;
 }
 

@@ -42,7 +42,7 @@ function addAdd(tokens: Command, withNameServers: WithNameServers): void {
     add.option(`--${verb} <${what}>`, `${help}; may be repeated`, gathering(parseRight(verb)));
   }
   add
-    .option('--expires <duration>', 'the token ends after this time, such as 90d (default: never)', parsePeriod)
+    .option('--expires <duration>', 'the token expires after this time, such as 90d (default: never)', parsePeriod)
     .addHelpText(
       'after',
       `
@@ -104,7 +104,7 @@ function addRotate(tokens: Command, withNameServers: WithNameServers): void {
   tokens
     .command('rotate <name>')
     .description('issue a new token with the rights of an old one, which stays valid until it is revoked')
-    .option('--expires <duration>', 'the new token ends after this time (default: as long as the old one)', parsePeriod)
+    .option('--expires <duration>', 'lifetime of the new token (default: that of the old token)', parsePeriod)
     .option('--revoke-old-after <duration>', 'revoke the old token after this time, such as 1h', parsePeriod)
     .addHelpText('after', '\nExample:\n  taskctl tokens rotate web --revoke-old-after 1h')
     .action((name: string, flags: { readonly expires?: number; readonly revokeOldAfter?: number }) =>
@@ -136,8 +136,8 @@ export async function issueNew(
 }
 
 /**
- * Issues a token with the name and the rights of an old one. `periodMs`: how long it is valid; by default, as long as
- * the old one. Also returns the old tokens that are still valid.
+ * Issues a token with the name and the rights of an old one. `periodMs` is the new token's lifetime, and defaults to
+ * the old token's lifetime. Also returns the old tokens that are still valid.
  */
 export async function issueAgain(
   tokens: TokenManager,
@@ -162,7 +162,7 @@ function parseRight(verb: Verb): (text: string, before?: readonly string[]) => s
   return (text, before = []) => {
     const right = `${verb}:${text}`;
     if (!isRight(right)) {
-      throw new InvalidArgumentError('it is a name, with a * only at the end, and without colons.');
+      throw new InvalidArgumentError('it must be a name, with a * only at the end, and without colons.');
     }
     const problem = uselessRight(right);
     if (problem !== undefined) throw new InvalidArgumentError(`${problem}.`);

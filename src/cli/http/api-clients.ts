@@ -17,8 +17,8 @@ interface Entry extends ApiClient {
 }
 
 /**
- * The clients with which the HTTP API carries out its requests: one for each token. So the cluster checks the rights of
- * each request, as for any other client.
+ * A cache of cluster clients for the HTTP API, one per token. Each request uses its own token's client, so the cluster
+ * checks its rights as it would for any other client.
  */
 export class ApiClients {
   readonly #create: (token: string | undefined) => ApiClient;
@@ -52,7 +52,7 @@ export class ApiClients {
     await Promise.all(entries.flatMap(({ client, names }) => [client.close(), names.close()]));
   }
 
-  /** Closes idle clients, and the one that was unused for longest if there are too many. */
+  /** Closes clients that have been idle for `idleMs`. If the cache is full, also evicts the least recently used. */
   #closeUnused(): void {
     const unused = [...this.#entries].filter(([, { calls }]) => calls === 0);
     unused.sort(([, a], [, b]) => a.usedMs - b.usedMs);

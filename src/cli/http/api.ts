@@ -32,8 +32,8 @@ export interface ApiOptions {
 }
 
 /**
- * The HTTP API. Each request is checked, carried out by a client with the request's token, and answered with JSON:
- * `{ "error": { "code", "message" } }` if it was refused.
+ * The HTTP API. Each request is checked, carried out by a client with the request's token, and answered with JSON.
+ * Error responses have the form `{ "error": { "code", "message" } }`.
  */
 export class HttpApi {
   readonly #options: ApiOptions;
@@ -79,12 +79,13 @@ export class HttpApi {
   ): Promise<{ status: number; body: unknown }> {
     const { headers, url = '/' } = request;
     const { access } = this.#options;
-    // Node.js omits the body of an answer to HEAD.
+    // Treat HEAD as GET; Node.js omits the response body.
     const method = request.method === 'HEAD' ? 'GET' : request.method!;
-    // Don't use `URL` here: it would resolve the names "." and "..".
+    // Don't use `URL` here: it would resolve the path segments "." and "..".
     const [path] = url.split('?', 1) as [string];
     checkSite(method, headers, access !== undefined);
-    if (this.#isClosed) throw new HttpProblem(503, 'DRAINING', 'this server stops: use another one, or try again');
+    if (this.#isClosed)
+      throw new HttpProblem(503, 'DRAINING', 'this server is shutting down: use another one, or try again');
     if (path === `${prefix}/openapi.json` && method === 'GET') return { status: 200, body: openApi(routes) };
     const found = path.startsWith(`${prefix}/`) ? this.#table.find(method, path.slice(prefix.length)) : [];
     if (!('route' in found)) throw notFound(path, found);
@@ -122,7 +123,7 @@ export class HttpApi {
 function notFound(path: string, methods: readonly string[]): HttpProblem {
   if (methods.length === 0) return new HttpProblem(404, 'NOT_FOUND', `there is no ${path}: see ${prefix}/openapi.json`);
   const allow = methods.join(', ');
-  return new HttpProblem(405, 'INVALID', `${path} has only ${methods.join(' and ')}`, { allow });
+  return new HttpProblem(405, 'INVALID', `${path} supports only ${methods.join(' and ')}`, { allow });
 }
 
 function queryOf(text: string): Record<string, string> {
@@ -134,13 +135,13 @@ function queryOf(text: string): Record<string, string> {
   return Object.fromEntries(query);
 }
 
-/** Numbers that JavaScript can't represent exactly keep their text. */
+/** Numbers that JavaScript can't represent exactly are preserved as text. */
 const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
 
 async function readBody(request: IncomingMessage): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  // If the loop destroyed the request, the client would get no answer.
+  // Don't destroy the request when the loop exits early, or the client would never get the error response.
   for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += chunk.length;
     if (bytes > bodyBytesMax) {
@@ -153,7 +154,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   if (text.trim() === '') return undefined;
   try {
     const value = parse(text, null, parseNumber);
-    // Throws if the value is nested too deeply to be written again.
+    // Throws if the value is nested too deeply to be serialised.
     jsonText(value);
     return value;
   } catch (error) {

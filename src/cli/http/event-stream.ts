@@ -6,16 +6,16 @@ import { HttpProblem } from './problems.js';
 
 const streamsMax = 100;
 const checkMs = 1_000;
-/** Proxies close connections on which nothing is sent for about a minute. */
+/** Keep-alive interval. Proxies close connections that are idle for about a minute. */
 const aliveMs = 15_000;
 
-/** Answers with server-sent events. Nothing is read from the cluster while nobody listens. */
+/** Answers with server-sent events. The cluster is polled only while a client is connected. */
 export class EventStreams {
   #count = 0;
 
   /**
-   * Calls `read` every second, and sends its result as an event when it has changed. Resolves when the client has left.
-   * If a client reads slowly, the next result is read only when it has received the previous one.
+   * Calls `read` every second, and sends its result as an event when it has changed. Resolves when the client
+   * disconnects. Polling pauses while a slow client is still receiving the previous event.
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     if (this.#count >= streamsMax) {

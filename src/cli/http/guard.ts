@@ -1,18 +1,18 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { HttpProblem } from './problems.js';
 
-/** Names under which a browser reaches this machine itself. */
+/** Matches `Host` headers that refer to the local machine. */
 const localHost = /^(?:localhost|[\w-]+\.localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 
 /**
- * Refuses requests that other web pages may have sent. Without tokens, every page that a user visits could otherwise
+ * Rejects cross-site requests (CSRF). Without tokens, every page that a user visits could otherwise
  * submit runs to a taskd on the user's machine.
  *
- * - `Host` must be this machine, if there are no tokens. Another name could be one that its owner has pointed to
- *   127.0.0.1, so that the page counts as the same site.
- * - `Origin`, which browsers send with every change, must be the same as `Host`.
- * - Changes must have the type `application/json`. Other pages can't send this type without asking first, and taskd
- *   never allows it. DELETE needs no type, because browsers ask before they send it.
+ * - `Host` must be this machine, if there are no tokens. This prevents DNS rebinding, where an attacker points a domain
+ *   at 127.0.0.1 so that a page on that domain counts as same-origin.
+ * - `Origin`, which browsers send with every write request, must be the same as `Host`.
+ * - Write requests must have the content type `application/json`. Other sites can't send it without a CORS preflight,
+ *   which taskd never approves. DELETE is exempt, because browsers always preflight it.
  */
 export function checkSite(method: string, headers: IncomingHttpHeaders, hasTokens: boolean): void {
   const { host = '', origin } = headers;
@@ -21,12 +21,12 @@ export function checkSite(method: string, headers: IncomingHttpHeaders, hasToken
     throw new HttpProblem(403, 'FORBIDDEN', text);
   }
   if (origin !== undefined && hostOf(origin) !== host.toLowerCase()) {
-    throw new HttpProblem(403, 'FORBIDDEN', `requests of other web pages are refused; this one is of ${origin}`);
+    throw new HttpProblem(403, 'FORBIDDEN', `requests from other web pages are refused; this one is from ${origin}`);
   }
   if (method === 'GET' || method === 'DELETE') return;
   const [type = ''] = (headers['content-type'] ?? '').split(';');
   if (type.trim().toLowerCase() === 'application/json') return;
-  throw new HttpProblem(415, 'INVALID', 'a change needs the header "Content-Type: application/json"');
+  throw new HttpProblem(415, 'INVALID', 'a write request needs the header "Content-Type: application/json"');
 }
 
 function hostOf(origin: string): string | undefined {

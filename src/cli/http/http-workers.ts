@@ -6,11 +6,11 @@ import { HttpWorker } from './http-worker.js';
 import { HttpProblem } from './problems.js';
 
 const workersMax = 256;
-/** Maximum number of runs of all HTTP workers together. Their arguments are in memory. */
+/** Maximum number of slots across all HTTP workers. Bounds the memory used for run arguments. */
 const slotsMax = 1_024;
-/** Time limit for the connection to the app's scheduler. */
+/** Time limit for connecting to the app's scheduler. */
 const startMsMax = 10_000;
-/** A worker that sends no request for this long is lost. */
+/** A worker that sends no request for this long is considered lost. */
 export const silentMsMax = 30_000;
 
 export interface HttpWorkerProfile {
@@ -27,7 +27,7 @@ interface Entry {
   readonly worker: HttpWorker;
   readonly token: string | undefined;
   readonly slots: number;
-  /** Number of requests that are not answered yet. */
+  /** Number of requests in flight. */
   calls: number;
   timer: NodeJS.Timeout | undefined;
 }
@@ -43,7 +43,7 @@ export class HttpWorkers {
     this.#silentMs = silentMs;
   }
 
-  /** Resolves with the id of the new worker when it can get runs. */
+  /** Resolves with the id of the new worker once it is ready to receive runs. */
   async open(token: string | undefined, profile: HttpWorkerProfile): Promise<string> {
     const { app, name, processors, slots } = profile;
     checkName(app, 'the app');
@@ -53,7 +53,10 @@ export class HttpWorkers {
     const slotsUsed = [...this.#entries.values()].reduce((sum, each) => sum + each.slots, 0);
     if (this.#entries.size >= workersMax || slotsUsed + slots > slotsMax) {
       const limits = `${workersMax} HTTP workers with ${slotsMax} slots in all`;
-      throw new TaskdError(ErrorCode.QUOTA, `a server has at most ${limits}: use another server, or log out workers`);
+      throw new TaskdError(
+        ErrorCode.QUOTA,
+        `a server allows at most ${limits}: use another server, or log out workers`,
+      );
     }
     const worker = new HttpWorker(id, (created) => this.#create(token, created, profile));
     this.#entries.set(id, { worker, token, slots, calls: 0, timer: undefined });
@@ -75,7 +78,10 @@ export class HttpWorkers {
     });
   }
 
-  /** While `work` is running, the worker isn't silent. Rejects with NOT_FOUND if the token belongs to another worker. */
+  /**
+   * Runs `work` with the worker's idle timeout suspended. Rejects with NOT_FOUND if the worker doesn't exist or was
+   * created with a different token.
+   */
   async use<T>(id: string, token: string | undefined, work: (worker: HttpWorker) => Promise<T>): Promise<T> {
     const entry = this.#entries.get(id);
     if (entry === undefined || entry.token !== token) {

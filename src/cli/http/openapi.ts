@@ -21,7 +21,7 @@ const errorAnswer = {
   },
 };
 
-/** Describes the HTTP API in the format OpenAPI 3.1. */
+/** Describes the HTTP API in OpenAPI 3.1 format. */
 export function openApi(routes: readonly Route[]): object {
   const paths: Record<string, Record<string, object>> = {};
   for (const route of routes) {

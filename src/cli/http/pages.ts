@@ -28,7 +28,7 @@ interface Page {
   readonly body: Buffer;
 }
 
-/** The files of the console, by path. They are read once, so a request can't name any other file. */
+/** The files of the console, by path. Requests are served only from this cache, so they can't reach any other file. */
 let pages: ReadonlyMap<string, Page> | undefined;
 
 function readPages(): ReadonlyMap<string, Page> {
@@ -38,14 +38,14 @@ function readPages(): ReadonlyMap<string, Page> {
   for (const name of readdirSync(folder)) {
     const type = types[extname(name)];
     if (type === undefined) continue;
-    // The name contains a hash of the content.
+    // Safe to cache indefinitely, because the file name contains a content hash.
     const caching = 'public, max-age=31536000, immutable';
     read.set(`/console/${name}`, { type, caching, body: readFileSync(new URL(name, folder)) });
   }
   return read;
 }
 
-/** Answers with a file of the console. False if `path` is none. */
+/** Serves the console file at `path`. Returns false if there is no such file. */
 export function servePage(path: string, response: ServerResponse): boolean {
   if (path !== '/' && !path.startsWith('/console/')) return false;
   try {

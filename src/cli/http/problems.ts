@@ -33,7 +33,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
   [ErrorCode.INTERNAL]: 500,
 };
 
-/** Converts any error to an answer. Errors that clients can't cause or mend are 500 or 503. */
+/** Converts any error to an HTTP error response. Server-side failures map to a 5xx status. */
 export function problemOf(error: unknown): HttpProblem {
   if (error instanceof HttpProblem) return error;
   if (error instanceof InvalidArgumentError) return new HttpProblem(400, 'INVALID', error.message);
@@ -43,7 +43,7 @@ export function problemOf(error: unknown): HttpProblem {
   return new HttpProblem(statuses[error.code] ?? 503, error.codeName, error.message, headers);
 }
 
-/** Checks `value` with `schema`. Throws a problem that names all wrong fields. */
+/** Checks `value` with `schema`. Throws an `HttpProblem` that lists all invalid fields. */
 export function checked<T>(schema: z.ZodType<T>, value: unknown, what: string): T {
   const result = schema.safeParse(value, { reportInput: true });
   if (result.success) return result.data;

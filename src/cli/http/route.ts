@@ -7,14 +7,14 @@ export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
 /** A request whose parts were checked by the schemas of its route. */
 export interface ApiCall<Q = unknown, B = unknown> {
-  /** Has the rights of the request's token. */
+  /** Cluster client, authenticated with the request's token. */
   readonly client: ControlClient;
-  /** Has the same rights. */
+  /** Name server client, authenticated with the same token. */
   readonly names: NameServers;
   /** Undefined if the cluster has no tokens. */
   readonly token: string | undefined;
   readonly workers: HttpWorkers;
-  /** This header of the request, or undefined if it is missing or wrong. */
+  /** The request's `traceparent` header, or undefined if it is missing or malformed. */
   readonly traceparent: string | undefined;
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;
@@ -43,7 +43,7 @@ export interface Route {
   readonly status: 200 | 201 | 204;
   /** Undefined if the answer has no body. */
   readonly answer?: z.ZodType;
-  /** The answer is a stream of server-sent events with this data. */
+  /** If set, the response is a stream of server-sent events whose data matches this schema. */
   readonly event?: z.ZodType;
   handle(call: ApiCall): Promise<unknown>;
 }

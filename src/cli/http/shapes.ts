@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { runStates } from '../commands/runs.js';
 
-/** Browsers and proxies often end requests that take longer than a minute. */
+/** Long-poll limit. Browsers and proxies often abort requests that take longer than a minute. */
 export const waitMsMax = 30_000;
 
 /** The query field `waitMs`. `what` says what the request waits for. */
@@ -14,7 +14,7 @@ const text = z.string();
 const count = z.int().min(0);
 const instant = z.iso.datetime({ offset: true });
 const time = instant.nullable();
-const payload = z.unknown().describe('A JSON value. Other text is a string, and other bytes are { "base64": … }');
+const payload = z.unknown().describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
 
 /** Settings that jobs and single runs share. Null resets a setting of a job. */
 export interface WorkBody {
@@ -29,7 +29,7 @@ const processor = text.describe('Name of the processor, as the workers register 
 const workShape = {
   arguments: z.unknown().optional().describe('Arguments for the processor: any JSON value, at most 64 KiB'),
   attemptsMax: z.int().nullable().optional().describe('Maximum number of attempts, 1 to 100. Default 14'),
-  delaysMs: z.array(z.int()).nullable().optional().describe('Waits before the 2nd, 3rd … attempt'),
+  delaysMs: z.array(z.int()).nullable().optional().describe('Delays before the 2nd, 3rd … attempt'),
   timeoutMs: z.int().nullable().optional().describe('Time limit for one attempt. Default: none'),
   priority: z.int().optional().describe('0 to 9; higher priorities start first. Default 0'),
 };
@@ -62,7 +62,10 @@ const jobShape = {
   zone: text.nullable().optional().describe('IANA time zone of the cron expression. Default UTC'),
   dialect: z.enum(['cron', 'quartz']).optional().describe('Syntax of the cron expression. Default cron'),
   paused: z.boolean().optional().describe('True: the job does not fire'),
-  expectedVersion: z.int().optional().describe('Answer 409 if the job has another version. 0: it must not exist yet'),
+  expectedVersion: z
+    .int()
+    .optional()
+    .describe('Answer 409 if the job has a different version. 0: it must not exist yet'),
 };
 
 export const jobDefinition: z.ZodType<JobBody> = z.strictObject({ processor, ...jobShape });
@@ -80,10 +83,10 @@ export const run: z.ZodType = z.strictObject({
   lost: count.describe('Attempts whose worker was lost'),
   ...{ due: time, created: time, started: time, ended: time },
   ...{ worker: text.nullable(), arguments: payload, result: payload, error: text.nullable() },
-  waitsFor: text.nullable().describe('Why the run does not start yet'),
+  waitsFor: text.nullable().describe('Why the run has not started yet'),
   replayOf: text.nullable(),
-  argumentsBytes: count.optional().describe('Set if the arguments were cut to 8 KiB: their full size'),
-  resultBytes: count.optional().describe('Set if the result was cut to 8 KiB: its full size'),
+  argumentsBytes: count.optional().describe('Full size of the arguments, if they were truncated to 8 KiB'),
+  resultBytes: count.optional().describe('Full size of the result, if it was truncated to 8 KiB'),
 });
 
 export const job: z.ZodType = z.strictObject({

@@ -9,8 +9,8 @@ import { keyHash } from '../../runtime/node/tls-client.js';
 const dayMs = 86_400_000;
 const authorityDays = 3_650;
 /**
- * The authority can't be replaced, so it must be valid even if the clock was wrong when it was created: always from this
- * time, and for ten years from now or from this time.
+ * Fixed start of the CA certificate's validity. The CA can't be replaced, so it must be valid even if the clock was
+ * wrong at creation. It expires ten years after its creation or after this date, whichever is later.
  */
 const authorityFromMs = Date.UTC(2026, 0, 1);
 const serverDays = 90;
@@ -22,7 +22,7 @@ const serverUsage = '1.3.6.1.5.5.7.3.1';
 
 type X509 = typeof import('@peculiar/x509');
 
-/** Loaded only when a certificate is made, because it takes half a second. */
+/** Loads the X.509 library on demand, because the import takes half a second. */
 async function load(): Promise<X509> {
   await import('reflect-metadata');
   const x509 = await import('@peculiar/x509');
@@ -62,7 +62,10 @@ export async function createAuthority(nowMs: number): Promise<TlsIdentity> {
   return { certificate: certificate.toString('pem'), key };
 }
 
-/** A new certificate for the server `name`, followed by the authority's. Rejects if `publicKey` is not an EC key. */
+/**
+ * Returns a PEM chain: a new certificate for the server `name`, then the CA certificate. Rejects if `publicKey` is not
+ * an EC key.
+ */
 export async function issueCertificate(
   authority: TlsIdentity,
   name: string,
@@ -78,7 +81,7 @@ export async function issueCertificate(
     publicKey: (await importPublic(publicKey)) as never,
     signingKey: (await signingKey(authority.key)) as never,
     signingAlgorithm: algorithm,
-    // Not from now on, because the clock may be ahead.
+    // Backdate the certificate, because the clock may be ahead.
     notBefore: new Date(Math.min(nowMs - dayMs, authorityFromMs)),
     notAfter: new Date(nowMs + serverDays * dayMs),
     extensions: [
@@ -89,7 +92,7 @@ export async function issueCertificate(
   return `${certificate.toString('pem')}\n${authorityPem}\n`;
 }
 
-/** The hash of the authority that signed a server's certificate. `pem` is what `issueCertificate` has returned. */
+/** The hash of the authority that signed a server's certificate. `pem` is a chain from `issueCertificate`. */
 export function authorityHash(pem: string): string {
   const certificates = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return keyHash(new X509Certificate(certificates.at(-1) ?? ''));
@@ -100,7 +103,9 @@ export function validToMs(pem: string): number {
   return Date.parse(new X509Certificate(pem).validTo);
 }
 
-/** True if this certificate ends soon, or so late that the clock must have been ahead when it was made. */
+/**
+ * True if this certificate expires soon, or if its expiry is so far off that the issuer's clock must have been ahead.
+ */
 export function isRenewalDue(pem: string, nowMs: number): boolean {
   const leftDays = (validToMs(pem) - nowMs) / dayMs;
   return leftDays <= renewDays || leftDays > serverDays + 1;

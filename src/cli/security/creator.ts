@@ -1,5 +1,5 @@
 /**
- * What `--join` means for the server that created the cluster. Its administrator may set `TASKD_JOIN` for all servers of
+ * Handles `--join` on the server that created the cluster. Its administrator may set `TASKD_JOIN` for all servers of
  * a machine, or for all machines. This server can't join itself, so it ignores the setting.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -11,7 +11,7 @@ import { SecurityFolder } from './security-folder.js';
 
 /**
  * True if the cluster to join was created by the name server with this data folder. Rejects if that name server created
- * another cluster, or if this process is not a name server and uses its folder by mistake.
+ * a different cluster, or if this process is not a name server but was given the name server's folder.
  */
 export async function hasCreatedCluster(
   dataFolder: string,
@@ -26,13 +26,16 @@ export async function hasCreatedCluster(
   }
   const wanted = join.credentials?.authority;
   if (wanted?.startsWith('sha256:') && wanted !== authorityHash(authority)) {
-    const text = `--join (TASKD_JOIN) names another cluster than the one that was created in ${dataFolder}`;
+    const text = `--join (TASKD_JOIN) refers to another cluster, not the one created in ${dataFolder}`;
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: leave it out, or choose another folder with --data`);
   }
   return true;
 }
 
-/** The name servers for the server that created the cluster. If `--join` names only one, it is this server. */
+/**
+ * Returns the name server list for the cluster's creator. If the list comes from `--join` and has a single address,
+ * that address is the creator's own, so the result is empty.
+ */
 export function withoutSelf({
   nameServers,
   join,

@@ -7,15 +7,15 @@ import type { SecurityFolder } from './security-folder.js';
 import type { TokenClaims } from './tokens.js';
 
 export interface IssuedToken extends TokenClaims {
-  /** May be in the future. */
+  /** When the revocation takes effect. May be in the future. */
   readonly revokedMs: number | undefined;
-  /** The time of the revocation has come. It stays in force if the clock is set back. */
+  /** Set once `revokedMs` has passed, so that the token stays revoked even if the clock is set back. */
   readonly isRevoked?: boolean;
 }
 
 /** Above this number, no more tokens are issued until some are revoked or have expired. */
 const tokensMax = 10_000;
-/** Tokens are listed for this long after their end. */
+/** Tokens are listed for this long after they expire. */
 const keptMs = 30 * 86_400_000;
 
 const isRecent = ({ expiresMs = Infinity }: IssuedToken, nowMs: number): boolean => expiresMs >= nowMs - keptMs;
@@ -25,7 +25,7 @@ const isDue = ({ isRevoked, revokedMs = Infinity }: IssuedToken, nowMs: number):
 export class IssuedTokens {
   readonly #folder: SecurityFolder;
   #tokens: readonly IssuedToken[];
-  /** Writes follow each other, so that the last list is the one that stays. */
+  /** Serialises writes, so that an older list never overwrites a newer one. */
   #writing: Promise<void> = Promise.resolve();
 
   private constructor(folder: SecurityFolder, tokens: readonly IssuedToken[]) {
@@ -50,14 +50,14 @@ export class IssuedTokens {
     return this.#tokens.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
   }
 
-  /** Makes the revocations final whose time has come. */
+  /** Marks all due revocations as final. */
   async settle(nowMs: number): Promise<void> {
     if (!this.#tokens.some((each) => isDue(each, nowMs))) return;
     await this.#save(this.#tokens.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
   }
 
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
-    // Forget tokens only to make room. If the clock is ahead, valid ones seem to have expired.
+    // Drop expired tokens only when the list is full, because valid tokens look expired if the clock is ahead.
     const kept = this.#tokens.length < tokensMax ? this.#tokens : this.#tokens.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
       throw new TaskdError(ErrorCode.QUOTA, `${tokensMax} tokens are issued already: let new ones expire`);
@@ -67,11 +67,14 @@ export class IssuedTokens {
     return token;
   }
 
-  /** Revokes the tokens with this id or name at `atMs`, or earlier if that was said before. Rejects with NOT_FOUND. */
+  /**
+   * Revokes the tokens with this id or name at `atMs`. A token that already has an earlier revocation time keeps it.
+   * Rejects with NOT_FOUND if no token matches.
+   */
   async revoke(idOrName: string, atMs: number): Promise<readonly IssuedToken[]> {
     const isMeant = ({ id, name }: IssuedToken): boolean => id === idOrName || name === idOrName;
     if (!this.#tokens.some(isMeant)) {
-      // Longer texts may be the secret itself.
+      // Don't echo input that is too long to be a name, because it may be the secret token itself.
       const what = idOrName.length > nameLengthMax ? 'token with this id or name' : `token "${idOrName}"`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no ${what}: "taskctl tokens ls" lists them`);
     }

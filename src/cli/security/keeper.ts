@@ -1,5 +1,5 @@
 /**
- * The server that created the cluster. It has the keys of the certificate authority and of the tokens: it gives
+ * The server that created the cluster. It holds the CA key and the token signing key. It issues
  * certificates to servers that join, and it issues and revokes tokens.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -19,7 +19,7 @@ export class ClusterKeeper {
   readonly access: TokenCheck;
   /** For this process's own connections. */
   readonly credentials: Credentials;
-  /** This start has created the cluster. */
+  /** True if the cluster was created during this startup. */
   readonly isNew: boolean;
   identity: TlsIdentity;
   readonly #folder: SecurityFolder;
@@ -83,7 +83,7 @@ export class ClusterKeeper {
     return keeper;
   }
 
-  /** Replaces this server's certificate if it ends soon, and returns the new one. */
+  /** Replaces this server's certificate if it expires soon, and returns the new one. */
   async renewed(): Promise<TlsIdentity | undefined> {
     if (!isRenewalDue(this.identity.certificate, this.#now())) return undefined;
     this.identity = await newIdentity(this.#authority, this.#now());
@@ -91,19 +91,19 @@ export class ClusterKeeper {
     return this.identity;
   }
 
-  /** Ends the tokens that were to be revoked by now. */
+  /** Applies the revocations that are now due. */
   async refresh(): Promise<void> {
     this.access.revoked = new Set(this.#tokens.revoked(this.#now()));
     await this.#tokens.settle(this.#now());
   }
 
-  /** Issues a token and returns the connection string with it. */
+  /** Issues a token and returns a connection string that contains it. */
   async invite(server: Address, name: string, rights: readonly string[]): Promise<string> {
     const { token } = await this.#issue(name, rights, undefined);
     return formatConnectionString({ servers: [server], credentials: { ...this.credentials, token } });
   }
 
-  /** Leaves a connection string for `taskctl` on this machine. */
+  /** Stores a connection string for `taskctl` on this machine. */
   async inviteLocalAdmin(server: Address): Promise<void> {
     const { token } = await this.#issuer.issue('local administrator', ['admin'], this.#now());
     const text = formatConnectionString({ servers: [server], credentials: { ...this.credentials, token } });
@@ -164,7 +164,7 @@ export class ClusterKeeper {
   }
 }
 
-/** The issuer of a cluster's tokens. */
+/** Returns the name used as the issuer (`iss`) of the cluster's tokens. */
 function clusterName(authority: string): string {
   return authority.slice(-16);
 }

@@ -1,7 +1,7 @@
 /**
  * A server that joins a cluster with a connection string whose token has the right `node`. It gets its certificate from
- * the server that created the cluster, and asks that server every few seconds which tokens were revoked. While that
- * server can't be reached, this one uses its last certificate and list of revoked tokens. With a data folder it can
+ * the server that created the cluster, and asks that server every few seconds which tokens were revoked. While the
+ * creator is unreachable, the member uses its last certificate and list of revoked tokens. With a data folder it can
  * even restart in the meantime.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
@@ -45,16 +45,17 @@ export class ClusterMember {
     this.#entry = entry;
     this.#nodeId = nodeId;
     this.#folder = folder;
-    // So that other servers are recognised even if the connection string names another authority.
+    // Also trust the cluster's own CA, so that peers are accepted even if the connection string specifies a different
+    // CA.
     this.credentials = { ...entry.credentials, clusterAuthority: authorityHash(identity.certificate) };
     this.identity = identity;
     this.access = new TokenCheck(cluster, tokenKey, () => runtime.clock.wallMs());
   }
 
   /**
-   * Joins the cluster. If the data folder contains a certificate from an earlier start, resolves immediately. Otherwise
-   * waits until the server that created the cluster answers. Rejects if the token is refused. Without `dataFolder`, the
-   * certificate is not stored.
+   * Joins the cluster. If the cluster's creator doesn't answer, falls back to the certificate stored by an earlier
+   * start. If there is none, retries until the creator answers. Rejects if the token is refused. Without `dataFolder`,
+   * the certificate is not stored.
    */
   static async join(
     runtime: Runtime,
@@ -97,8 +98,8 @@ export class ClusterMember {
   }
 
   /**
-   * Replaces this server's certificate if it ends soon, and returns the new one. Rejects if the server that created the
-   * cluster can't be reached.
+   * Replaces this server's certificate if it expires soon, and returns the new one. Rejects if the server that created
+   * the cluster can't be reached.
    */
   async renewed(): Promise<TlsIdentity | undefined> {
     if (!isRenewalDue(this.identity.certificate, this.#runtime.clock.wallMs())) return undefined;
@@ -115,7 +116,7 @@ export class ClusterMember {
     const { ids } = await callKeeper(this.#runtime, { ...this.#entry, credentials }, this.#nodeId, listRevocations, {});
     if (ids.join() === [...this.access.revoked].join()) return;
     this.access.revoked = new Set(ids);
-    // A restart while the server that created the cluster is away must not make revoked tokens valid again.
+    // Persist the list, so that tokens stay revoked if this server restarts while the cluster's creator is down.
     await this.#folder?.write('revoked', ids.join('\n'));
   }
 }

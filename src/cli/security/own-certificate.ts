@@ -1,9 +1,10 @@
 /**
  * The operator's certificate, from two PEM files. They are read again every few seconds, because programs such as
- * certbot replace them. A new certificate that can't be used is announced once, and the old one stays.
+ * certbot replace them. If a new certificate is unusable, a warning is logged once and the old certificate stays in
+ * use.
  *
- * A start fails only if there is no way to use the files. It doesn't fail because of a date, since then a restart would
- * also stop those clients that trust the cluster's authority, and after a boot the clock may be wrong.
+ * Startup fails only if the files are unusable. An expired or not yet valid certificate only causes a warning: refusing
+ * to start would also lock out clients that trust the cluster's CA, and the clock may be wrong after a boot.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -20,7 +21,7 @@ export interface CertificateFiles {
   readonly key: string;
 }
 
-/** The files can't be used. The message has the cause and the remedy. */
+/** The files can't be used. The message explains the cause and how to fix it. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
 }
@@ -56,7 +57,7 @@ export class OwnCertificate {
     this.#announceDoubts();
   }
 
-  /** `host` is the name by which clients were told to connect, if any. Rejects with a `CertificateError`. */
+  /** `host` is the advertised host name, if any. Rejects with a `CertificateError`. */
   static async open(
     files: CertificateFiles,
     host: string | undefined,
@@ -80,7 +81,7 @@ export class OwnCertificate {
     return Date.parse(this.#loaded.leaf.validTo);
   }
 
-  /** The time from its first to its last day. */
+  /** The length of the certificate's validity period. */
   get lifetimeMs(): number {
     return this.endsMs - Date.parse(this.#loaded.leaf.validFrom);
   }
@@ -194,7 +195,7 @@ function keyIn(pem: string, path: string): KeyObject {
   }
 }
 
-/** Why the certificate is not valid now. */
+/** Returns an error message if the certificate has expired or is not yet valid. */
 function datesFault(
   { validFrom, validTo }: X509Certificate,
   files: CertificateFiles,

@@ -1,4 +1,4 @@
-/** What a process needs if other hosts can reach it, for the time that it runs. */
+/** Manages the certificates and token checks of a running server that other hosts can reach. */
 import type { MetricSet } from '../../base/counters.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import type { AccessControl } from '../../rpc/access.js';
@@ -12,15 +12,18 @@ import type { ClusterMember } from './member.js';
 import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
-/** Short, because a certificate that was made while the clock was behind may expire when the clock is set right. */
+/**
+ * Interval between renewal checks. It is short because a certificate issued while the clock was behind may expire as
+ * soon as the clock is corrected.
+ */
 const renewalLookMs = 5_000;
 const refreshMs = 2_000;
 /** How often the files of the operator's certificate are read. */
 const reloadMs = 20_000;
 const dayMs = 86_400_000;
-/** Warn when less than this is left of a certificate. taskd's own ones are renewed long before. */
+/** Warn this long before a certificate expires. Certificates issued by taskd are normally renewed much earlier. */
 const warningMs = 14 * dayMs;
-/** Certificates with a short life are renewed later: warn when less than this share of it is left. */
+/** Short-lived certificates are renewed closer to expiry, so warn only once this fraction of their lifetime remains. */
 const warningShare = 0.25;
 
 export class Protection {
@@ -55,7 +58,7 @@ export class Protection {
     return this.#cluster.credentials;
   }
 
-  /** Leaves a connection string for `taskctl` on this machine. Call it before the server accepts connections. */
+  /** Stores a connection string for `taskctl` on this machine. Call it before the server accepts connections. */
   async inviteLocalAdmin({ host, port }: Address): Promise<void> {
     if (!(this.#cluster instanceof ClusterKeeper)) return;
     await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port });
@@ -69,7 +72,7 @@ export class Protection {
   addMetrics(metrics: MetricSet): void {
     metrics.gauge(
       'tls_certificate_remaining_seconds',
-      "Time until this server's certificate ends, or the first one if it has two",
+      "Time until this server's certificate expires; with two certificates, the earlier expiry",
       () => Math.min(this.#remainingMs(), this.#ownRemainingMs()) / 1_000,
     );
   }
@@ -82,7 +85,7 @@ export class Protection {
       if ((await cluster.renewed()) !== undefined) renew(this.identity);
     });
     if (this.#own !== undefined) {
-      renew(this.identity); // It may have changed since the port was opened.
+      renew(this.identity); // The certificate may have changed since the port was opened.
       this.#repeat('files', reloadMs, () => this.reload());
     }
     this.#repeat('expiry', dayMs, async () => this.#warnBeforeEnd());

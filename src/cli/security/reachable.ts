@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import type { Address } from '../../runtime/net.js';
 
-/** The address that others should use for a server that listens on `listen`. */
+/** The address that other machines should use to reach a server that listens on `listen`. */
 export function reachable(listen: Address): Address {
   if (!isEveryAddress(listen.host)) return listen;
   const all = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
@@ -10,7 +10,7 @@ export function reachable(listen: Address): Address {
   return { host: best?.address ?? '127.0.0.1', port: listen.port };
 }
 
-/** These mean "all addresses of this machine", and can't be connected to from elsewhere. */
+/** True for the wildcard addresses, which a server can listen on but other machines can't connect to. */
 export function isEveryAddress(host: string): boolean {
   return host === '0.0.0.0' || host === '::';
 }

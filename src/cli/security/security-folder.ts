@@ -7,7 +7,7 @@
  * | `server.pem`    | this server's certificate, the authority's certificate, the server's private key |
  * | `token-key.pem` | the key that signs tokens; at a server that joined, the public key that checks them |
  * | `authority.pem` | certificate and private key of the authority; only at the server that created the cluster |
- * | `tokens.json`   | the issued tokens without their secrets; only there                              |
+ * | `tokens.json`   | the issued tokens without their secrets; only at the server that created the cluster |
  * | `revoked`       | ids of revoked tokens; only at a server that joined                              |
  * | `admin`         | connection string for administrators on this machine, read by `taskctl`          |
  */
@@ -38,8 +38,8 @@ export class SecurityFolder {
   }
 
   /**
-   * Creates the folder with these files. It is made under another name and then renamed, so that after a crash it is
-   * complete or missing.
+   * Creates the folder with these files. It is built under a temporary name and then renamed, so that after a crash it
+   * is complete or missing.
    */
   async create(files: Readonly<Partial<Record<SecretName, string>>>): Promise<void> {
     const fresh = `${this.#path}.new`;
@@ -56,7 +56,7 @@ export class SecurityFolder {
     return replace(this.#path, name, text);
   }
 
-  /** Does nothing if there is no such file, also because the data folder can't exist: its own check says why. */
+  /** Removes the file if it exists. Ignores ENOTDIR, because the data folder check reports an invalid path later. */
   async remove(name: SecretName): Promise<void> {
     try {
       await rm(join(this.#path, name), { force: true });
@@ -66,7 +66,10 @@ export class SecurityFolder {
   }
 }
 
-/** One file holds a certificate and its key, so that they always belong together. Readers skip the part they don't need. */
+/**
+ * Joins a certificate and its key into one PEM file, so that they are always replaced together. PEM parsers skip the
+ * part they don't need.
+ */
 export function textOfIdentity({ certificate, key }: TlsIdentity): string {
   return `${certificate.trimEnd()}\n${key}`;
 }
@@ -84,7 +87,7 @@ async function replace(folder: string, name: string, text: string): Promise<void
   } finally {
     await file.close();
   }
-  // If the file remained from a crash, it may have other permissions.
+  // Reset the mode, because a temporary file left by a crash may have different permissions.
   await chmod(`${path}.new`, 0o600);
   await rename(`${path}.new`, path);
   await syncFolder(folder);

@@ -1,16 +1,16 @@
 /**
  * Tokens are JSON Web Tokens (RFC 7519), signed with the cluster's Ed25519 key. A server needs only the public key to
- * check one, so name servers can do it while every broker is away.
+ * check one, so name servers can check tokens even when all brokers are down.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { decodeJwt, errors, type JWTPayload, jwtVerify, SignJWT } from 'jose';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type AccessControl, isRight, Principal } from '../../rpc/access.js';
 
-/** The clocks of two machines may differ by this much. */
+/** Maximum tolerated clock skew between machines. */
 const clockToleranceMs = 60_000;
 
-/** What a token says. `expiresMs` is undefined if it doesn't expire. */
+/** The claims in a token. `expiresMs` is undefined if it doesn't expire. */
 export interface TokenClaims {
   readonly id: string;
   readonly name: string;
@@ -34,7 +34,7 @@ export class TokenIssuer {
   readonly #cluster: string;
   readonly #key: KeyObject;
 
-  /** `cluster` names the issuer, so that a token of another cluster gets a clear error. */
+  /** `cluster` becomes the `iss` claim, so that a token from a different cluster is rejected with a clear error. */
   constructor(cluster: string, privateKey: string) {
     this.#cluster = cluster;
     this.#key = createPrivateKey(privateKey);
@@ -80,9 +80,10 @@ export class TokenCheck implements AccessControl {
     } catch {
       throw refused('the token is damaged: copy the whole connection string');
     }
-    if (claims.iss !== this.#cluster) throw refused('the token belongs to another cluster: use one of this cluster');
+    if (claims.iss !== this.#cluster)
+      throw refused('the token belongs to another cluster: use a token issued by this cluster');
     try {
-      // Times are checked below.
+      // Bypass the library's expiry check; `endedBy` checks expiry below.
       await jwtVerify(token, this.#key, { algorithms: ['EdDSA'], currentDate: new Date(0) });
     } catch (error) {
       if (error instanceof errors.JOSEError) throw refused('the token is damaged: copy the whole connection string');

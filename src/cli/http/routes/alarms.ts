@@ -17,7 +17,7 @@ const alarm = z.strictObject({
 
 const receiver = z.strictObject({
   name: text,
-  waiting: z.int().describe('Number of beginnings and ends of alarms that were not sent yet'),
+  waiting: z.int().describe('Number of unsent notifications that an alarm began or ended'),
   error: text.nullable().describe('Why the last message could not be delivered'),
   failingSince: time.nullable(),
 });

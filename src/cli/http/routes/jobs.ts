@@ -14,7 +14,10 @@ const page = z.strictObject({
   next: z.string().nullable().describe('Value of "after" for the next page; null if this is the last one'),
 });
 
-/** Null resets a setting; the library does the same. `retry` is one setting there, and two fields here. */
+/**
+ * Converts a PATCH body to a job change for the client library. In both, null resets a setting. `attemptsMax` and
+ * `delaysMs` are merged into the library's single `retry` setting.
+ */
 function changeOf(body: JobChangeBody, before: { attemptsMax: number; delaysMs: readonly number[] } | undefined) {
   const { arguments: args, attemptsMax, delaysMs, ...rest } = body;
   const attempts = attemptsMax === undefined ? before?.attemptsMax || undefined : attemptsMax;
@@ -87,7 +90,7 @@ export const jobRoutes: readonly Route[] = [
       const [app, name] = [path['app']!, path['job']!];
       const changesRetry = body.attemptsMax !== undefined || body.delaysMs !== undefined;
       const before = changesRetry ? await client.jobs.get(app, name) : undefined;
-      // The new setting `retry` contains fields of `before`, so the job must still be at this version.
+      // The new `retry` value is partly copied from `before`, so fail if the job has changed since it was read.
       const expected = before === undefined ? {} : { expectedVersion: before.version };
       return jobJson(await client.jobs.update(app, name, { ...expected, ...changeOf(body, before) }));
     },

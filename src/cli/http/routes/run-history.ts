@@ -22,7 +22,7 @@ export const runHistoryRoutes: readonly Route[] = [
         .optional()
         .describe(`States, separated by commas: ${runStates.slice(-5).join(', ')}`),
       job: z.string().optional(),
-      worker: z.string().optional().describe('Id of the worker that had the run last'),
+      worker: z.string().optional().describe('Id of the worker that the run was last assigned to'),
       since: instant.optional().describe('Only runs that ended at this time or later'),
       until: instant.optional().describe('Only runs that ended before this time'),
       text: z.string().optional().describe('Part of the id, job, processor, error, arguments or result'),
@@ -31,7 +31,7 @@ export const runHistoryRoutes: readonly Route[] = [
     }),
     status: 200,
     answer: z.strictObject({
-      runs: z.array(run).describe('May be empty although there is a next page: a request searches for a limited time'),
+      runs: z.array(run).describe('May be empty even if there is a next page, because each search has a time limit'),
       next: z.string().nullable().describe('Value of "before" for the next page; null if this is the last one'),
     }),
     handle: async ({ client, query }) => {

@@ -10,7 +10,7 @@ const line = z.strictObject({
     .enum(['log', 'stdout', 'stderr', 'progress', 'cut'])
     .describe('Where the line comes from. "cut": the text says how many lines are missing here'),
   text: z.string(),
-  progress: z.number().nullable().describe('Which part of the run is done, 0 to 1; only for the source "progress"'),
+  progress: z.number().nullable().describe('Fraction of the run completed, 0 to 1; only for the source "progress"'),
 });
 
 export const runLogRoutes: readonly Route[] = [
@@ -21,12 +21,12 @@ export const runLogRoutes: readonly Route[] = [
     summary: 'Show what a run has logged, page by page, oldest lines first.',
     query: z.strictObject({
       after: z.string().optional().describe('Value of "next" of the previous page'),
-      waitMs: waitMs('If there are no lines yet, wait for some, but at most this long'),
+      waitMs: waitMs('Maximum time to wait if there are no lines yet'),
     }),
     status: 200,
     answer: z.strictObject({
       lines: z.array(line).describe('Empty: there are no more lines now'),
-      next: z.string().nullable().describe('Value of "after" for the next page; null if the run can log no more'),
+      next: z.string().nullable().describe('Value of "after" for the next page; null if the log is complete'),
     }),
     handle: async ({ client, path, query }) => {
       const page = await client.runs.logPage(path['id']!, given(query));

@@ -17,7 +17,7 @@ const newToken = z.strictObject({
 
 function checkRights(rights: readonly string[]): void {
   for (const right of rights) {
-    const problem = isRight(right) ? uselessRight(right) : `"${right}" is no right: see docs/security.md`;
+    const problem = isRight(right) ? uselessRight(right) : `"${right}" is not a valid right: see docs/security.md`;
     if (problem !== undefined) throw new HttpProblem(400, 'INVALID', problem);
   }
 }
@@ -40,7 +40,7 @@ export const tokenRoutes: readonly Route[] = [
     body: z.strictObject({
       name: text.min(1),
       rights: z.array(text).min(1).max(100).describe('Such as submit:APP, work:* or view'),
-      lifeMs: lifeMs.describe('The token ends after this time. Default: never'),
+      lifeMs: lifeMs.describe('The token expires after this time. Default: never'),
     }),
     status: 201,
     answer: newToken,
@@ -57,7 +57,7 @@ export const tokenRoutes: readonly Route[] = [
     path: '/tokens/{token}/rotate',
     id: 'rotateToken',
     summary: 'Issue a new token with the name and the rights of an old one, which stays valid until it is revoked.',
-    body: z.strictObject({ lifeMs: lifeMs.describe('Default: as long as the old one') }).prefault({}),
+    body: z.strictObject({ lifeMs: lifeMs.describe('Default: same lifetime as the old token') }).prefault({}),
     status: 201,
     answer: z.strictObject({ ...newToken.shape, old: z.array(token).describe('Older tokens that are still valid') }),
     handle: async ({ names, path, body }) => {

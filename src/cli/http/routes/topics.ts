@@ -25,7 +25,7 @@ const config = z.strictObject(settings);
 const topicShape = {
   ...{ name: text, topicId: count, partitions: count, replicas: count },
   internal: z.boolean().describe("True for taskd's own topics, which can't be changed"),
-  config: config.describe('All settings, with their defaults'),
+  config: config.describe('All settings, including defaults'),
   configured: config.partial().describe('The settings that were set for this topic'),
 };
 const topic = z.strictObject(topicShape);
@@ -45,7 +45,7 @@ const change = z.strictObject({
 
 const bytes = z
   .union([text, z.strictObject({ base64: z.base64() })])
-  .describe('Text, or other bytes as { "base64": … }');
+  .describe('Text, or binary data as { "base64": … }');
 
 const newRecord = z.strictObject({
   key: bytes.optional().describe('Records with the same key go to the same partition'),
@@ -61,7 +61,7 @@ const newRecord = z.strictObject({
 
 const stored = z.strictObject({
   ...{ partition: count, offset: count, appendTimestampMs: count },
-  delayedId: text.optional().describe('Set if the record waits for its time; names it in DELETE /delayed/{id}'),
+  delayedId: text.optional().describe('Set for a delayed record. Use DELETE /delayed/{id} to cancel the record'),
 });
 
 const bytesOf = (sent: z.infer<typeof bytes>): string | Uint8Array =>
