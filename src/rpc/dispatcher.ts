@@ -335,7 +335,7 @@ export class Dispatcher extends Handler {
     if (this.#cancels.take(this.clock.monotonicMs())) return;
     const text =
       `more than ${cancelBurst} cancelled calls in a short time, ` +
-      `or a sustained rate above ${cancelsPerSecond} per second`;
+      `or more than ${cancelsPerSecond} per second over a longer period`;
     throw new TaskdError(ErrorCode.QUOTA, text);
   }
 
