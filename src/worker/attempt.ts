@@ -1,7 +1,7 @@
 import { logLineBytesMax } from '../base/run-log-limits.js';
 import { describeThrown } from '../base/thrown.js';
 import { parsePayload, payloadText } from '../client/payload.js';
-import { inSpan } from '../runtime/node/tracing.js';
+import { inRemoteSpan, inSpan } from '../runtime/node/tracing.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { HeldLease } from './lease-core.js';
@@ -118,9 +118,10 @@ export class Attempt extends HeldLease implements RunContext {
 
   /**
    * Calls the processor, and lets its errors through. Throws INVALID if the processor expects JSON and the arguments
-   * are not JSON.
+   * are not JSON. `span`: the attempt's span as a traceparent, if another thread or process has started it.
    */
-  call(): unknown {
+  call(span = ''): unknown {
+    if (span !== '') return inRemoteSpan(span, () => this.#call());
     const { runId, attempt, job } = this;
     const attributes = () => ({ 'taskd.run': runId, 'taskd.attempt': attempt, 'taskd.job': job });
     return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call());

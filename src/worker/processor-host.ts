@@ -35,7 +35,7 @@ const log = new HostLog(new NodeClock(), (leaseToken, lines) => {
 });
 watchOutput((stream, text) => log.output(stream, text));
 
-async function run({ arguments: bytes, context, deadline }: HostRun): Promise<Report> {
+async function run({ arguments: bytes, context, deadline, span }: HostRun): Promise<Report> {
   let attempt: Attempt | undefined;
   try {
     const processor = await loadProcessor(url, name);
@@ -47,7 +47,7 @@ async function run({ arguments: bytes, context, deadline }: HostRun): Promise<Re
     present = attempt;
     log.begin(attempt);
     if (stopCause !== undefined) throw new AttemptStopped(stopCause);
-    return resultReport(await attempt.call());
+    return resultReport(await attempt.call(span));
   } catch (error) {
     return failureReport(error, attempt?.stopCause);
   } finally {

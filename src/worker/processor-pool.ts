@@ -11,6 +11,7 @@
 import type { Clock, Timer } from '../runtime/clock.js';
 import { coreCount } from '../runtime/node/program-file.js';
 import { SideScript } from '../runtime/node/side-script.js';
+import { activeTraceparent } from '../runtime/node/tracing.js';
 import type { Attempt } from './attempt.js';
 import type { LogLine } from './attempt-log.js';
 import { SlotQueue } from './lease-core.js';
@@ -27,6 +28,8 @@ export interface HostRun {
   readonly arguments: Uint8Array;
   readonly context: Omit<RunContext, 'signal' | 'deadline' | 'log' | 'progress'>;
   readonly deadline: number | undefined;
+  /** The attempt's span as a traceparent. Empty if the worker has not started one. */
+  readonly span: string;
 }
 
 /**
@@ -90,6 +93,9 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#idle.delete(host);
     host.script.isBusy = true;
     const { attempt, leaseToken, job, runId, dueMs, deadline, signal, traceparent = '' } = context;
+    // If the worker uses OpenTelemetry without a tracer, the submitter's span is still the active one.
+    const active = activeTraceparent();
+    const span = active === traceparent ? '' : active;
     let kill: Timer | undefined;
     const stop = (): void => {
       host.script.post({ kind: 'stop', cause: (signal.reason as AttemptStopped).stopCause } satisfies HostMessage);
@@ -109,7 +115,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         host.leaseToken = leaseToken;
         host.runsTotal++;
         const info = { attempt, leaseToken, job, runId, dueMs, traceparent };
-        host.script.post({ kind: 'run', arguments: args, context: info, deadline } satisfies HostMessage);
+        host.script.post({ kind: 'run', arguments: args, context: info, deadline, span } satisfies HostMessage);
       });
       this.#idle.add(host);
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report);

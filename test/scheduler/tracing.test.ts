@@ -1,53 +1,9 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
-import {
-  type Context,
-  context,
-  ROOT_CONTEXT,
-  type Span,
-  type SpanOptions,
-  TraceFlags,
-  trace,
-} from '@opentelemetry/api';
+import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import t from 'tap';
 import { ErrorCode } from '../../src/base/errors.js';
 import { NonRetryable } from '../../src/worker/run-error.js';
+import { registerTracer } from '../support/tracer.js';
 import { Rig } from './rig.js';
-
-/** What a program registers, reduced to what taskd uses. */
-function registerTracer() {
-  const contexts = new AsyncLocalStorage<Context>();
-  context.setGlobalContextManager({
-    active: () => contexts.getStore() ?? ROOT_CONTEXT,
-    with: (given, fn, self, ...args) => contexts.run(given, () => fn.call(self as never, ...args)),
-    bind: (_, target) => target,
-    enable: () => context as never,
-    disable: () => context as never,
-  });
-  const spans: { name: string; parent: string | undefined; failure?: string; isOver: boolean; options: SpanOptions }[] =
-    [];
-  trace.setGlobalTracerProvider({
-    getTracer: () => ({
-      startSpan(name: string, options: SpanOptions = {}, given: Context = ROOT_CONTEXT) {
-        const seen: (typeof spans)[0] = { name, parent: trace.getSpanContext(given)?.spanId, isOver: false, options };
-        spans.push(seen);
-        const id = {
-          traceId: 'a'.repeat(32),
-          spanId: String(spans.length).padStart(16, '0'),
-          traceFlags: TraceFlags.SAMPLED,
-        };
-        const span = {
-          spanContext: () => id,
-          recordException: () => undefined,
-          setStatus: ({ message }: { message?: string }) => (seen.failure = message!),
-          end: () => (seen.isOver = true),
-        };
-        return span as unknown as Span;
-      },
-      startActiveSpan: () => undefined as never,
-    }),
-  });
-  return spans;
-}
 
 t.test("a run's attempts are spans below the span of its submitter", async (t) => {
   const rig = new Rig();

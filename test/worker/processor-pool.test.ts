@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
+import { context, trace } from '@opentelemetry/api';
 import t from 'tap';
 import { NodeClock } from '../../src/runtime/node/node-clock.js';
 import { taskd } from '../../src/wire/generated/messages.js';
@@ -11,6 +12,7 @@ import { ProcessorPool } from '../../src/worker/processor-pool.js';
 import { failureReport } from '../../src/worker/report.js';
 import type { LogSink } from '../../src/worker/run-logs.js';
 import { ManualClock } from '../support/manual-clock.js';
+import { registerTracer } from '../support/tracer.js';
 
 const { LogSource } = taskd;
 const file = new URL('../support/pooled-processor.js', import.meta.url);
@@ -100,3 +102,24 @@ t.test('invalid options are refused', async (t) => {
   ];
   for (const [options, message] of cases) t.throws(() => inlineProcessor('p', options as never), { message });
 });
+
+for (const runIn of ['thread', 'process'] as const) {
+  t.test(`an attempt in its own ${runIn} has one span`, async (t) => {
+    const file = new URL('../support/traced-processor.js', import.meta.url);
+    const pool = new ProcessorPool(new ManualClock(), 'traced', { file, runIn });
+    t.teardown(() => {
+      pool.close();
+      trace.disable();
+      context.disable();
+    });
+    const traceparent = `00-${'a'.repeat(32)}-${'c'.repeat(16)}-01`;
+    const run = async (): Promise<unknown> => {
+      const attempt = new Attempt(taskd.Dispatch.create({ processor: 'traced', traceparent }), 3, pool);
+      return JSON.parse(Buffer.from((await attempt.call()) as Uint8Array).toString());
+    };
+    t.match(await run(), { started: ['process traced'] }, 'the worker has no tracer');
+    const spans = registerTracer();
+    t.strictSame(await run(), { traceparent, active: '0000000000000001', started: [] }, 'both have a tracer');
+    t.match(spans, [{ name: 'process traced', parent: 'c'.repeat(16), isOver: true }]);
+  });
+}

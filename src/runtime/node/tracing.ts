@@ -26,6 +26,20 @@ export function activeTraceparent(): string {
   return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
 }
 
+/** A context whose active span is `traceparent`. It has no span if that is empty. */
+function contextOf({ trace, ROOT_CONTEXT }: typeof OpenTelemetry, traceparent: string): OpenTelemetry.Context {
+  const [, traceId, spanId, flags] = format.exec(traceparent) ?? [];
+  if (traceId === undefined) return ROOT_CONTEXT;
+  const traceFlags = Number.parseInt(flags!, 16);
+  return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId: spanId!, traceFlags, isRemote: true });
+}
+
+/** Calls `call` in a span that another thread or process has started. */
+export function inRemoteSpan(traceparent: string, call: () => unknown): unknown {
+  const api = openTelemetry();
+  return api === undefined ? call() : api.context.with(contextOf(api, traceparent), call);
+}
+
 /**
  * Calls `call` in a new span that ends when its result is there. `traceparent`: the parent, or an empty string for a new
  * trace. Without a tracer, only calls `call`.
@@ -38,17 +52,8 @@ export function inSpan(
 ): unknown {
   const api = openTelemetry();
   if (api === undefined) return call();
-  const { trace, context, SpanKind, SpanStatusCode, ROOT_CONTEXT } = api;
-  const [, traceId, spanId, flags] = format.exec(traceparent) ?? [];
-  const parent =
-    traceId === undefined
-      ? ROOT_CONTEXT
-      : trace.setSpanContext(ROOT_CONTEXT, {
-          traceId,
-          spanId: spanId!,
-          traceFlags: Number.parseInt(flags!, 16),
-          isRemote: true,
-        });
+  const { trace, context, SpanKind, SpanStatusCode } = api;
+  const parent = contextOf(api, traceparent);
   const options = { kind: SpanKind.CONSUMER, attributes: attributes() };
   const span = trace.getTracer('taskd').startSpan(name, options, parent);
   const failed = (error: unknown): void => {
