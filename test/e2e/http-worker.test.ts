@@ -1,9 +1,10 @@
 /** Runs the workers of examples/http-worker, in the languages that this machine has. */
 import { execFile, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { freePort, root, startTaskd } from '../../scripts/programs.js';
 import { python, pythonMissing } from '../support/python.js';
@@ -25,7 +26,7 @@ async function ask(method: string, path: string, body?: object): Promise<any> {
     ...{ method, headers },
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
-  return answer.json();
+  return answer.status === 204 ? undefined : answer.json();
 }
 
 /** Starts a worker, and waits until it has logged in. Returns a function that stops it. */
@@ -76,3 +77,22 @@ t.test('the worker in Java', { skip: hasJava ? false : 'not run: there is no Jav
   await stop();
   t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');
 });
+
+const hasCurl = await new Promise<boolean>((resolve) => execFile('curl', ['--version'], (error) => resolve(!error)));
+
+t.test(
+  'the first curl commands of docs/http.md',
+  { skip: hasCurl ? false : 'not run: there is no curl' },
+  async (t) => {
+    const page = readFileSync(join(root, 'docs', 'http.md'), 'utf8').replaceAll('http://127.0.0.1:7401', address);
+    const [submit, wait] = [...page.matchAll(/```sh\n(curl [^`]*)```/g)].map(([, command]) => command!);
+    const env = { ...process.env, no_proxy: '127.0.0.1' };
+    const shell = async (command: string): Promise<{ id: string }> =>
+      JSON.parse((await promisify(execFile)('sh', ['-c', command], { env })).stdout);
+    const { id } = await shell(submit!);
+    const worker = await ask('POST', '/apps/hello/workers', { processors: ['greet'] });
+    const [{ leaseToken }] = (await ask('POST', `/workers/${worker.id}/take`, {})).runs;
+    await ask('POST', `/workers/${worker.id}/reports`, { leaseToken, result: 'hello you' });
+    t.match(await shell(wait!.replace('3:1742', id)), { id, arguments: { name: 'you' }, result: 'hello you' });
+  },
+);

@@ -56,22 +56,10 @@ export function addApps(program: Command, withSession: WithSession): void {
     .addHelpText('after', '\nExamples:\n  taskctl apps owners\n  taskctl apps owners mail --to host2-7420')
     .action((app: string | undefined, { to }: { to?: string }) =>
       withSession(async ({ client, output }) => {
-        const all = await client.apps.list();
-        const wanted = app === undefined ? all : all.filter(({ name }) => name === app);
-        if (app !== undefined && wanted.length === 0) {
-          throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app "${app}": see taskctl apps ls`);
+        if (to !== undefined && app === undefined) {
+          throw new TaskdError(ErrorCode.INVALID, '--to needs an app: taskctl apps owners APP --to NODE');
         }
-        if (to !== undefined) {
-          if (app === undefined)
-            throw new TaskdError(ErrorCode.INVALID, '--to needs an app: taskctl apps owners APP --to NODE');
-          await move(client, wanted[0]!.shard, to);
-        }
-        let owners = await ownersOf(client);
-        for (let i = 0; i < looksMax && to !== undefined && owners.get(wanted[0]!.shard) !== to; i++) {
-          await new Promise((resolve) => setTimeout(resolve, lookMs));
-          owners = await ownersOf(client);
-        }
-        const rows = wanted.map(({ name, shard }) => ({ name, shard, scheduler: owners.get(shard) ?? '' }));
+        const rows = to === undefined ? await appOwners(client, app) : [await moveApp(client, app!, to)];
         const columns = [
           ['NAME', (row: (typeof rows)[number]) => row.name],
           ['SHARD', (row: (typeof rows)[number]) => row.shard],
@@ -81,6 +69,35 @@ export function addApps(program: Command, withSession: WithSession): void {
         return undefined;
       }),
     );
+}
+
+export interface AppOwner {
+  readonly name: string;
+  readonly shard: number;
+  /** Node id of the scheduler. Empty if the shard has none now. */
+  readonly scheduler: string;
+}
+
+/** Lists the schedulers of all apps, or only that of `app`. */
+export async function appOwners(client: ControlClient, app?: string): Promise<AppOwner[]> {
+  const wanted = (await client.apps.list()).filter(({ name }) => app === undefined || name === app);
+  if (app !== undefined && wanted.length === 0) {
+    throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app "${app}": see taskctl apps ls`);
+  }
+  const owners = await ownersOf(client);
+  return wanted.map(({ name, shard }) => ({ name, shard, scheduler: owners.get(shard) ?? '' }));
+}
+
+/** Moves the shard of an app to a scheduler. Waits some seconds for the move, and resolves with the owner then. */
+export async function moveApp(client: ControlClient, app: string, node: string): Promise<AppOwner> {
+  const { name, shard } = (await appOwners(client, app))[0]!;
+  await move(client, shard, node);
+  let owners = await ownersOf(client);
+  for (let i = 0; i < looksMax && owners.get(shard) !== node; i++) {
+    await new Promise((resolve) => setTimeout(resolve, lookMs));
+    owners = await ownersOf(client);
+  }
+  return { name, shard, scheduler: owners.get(shard) ?? '' };
 }
 
 /** By shard: the node id of the scheduler to which the shard is assigned. */

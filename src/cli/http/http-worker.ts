@@ -97,6 +97,12 @@ export class HttpWorker {
     return [...this.#runs].filter(([, { context }]) => context.signal.aborted).map(([token]) => token);
   }
 
+  log(token: number, text: string, progress: number | undefined): void {
+    const { context } = this.#given(token);
+    if (progress === undefined) context.log(text);
+    else context.progress(progress, text);
+  }
+
   /** Throws TOO_LARGE if the result is too large; the run then continues. */
   succeeded(token: number, result: Uint8Array): void {
     const run = this.#given(token);

@@ -4,6 +4,8 @@ import { alarmRoutes } from './routes/alarms.js';
 import { clusterRoutes } from './routes/cluster.js';
 import { groupRoutes } from './routes/groups.js';
 import { jobRoutes } from './routes/jobs.js';
+import { nameServerRoutes } from './routes/name-servers.js';
+import { recordRoutes } from './routes/records.js';
 import { runHistoryRoutes } from './routes/run-history.js';
 import { runLogRoutes } from './routes/run-logs.js';
 import { runRoutes } from './routes/runs.js';
@@ -20,10 +22,12 @@ export const routes: readonly Route[] = [
   ...runHistoryRoutes,
   ...workerRoutes,
   ...topicRoutes,
+  ...recordRoutes,
   ...groupRoutes,
   ...clusterRoutes,
   ...alarmRoutes,
   ...serviceRoutes,
+  ...nameServerRoutes,
   ...tokenRoutes,
 ];
 

@@ -119,9 +119,20 @@ t.test('jobs, runs and workers are answered as described', async (t) => {
   const { body: taken } = await call('takeRuns', { worker: opened.id }, {});
   t.match(taken.runs, [{ processor: 'by-http', arguments: [1] }]);
   await call('keepWorker', { worker: opened.id });
-  await call('reportRun', { worker: opened.id }, { leaseToken: taken.runs[0].leaseToken, result: 1 });
+  const [{ id, leaseToken }] = taken.runs;
+  await call('logRun', { worker: opened.id }, { leaseToken, text: 'one\ntwo' });
+  await call('logRun', { worker: opened.id }, { leaseToken, progress: 0.5 });
+  await call('reportRun', { worker: opened.id }, { leaseToken, result: 1 });
   await call('closeWorker', { worker: opened.id });
+  t.match((await call('getRunLogs', { id })).body.lines, [{ text: 'one' }, { text: 'two' }, { progress: 0.5 }]);
 
+  const [letter] = (await call('listRuns', { app, state: 'dead' })).body.runs;
+  const { replayed } = (await call('replayRuns', { app })).body;
+  t.match(replayed, [{ replayOf: letter.id }]);
+  await call('getRun', { id: replayed[0].run, waitMs: '30000' });
+
+  const [owner] = (await call('listOwners')).body.apps;
+  t.strictSame((await call('moveApp', { app }, { scheduler: owner.scheduler })).body, owner);
   t.match((await call('listApps')).body, { apps: [{ name: 'shop' }] });
   t.match((await call('getApp', { app })).body, { workers: [{ processors: ['add', 'fail'] }] });
   t.ok((await call('listServers')).body.servers.length >= 3);
@@ -150,6 +161,16 @@ t.test('topics and groups are answered as described', async (t) => {
   await call('cancelDelayed', { id: stored.records[2].delayedId });
   t.match((await call('getTopic', { topic })).body, { states: [{ logEnd: 3 }, { logEnd: 1 }] });
   t.ok((await call('listTopics')).body.topics.some(({ name }: { name: string }) => name === topic));
+  const { body: first } = await call('readRecords', { topic, partition: '0', limit: '1' });
+  t.match(first, { records: [{ key: 'a', headers: { kind: 'new' } }], next: 2 });
+  const { body: rest } = await call('readRecords', { topic, partition: '0', offset: '2' });
+  t.match(rest, { records: [{ value: { base64: '/w==' } }], next: null });
+  for (const after of [{ offset: '3' }, { offset: '99' }, { since: '2100-01-01T00:00:00Z' }]) {
+    t.strictSame((await call('readRecords', { topic, partition: '0', ...after })).body, { records: [], next: null });
+  }
+  for (const path of ['/topics/orders/records?partition=2', '/topics/mistyped/records?partition=0']) {
+    t.equal((await server.ask('GET', path, { headers })).status, 404);
+  }
 
   const client = new TaskdClient({ servers });
   t.teardown(() => client.close());
@@ -160,6 +181,7 @@ t.test('topics and groups are answered as described', async (t) => {
   let dead: { id: string; value: unknown }[] = [];
   while (dead.length < 2) dead = (await call('listDeadRecords', { group, error: 'no customer' })).body.dead;
   t.match(dead, [{ value: '{"id":1}', headers: { kind: 'new' } }, { value: { base64: '/w==' } }]);
+  t.strictSame((await call('getDeadRecord', { id: dead[0]!.id })).body, dead[0]);
   t.match((await call('getGroup', { group })).body, { name: group, members: [{ topics: [topic] }] });
   await consumer.close();
   await running;
@@ -179,6 +201,8 @@ t.test('services and tokens are answered as described', async (t) => {
   t.match(instance, { service, override: null });
   const named = { service, instance: instance.instanceId };
   t.match((await call('overrideInstance', named, { weight: 7 })).body, { mode: 'enabled', weight: 7 });
+  t.match((await call('listOverrides')).body.overrides, [{ service, weight: 7 }]);
+  t.match((await call('listNameServers')).body.nodes, [{ isReady: true, error: null }]);
 
   const { body: token } = await call('issueToken', {}, { name: 'web', rights: ['submit:shop'], lifeMs: 60_000 });
   t.match(token, { name: 'web', connectionString: /^taskd:/, expires: /Z$/ });

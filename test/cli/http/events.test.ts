@@ -24,3 +24,26 @@ t.test('a client gets an event when the runs of an app change', async (t) => {
   leave.abort();
   await t.rejects(reader.read());
 });
+
+t.test('a client gets an event when an instance changes', async (t) => {
+  const { ask, port } = await openHttpServer(t);
+  /** Returns a function that waits until the events of a service contain a text. */
+  const follow = async (service: string): Promise<(wanted: string) => Promise<void>> => {
+    const response = await fetch(`http://127.0.0.1:${port}/api/v1/services/${service}/events`);
+    const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
+    return async (wanted) => {
+      let text = '';
+      while (!text.includes(wanted)) {
+        const { done, value } = await reader.read();
+        if (done) throw new Error(`the stream has ended: ${text}`);
+        text += value;
+      }
+      await reader.cancel();
+    };
+  };
+  const [none, brokers] = [await follow('prices'), await follow('taskd.broker')];
+  await t.resolves(none('event: service\ndata: {"instances":[]'));
+  const [{ instanceId }] = (await ask('GET', '/services/taskd.broker/instances')).body.instances;
+  await ask('PATCH', `/services/taskd.broker/instances/${instanceId}`, { body: { weight: 7 } });
+  await t.resolves(brokers('"weight":7'));
+});

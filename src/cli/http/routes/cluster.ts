@@ -1,6 +1,13 @@
 import { z } from 'zod';
+import { appOwners, moveApp } from '../../commands/apps.js';
 import { type Route, route } from '../route.js';
 import { app, appStats, server } from '../shapes.js';
+
+const owner = z.strictObject({
+  name: z.string(),
+  shard: z.int(),
+  scheduler: z.string().describe('Node id; empty if the shard has no scheduler now'),
+});
 
 export const clusterRoutes: readonly Route[] = [
   route({
@@ -20,6 +27,25 @@ export const clusterRoutes: readonly Route[] = [
     status: 200,
     answer: appStats,
     handle: ({ client, path }) => client.apps.stats(path['app']!),
+  }),
+  route({
+    method: 'GET',
+    path: '/owners',
+    id: 'listOwners',
+    summary: 'Show which scheduler handles which app.',
+    status: 200,
+    answer: z.strictObject({ apps: z.array(owner) }),
+    handle: async ({ client }) => ({ apps: await appOwners(client) }),
+  }),
+  route({
+    method: 'PUT',
+    path: '/owners/{app}',
+    id: 'moveApp',
+    summary: 'Move an app, and all apps that share its shard, to a scheduler.',
+    body: z.strictObject({ scheduler: z.string().describe('Node id') }),
+    status: 200,
+    answer: owner,
+    handle: ({ client, path, body }) => moveApp(client, path['app']!, body.scheduler),
   }),
   route({
     method: 'GET',

@@ -138,6 +138,15 @@ export const groupRoutes: readonly Route[] = [
     }),
   }),
   route({
+    method: 'GET',
+    path: '/dead-records/{id}',
+    id: 'getDeadRecord',
+    summary: 'Show a dead letter of a group.',
+    status: 200,
+    answer: dead,
+    handle: async ({ client, path }) => deadJson(await client.deadRecords.get(path['id']!)),
+  }),
+  route({
     method: 'POST',
     path: `${groupPath}/dead/replay`,
     id: 'replayDeadRecords',

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { deadStates, finalStates, type Run, type RunState } from '../../../client/run.js';
 import { runJson, runStates } from '../../commands/runs.js';
 import type { ControlClient } from '../../control-client.js';
@@ -7,6 +8,7 @@ import { newRun, run, submission, waitMs } from '../shapes.js';
 import { workOf } from './work.js';
 
 const pageMax = 1_000;
+const replaysMax = 10_000;
 
 const filter = z.strictObject({
   state: z
@@ -97,5 +99,26 @@ export const runRoutes: readonly Route[] = [
     status: 201,
     answer: newRun,
     handle: async ({ client, path }) => client.dead.replay(path['id']!),
+  }),
+  route({
+    method: 'POST',
+    path: '/apps/{app}/dead/replay',
+    id: 'replayRuns',
+    summary: 'Replay the dead runs of an app, at most the newest 10,000.',
+    status: 200,
+    answer: z.strictObject({ replayed: z.array(z.strictObject({ run: z.string(), replayOf: z.string() })) }),
+    handle: async ({ client, path, gone }) => {
+      const replayed: { run: string; replayOf: string }[] = [];
+      for (const { id } of await client.dead.list(path['app']!, replaysMax)) {
+        gone.throwIfAborted();
+        try {
+          replayed.push({ run: (await client.dead.replay(id)).id, replayOf: id });
+        } catch (error) {
+          // CONFLICT: another client has replayed this run.
+          if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
+        }
+      }
+      return { replayed };
+    },
   }),
 ];

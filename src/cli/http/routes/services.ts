@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { ErrorCode, isTaskdError } from '../../../base/errors.js';
 import { defaultNamespace } from '../../../discovery/instance.js';
 import { instancesOf, overrideInstance, overrideJson, registeredJson } from '../../commands/name-servers.js';
 import { given, type Route, route } from '../route.js';
@@ -30,6 +31,12 @@ const service = z.strictObject({
   ...{ namespace: text, group: text, service: text, instances: count, healthy: count, isProtected: z.boolean() },
 });
 
+const selection = z.strictObject({
+  ...scope,
+  selector: text.default('').describe('Only instances that match, such as zone=east,!canary'),
+});
+const instanceList = z.strictObject({ instances: z.array(instance), isFrozen });
+
 export const serviceRoutes: readonly Route[] = [
   route({
     method: 'GET',
@@ -49,16 +56,33 @@ export const serviceRoutes: readonly Route[] = [
     path: '/services/{service}/instances',
     id: 'listInstances',
     summary: 'List the instances of a service.',
-    query: z.strictObject({
-      ...scope,
-      selector: text.default('').describe('Only instances that match, such as zone=east,!canary'),
-    }),
+    query: selection,
     status: 200,
-    answer: z.strictObject({ instances: z.array(instance), isFrozen }),
+    answer: instanceList,
     handle: async ({ names, path, query }) => {
       const { items, isFrozen, said } = await instancesOf(names, query, path['service']!);
       return { instances: items.map(registeredJson(said)), isFrozen };
     },
+  }),
+  route({
+    method: 'GET',
+    path: '/services/{service}/events',
+    id: 'followService',
+    summary: 'Get an event when the instances of a service change.',
+    query: selection,
+    status: 200,
+    event: instanceList,
+    handle: ({ names, path, query, follow }) =>
+      follow('service', async () => {
+        try {
+          const { items, isFrozen, said } = await instancesOf(names, query, path['service']!);
+          return { instances: items.map(registeredJson(said)), isFrozen };
+        } catch (error) {
+          if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+          // The stream stays open while the service has no instance.
+          return { instances: [], isFrozen: (await names.services(query.namespace)).isFrozen };
+        }
+      }),
   }),
   route({
     method: 'PATCH',
@@ -83,5 +107,15 @@ export const serviceRoutes: readonly Route[] = [
       });
       return overrideJson(await overrideInstance(names, word));
     },
+  }),
+  route({
+    method: 'GET',
+    path: '/overrides',
+    id: 'listOverrides',
+    summary: 'List the overrides, also those of instances that are not registered now.',
+    query: z.strictObject({ namespace: text.default('').describe('Default: all namespaces') }),
+    status: 200,
+    answer: z.strictObject({ overrides: z.array(override) }),
+    handle: async ({ names, query }) => ({ overrides: (await names.overrides(query.namespace)).map(overrideJson) }),
   }),
 ];

@@ -107,6 +107,20 @@ export const workerRoutes: readonly Route[] = [
   }),
   route({
     method: 'POST',
+    path: '/workers/{worker}/logs',
+    id: 'logRun',
+    summary: 'Add lines or the progress to the log of a run.',
+    body: z.strictObject({
+      leaseToken,
+      text: z.string().default('').describe('One or more lines'),
+      progress: z.number().min(0).max(1).optional().describe('Which part of the run is done'),
+    }),
+    status: 204,
+    handle: ({ workers, token, path, body }) =>
+      workers.use(path['worker']!, token, async (worker) => worker.log(body.leaseToken, body.text, body.progress)),
+  }),
+  route({
+    method: 'POST',
     path: '/workers/{worker}/reports',
     id: 'reportRun',
     summary: 'Report the result or the error of a run.',
