@@ -1,11 +1,14 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { NewestAlarms } from './alarms.js';
 import { get, pathOf } from './api.js';
+import { workerColumns } from './cluster.js';
+import { recentFailuresLink } from './history.js';
 import { Answer, List } from './list.js';
-import { useLoaded } from './loading.js';
+import { type Loaded, useLoaded } from './loading.js';
 import type { AppStats } from './model.js';
 import { linkTo } from './router.js';
-import { text } from './texts.js';
+import { type TextKey, text } from './texts.js';
 
 const refreshMs = 5_000;
 /** Each app needs a request of its own, so only this many are shown. The filter finds the others. */
@@ -16,8 +19,14 @@ interface Row {
   readonly stats: AppStats;
 }
 
-/** All apps, with their workers and the number of runs in each state. */
-export function Apps(): VNode {
+interface FoundApps {
+  readonly rows: readonly Row[];
+  /** Number of apps that match the filter. */
+  readonly found: number;
+}
+
+/** Loads the apps that match the filter. Also returns the filter's input field. */
+function useApps(): [Loaded<FoundApps>, VNode] {
   const [filter, setFilter] = useState('');
   const loaded = useLoaded(filter, refreshMs, async (signal) => {
     const { apps } = await get<{ apps: { name: string }[] }>('/apps', signal);
@@ -28,20 +37,95 @@ export function Apps(): VNode {
     });
     return { rows: await Promise.all(found.slice(0, shownMax).map(load)), found: found.length };
   });
+  const field = (
+    <input
+      type="search"
+      placeholder={text('filterApps')}
+      aria-label={text('filterApps')}
+      value={filter}
+      onInput={(event) => setFilter(event.currentTarget.value)}
+    />
+  );
+  return [loaded, field];
+}
+
+/** The workers of all apps. */
+export function AllWorkers(): VNode {
+  const [loaded, filter] = useApps();
   return (
     <>
       <header class="title">
-        <h1>{text('apps')}</h1>
-        <input
-          type="search"
-          placeholder={text('filterApps')}
-          aria-label={text('filterApps')}
-          value={filter}
-          onInput={(event) => setFilter(event.currentTarget.value)}
-        />
+        <h1>{text('workers')}</h1>
+        {filter}
+      </header>
+      <Answer
+        of={loaded}
+        show={({ rows, found }) => (
+          <>
+            <List
+              rows={rows.flatMap(({ name, stats }) => stats.workers.map((worker) => ({ ...worker, app: name })))}
+              nameOf={({ app, workerId }) => `${app}/${workerId}`}
+              empty="noWorkersAtAll"
+              columns={[
+                {
+                  title: 'app',
+                  cell: ({ app }) => <a href={linkTo(['apps', app, 'runs'], { state: 'running' })}>{app}</a>,
+                },
+                ...workerColumns,
+              ]}
+            />
+            {found > rows.length && <p class="quiet">{text('someApps', rows.length, found)}</p>}
+          </>
+        )}
+      />
+    </>
+  );
+}
+
+/** Sums over the apps that are shown. */
+function Totals({ of: { rows, found } }: { of: FoundApps }): VNode {
+  const tile = (title: TextKey, of: (stats: AppStats) => number): VNode => {
+    const sum = rows.reduce((sum, { stats }) => sum + of(stats), 0);
+    return (
+      <li>
+        {text(title)}
+        <strong class={sum > 0 ? `count ${title}` : 'count'}>
+          {found > rows.length && '≥ '}
+          {sum.toLocaleString()}
+        </strong>
+      </li>
+    );
+  };
+  return (
+    <ul class="totals">
+      {tile('workers', ({ workers }) => workers.length)}
+      {tile('waiting', waiting)}
+      {tile('running', ({ running }) => running)}
+      {tile('dead', ({ dead }) => dead)}
+    </ul>
+  );
+}
+
+/** The active alarms, and all apps with their workers and the number of runs in each state. */
+export function Overview(): VNode {
+  const [loaded, filter] = useApps();
+  return (
+    <>
+      <header class="title">
+        <h1>{text('overview')}</h1>
+        <span class="gap" />
+        <a class="button" href={recentFailuresLink}>
+          {text('recentFailures')}
+        </a>
         <a class="button main" href={linkTo(['new-job'])}>
           {text('newJob')}
         </a>
+      </header>
+      {loaded.value && <Totals of={loaded.value} />}
+      <NewestAlarms />
+      <header class="subtitle">
+        <h2>{text('apps')}</h2>
+        {filter}
       </header>
       <Answer
         of={loaded}
@@ -69,7 +153,7 @@ export function Apps(): VNode {
                 { title: 'succeeded', cell: ({ stats }) => stats.succeededTotal.toLocaleString() },
               ]}
             />
-            {found > rows.length && <p class="quiet">{`${rows.length} / ${found}`}</p>}
+            {found > rows.length && <p class="quiet">{text('someApps', rows.length, found)}</p>}
           </>
         )}
       />

@@ -1,10 +1,17 @@
 import type { VNode } from 'preact';
 import { get, pathOf } from './api.js';
-import { Answer, List } from './list.js';
+import { Answer, type Column, List } from './list.js';
 import { useLoaded } from './loading.js';
-import type { AppStats, Server } from './model.js';
+import type { AppStats, AppWorker, Server } from './model.js';
 
 const refreshMs = 5_000;
+
+export const workerColumns: readonly Column<AppWorker>[] = [
+  { title: 'worker', cell: ({ workerId }) => workerId },
+  { title: 'load', cell: ({ leases, capacity }) => <Load used={leases} of={capacity} /> },
+  { title: 'processors', cell: ({ processors }) => processors.join(', ') },
+  { title: 'address', cell: ({ peer }) => peer },
+];
 
 /** The workers of an app. */
 export function Workers({ app }: { app: string }): VNode {
@@ -14,17 +21,7 @@ export function Workers({ app }: { app: string }): VNode {
     <Answer
       of={loaded}
       show={({ workers }) => (
-        <List
-          rows={workers}
-          nameOf={({ workerId }) => workerId}
-          empty="noWorkers"
-          columns={[
-            { title: 'worker', cell: ({ workerId }) => workerId },
-            { title: 'load', cell: ({ leases, capacity }) => <Load used={leases} of={capacity} /> },
-            { title: 'processors', cell: ({ processors }) => processors.join(', ') },
-            { title: 'address', cell: ({ peer }) => peer },
-          ]}
-        />
+        <List rows={workers} nameOf={({ workerId }) => workerId} empty="noWorkers" columns={workerColumns} />
       )}
     />
   );

@@ -2,11 +2,12 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { pauseJob, removeJob, resumeJob } from './actions.js';
 import { get, pathOf } from './api.js';
+import { searchHistory } from './history-search.js';
 import { NextFire, Schedule } from './jobs.js';
 import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
-import type { Job } from './model.js';
-import { go, linkTo, type Place } from './router.js';
+import type { Job, RunList } from './model.js';
+import { go, linkTo, type Place, refine } from './router.js';
 import { Block, Pair } from './run.js';
 import { RunDialog } from './run-dialog.js';
 import { Runs } from './runs.js';
@@ -29,6 +30,19 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
       <Runs app={app} job={name} place={place} />
     </>
   );
+}
+
+/** Opens the latest run of a job. Prefers one that has started, because only that has a log. */
+export function LatestRun({ app, job }: { app: string; job: string }): VNode {
+  const open = async (signal: AbortSignal): Promise<boolean> => {
+    const { runs } = await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '10' }), signal);
+    const run =
+      runs.find(({ started }) => started !== null) ?? (await searchHistory({ app, job }, 1, signal)).runs[0] ?? runs[0];
+    if (run !== undefined) refine(['runs', run.id], {});
+    return run !== undefined;
+  };
+  const loaded = useLoaded('', refreshMs, open, () => true);
+  return <Answer of={loaded} show={(isFound) => !isFound && <p class="empty">{text('neverRan')}</p>} />;
 }
 
 function Details({ of: job, reload }: { of: Job; reload: () => void }): VNode {

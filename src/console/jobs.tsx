@@ -78,6 +78,9 @@ export function Jobs({ app, place }: { app: string; place: Place }): VNode {
                   <button type="button" onClick={() => setStarted(job)}>
                     {text('runNow')}
                   </button>
+                  <a class="button" href={linkTo(['apps', app, 'log', job.name])}>
+                    {text('log')}
+                  </a>
                   <ActionButton action={pauseJob} row={job} name={job.name} onDone={loaded.reload} />
                   <ActionButton action={resumeJob} row={job} name={job.name} onDone={loaded.reload} />
                   <a class="button" href={linkTo(['apps', app, 'edit', job.name])}>

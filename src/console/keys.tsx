@@ -8,6 +8,8 @@ const keys: readonly (readonly [string, TextKey])[] = [
   ['Enter', 'keyOpen'],
   ['x', 'keySelect'],
   ['/', 'keyFilter'],
+  ['Esc', 'keyLeave'],
+  ['1 … 6', 'keySection'],
   ['?', 'keyHelp'],
 ];
 
@@ -26,6 +28,7 @@ function press(key: string): boolean {
   else if (key === 'k') moveBy(-1);
   else if (key === 'x') document.activeElement?.closest('tr')?.querySelector<HTMLElement>('.check input')?.click();
   else if (key === '/') document.querySelector<HTMLElement>('input[type=search]')?.focus();
+  else if (/^[1-9]$/.test(key)) document.querySelectorAll<HTMLElement>('.top nav a')[Number(key) - 1]?.click();
   else return false;
   return true;
 }
@@ -36,6 +39,11 @@ export function Keys(): VNode {
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
+      if (event.key === 'Escape' && event.target instanceof HTMLInputElement && event.target.type === 'search') {
+        // By default, the browser would empty the field.
+        event.preventDefault();
+        event.target.blur();
+      }
       if (event.target instanceof Element && event.target.matches('input:not([type=checkbox]), select, textarea'))
         return;
       if (event.key === '?') setOpen(true);

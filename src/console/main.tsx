@@ -1,13 +1,16 @@
 import { render, type VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { Alarms } from './alarms.js';
 import { hasToken, signIn, signOut, whenSignInNeeded } from './api.js';
-import { Apps } from './apps.js';
+import { AllWorkers, Overview } from './apps.js';
 import { Servers, Workers } from './cluster.js';
 import { GroupPage, Groups } from './groups.js';
-import { JobPage } from './job.js';
+import { History } from './history.js';
+import { JobPage, LatestRun } from './job.js';
 import { EditJob, JobForm } from './job-form.js';
 import { Jobs } from './jobs.js';
 import { Keys } from './keys.js';
+import { NameServers } from './name-servers.js';
 import { Notices } from './notices.js';
 import { linkTo, type Place, usePlace } from './router.js';
 import { RunPage } from './run.js';
@@ -22,7 +25,7 @@ function Console(): VNode {
   /** Why the user must sign in; undefined if no token is needed, or the present one is good. */
   const [reason, setReason] = useState<string>();
   useEffect(() => whenSignInNeeded(setReason), []);
-  const [first = 'apps'] = place.parts;
+  const [first = 'overview'] = place.parts;
   useEffect(() => {
     document.title = [...place.parts.slice(1).reverse(), 'taskd'].join(' · ');
   }, [place]);
@@ -74,7 +77,14 @@ function Console(): VNode {
 }
 
 /** The tabs of each section. The first one gives the section its name. */
-const sections = [['apps'], ['topics', 'groups'], ['servers', 'tokens']] as const;
+const sections = [
+  ['overview'],
+  ['history'],
+  ['alarms'],
+  ['workers'],
+  ['topics', 'groups'],
+  ['servers', 'name-servers', 'tokens'],
+] as const;
 const sectionOf = (page: string): readonly TextKey[] =>
   sections.find((names) => (names as readonly string[]).includes(page)) ?? sections[0];
 
@@ -93,6 +103,7 @@ function Section({ page }: { page: TextKey }): VNode {
       {page === 'topics' && <Topics />}
       {page === 'groups' && <Groups />}
       {page === 'servers' && <Servers />}
+      {page === 'name-servers' && <NameServers />}
       {page === 'tokens' && <Tokens />}
     </>
   );
@@ -100,15 +111,25 @@ function Section({ page }: { page: TextKey }): VNode {
 
 function Page({ place }: { place: Place }): VNode {
   const [first, second = '', third, fourth] = place.parts;
-  if (first === undefined || (first === 'apps' && second === '')) return <Apps />;
+  if (first === undefined || first === 'overview' || (first === 'apps' && second === '')) return <Overview />;
+  if (first === 'history') return <History place={place} />;
+  if (first === 'alarms') return <Alarms />;
+  if (first === 'workers') return <AllWorkers />;
   if (first === 'topics' && second !== '') return <TopicPage name={second} />;
   if (first === 'groups' && second !== '') return <GroupPage name={second} />;
-  if (first === 'topics' || first === 'groups' || first === 'servers' || first === 'tokens') {
+  if (
+    first === 'topics' ||
+    first === 'groups' ||
+    first === 'servers' ||
+    first === 'name-servers' ||
+    first === 'tokens'
+  ) {
     return <Section page={first} />;
   }
   if (first === 'runs') return <RunPage id={second} />;
   if (first === 'new-job') return <JobForm app={place.query['app'] ?? ''} />;
   if (first === 'apps' && third === 'edit' && fourth !== undefined) return <EditJob app={second} name={fourth} />;
+  if (first === 'apps' && third === 'log' && fourth !== undefined) return <LatestRun app={second} job={fourth} />;
   if (first === 'apps' && third === 'jobs' && fourth !== undefined) {
     return <JobPage app={second} name={fourth} place={place} />;
   }

@@ -3,14 +3,8 @@
 export const waitingStates = ['SCHEDULED', 'READY', 'RETRY_WAIT'] as const;
 export const activeStates = ['RUNNING', 'CANCELLING'] as const;
 export const deadStates = ['DEAD', 'TIMED_OUT'] as const;
-export const runStates = [
-  ...waitingStates,
-  ...activeStates,
-  'SUCCEEDED',
-  ...deadStates,
-  'CANCELLED',
-  'REFUSED',
-] as const;
+export const finalStates = ['SUCCEEDED', ...deadStates, 'CANCELLED', 'REFUSED'] as const;
+export const runStates = [...waitingStates, ...activeStates, ...finalStates] as const;
 export type RunState = (typeof runStates)[number];
 
 export interface Run {
@@ -33,6 +27,14 @@ export interface Run {
   readonly error: string | null;
   readonly waitsFor: string | null;
   readonly replayOf: string | null;
+  /** The full sizes, if the history has only the beginning. */
+  readonly argumentsBytes?: number;
+  readonly resultBytes?: number;
+}
+
+export interface RunList {
+  readonly runs: readonly Run[];
+  readonly next: string | null;
 }
 
 export interface Job {

@@ -1,6 +1,8 @@
 import type { VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, get, pathOf } from './api.js';
+import { ExportButton } from './export.js';
+import { plainText } from './plain-text.js';
 import { text } from './texts.js';
 import { clockTime } from './times.js';
 
@@ -30,8 +32,6 @@ interface Shown {
 const linesMax = 2_000;
 const waitMs = '20000';
 const pauseMs = 3_000;
-/** Colors and other escape sequences of terminals. */
-const escapes = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
 
 function withPage({ lines, removed, done }: Shown, page: LogPage): Shown {
   const all = [...lines, ...page.lines];
@@ -40,8 +40,19 @@ function withPage({ lines, removed, done }: Shown, page: LogPage): Shown {
   return { lines: all.slice(surplus), removed: removed + surplus, done: progress };
 }
 
+/** All lines that the run has logged so far, as the text of a file. */
+async function wholeLog(id: string, signal: AbortSignal): Promise<string> {
+  let content = '';
+  for (let after: string | undefined; ; ) {
+    const { lines, next } = await get<LogPage>(pathOf(['runs', id, 'logs'], { after }), signal);
+    for (const line of lines) content += `${line.time} #${line.attempt} ${textOf(line)}\n`;
+    if (next === null || lines.length === 0) return content;
+    after = next;
+  }
+}
+
 /** What a run has logged. New lines appear while it runs. */
-export function RunLog({ id }: { id: string }): VNode | null {
+export function RunLog({ id }: { id: string }): VNode {
   const [shown, setShown] = useState<Shown>({ lines: [], removed: 0, done: undefined });
   const box = useRef<HTMLPreElement>(null);
   const isAtEnd = useRef(true);
@@ -74,10 +85,18 @@ export function RunLog({ id }: { id: string }): VNode | null {
   }, [shown]);
 
   const { lines, removed, done, problem } = shown;
-  if (lines.length === 0 && problem === undefined) return null;
   return (
     <section class="block">
-      <h2>{text('log')}</h2>
+      <header class="subtitle">
+        <h2>{text('log')}</h2>
+        {lines.length > 0 && (
+          <ExportButton
+            title="download"
+            file={`run-${id.replace(':', '-')}.log`}
+            load={(signal) => wholeLog(id, signal)}
+          />
+        )}
+      </header>
       {problem && <p class="problem">{problem}</p>}
       {done !== undefined && <progress value={done} aria-label={text('progress')} />}
       {removed > 0 && <p class="quiet">{text('olderLines', removed, id)}</p>}
@@ -88,8 +107,10 @@ export function RunLog({ id }: { id: string }): VNode | null {
           isAtEnd.current = scrollTop + clientHeight > scrollHeight - 20;
         }}
       >
+        {lines.length === 0 && <span class="quiet">{text('noLines')}</span>}
         {lines.map((line, i) => (
           <div key={removed + i} class={line.source}>
+            {line.attempt !== (lines[i - 1]?.attempt ?? 1) && <strong>{`${text('attempt')} ${line.attempt}`}</strong>}
             <time dateTime={line.time}>{clockTime(line.time)}</time>
             {textOf(line)}
           </div>
@@ -100,6 +121,6 @@ export function RunLog({ id }: { id: string }): VNode | null {
 }
 
 function textOf({ text, progress }: Line): string {
-  const shown = text.replace(escapes, '');
+  const shown = plainText(text);
   return progress === null ? shown : `${Math.round(progress * 100)} % ${shown}`;
 }

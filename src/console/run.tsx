@@ -7,6 +7,8 @@ import { ActionButton, Answer } from './list.js';
 import { useLoaded } from './loading.js';
 import { isDead, isOver, type Run } from './model.js';
 import { attempt } from './notices.js';
+import { plainText } from './plain-text.js';
+import { size } from './quantities.js';
 import { go, linkTo } from './router.js';
 import { RunDialog } from './run-dialog.js';
 import { RunLog } from './run-log.js';
@@ -47,7 +49,7 @@ function Details({ of: run, reload }: { of: Run; reload: () => void }): VNode {
             {text('replay')}
           </button>
         )}
-        <button type="button" onClick={() => setAsking(true)}>
+        <button type="button" disabled={run.argumentsBytes !== undefined} onClick={() => setAsking(true)}>
           {text('runAgain')}
         </button>
       </header>
@@ -84,9 +86,9 @@ function Details({ of: run, reload }: { of: Run; reload: () => void }): VNode {
           </Pair>
         )}
       </dl>
-      <Block title={text('arguments')} value={run.arguments} />
-      {run.state === 'SUCCEEDED' && <Block title={text('result')} value={run.result} />}
       <RunLog id={run.id} />
+      <Block title={text('arguments')} value={run.arguments} fullBytes={run.argumentsBytes} />
+      {run.state === 'SUCCEEDED' && <Block title={text('result')} value={run.result} fullBytes={run.resultBytes} />}
       {isAsking && <RunDialog of={run} onClose={() => setAsking(false)} />}
     </>
   );
@@ -101,15 +103,24 @@ export function Pair({ title, children }: { title: string; children: ComponentCh
   );
 }
 
+interface BlockProps {
+  readonly title: string;
+  readonly value: unknown;
+  readonly isError?: boolean;
+  /** The size of the whole value, if `value` is only its beginning. */
+  readonly fullBytes?: number | undefined;
+}
+
 /** A value of the user, as text. */
-export function Block({ title, value, isError }: { title: string; value: unknown; isError?: boolean }): VNode {
+export function Block({ title, value, isError, fullBytes }: BlockProps): VNode {
   return (
     <section class={isError ? 'block bad' : 'block'}>
       <h2>{title}</h2>
+      {fullBytes !== undefined && <p class="quiet">{text('cutValue', size(fullBytes))}</p>}
       {value === null || value === undefined ? (
         <p class="quiet">{text('none')}</p>
       ) : (
-        <pre>{typeof value === 'string' ? value : jsonText(value, 2)}</pre>
+        <pre>{typeof value === 'string' ? plainText(value) : jsonText(value, 2)}</pre>
       )}
     </section>
   );

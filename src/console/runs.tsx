@@ -3,7 +3,7 @@ import { cancelRun, replayRun } from './actions.js';
 import { get, pathOf } from './api.js';
 import { ActionButton, Answer, type Column, List, Pages } from './list.js';
 import { useLoaded } from './loading.js';
-import { activeStates, deadStates, type Run, runStates, waitingStates } from './model.js';
+import { activeStates, deadStates, type Run, type RunList, runStates, waitingStates } from './model.js';
 import { go, linkTo, type Place } from './router.js';
 import { type TextKey, text } from './texts.js';
 import { Ago, shownDuration } from './times.js';
@@ -17,11 +17,6 @@ const groups: Readonly<Partial<Record<TextKey, readonly string[]>>> = {
   dead: deadStates,
 };
 
-interface RunPage {
-  readonly runs: readonly Run[];
-  readonly next: string | null;
-}
-
 /** The runs of an app, newest first, or those of one job. */
 export function Runs({ app, place, job }: { app: string; place: Place; job?: string }): VNode {
   const { state = '', from } = place.query;
@@ -31,7 +26,7 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
     job: ofJob,
     before: from,
   });
-  const loaded = useLoaded(path, refreshMs, (signal) => get<RunPage>(path, signal));
+  const loaded = useLoaded(path, refreshMs, (signal) => get<RunList>(path, signal));
   const filterBy = (change: Record<string, string>): void => {
     go(place.parts, { ...place.query, from: undefined, ...change });
   };
@@ -50,7 +45,9 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
             </option>
           ))}
           {runStates.map((name) => (
-            <option key={name}>{name}</option>
+            <option key={name} value={name}>
+              {text(name)}
+            </option>
           ))}
         </select>
         {job === undefined && (
@@ -62,6 +59,8 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
             onChange={(event) => filterBy({ job: event.currentTarget.value })}
           />
         )}
+        <span class="gap" />
+        <a href={linkTo(['history'], { app, job: ofJob })}>{text('olderRuns')}</a>
       </div>
       <Answer
         of={loaded}
@@ -74,7 +73,14 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
               actions={[cancelRun, replayRun]}
               onChanged={loaded.reload}
               columns={[
-                { title: 'run', cell: ({ id }) => <a href={linkTo(['runs', id])}>{id}</a> },
+                {
+                  title: 'run',
+                  cell: ({ id }) => (
+                    <a class="id" href={linkTo(['runs', id])}>
+                      {id}
+                    </a>
+                  ),
+                },
                 { title: 'state', cell: (run) => <State of={run} /> },
                 ...(job === undefined ? [ofWhat] : []),
                 { title: 'due', cell: ({ due }) => <Ago at={due} /> },
@@ -97,9 +103,10 @@ export function Runs({ app, place, job }: { app: string; place: Place; job?: str
   );
 }
 
-const ofWhat: Column<Run> = {
+export const ofWhat: Column<Run> = {
   title: 'job',
-  cell: ({ job, processor }) => job ?? <span class="quiet">{processor}</span>,
+  cell: ({ app, job, processor }) =>
+    job === null ? <span class="quiet">{processor}</span> : <a href={linkTo(['apps', app, 'jobs', job])}>{job}</a>,
 };
 
 const colours: Readonly<Partial<Record<string, string>>> = {
@@ -108,7 +115,7 @@ const colours: Readonly<Partial<Record<string, string>>> = {
 };
 
 export function State({ of: { state } }: { of: Run }): VNode {
-  return <span class={`state ${colours[state] ?? ''}`}>{state}</span>;
+  return <span class={`state ${colours[state] ?? ''}`}>{text(state)}</span>;
 }
 
 /** Time from the start of the latest attempt to its end, or until now. */

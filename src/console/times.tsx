@@ -41,21 +41,30 @@ function distance(ms: number): string {
   );
 }
 
+const formats = new Map<string, Intl.DateTimeFormat>();
+
+/** Keeps the formats, because creating one takes much longer than using it, and a log has thousands of times. */
+function formatted(at: string, options: Intl.DateTimeFormatOptions): string {
+  const key = JSON.stringify([languageTag(), options]);
+  if (!formats.has(key)) formats.set(key, new Intl.DateTimeFormat(languageTag(), options));
+  return formats.get(key)!.format(new Date(at));
+}
+
+const timeOfDay = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const;
+
 function fullTime(at: string): string {
-  return new Intl.DateTimeFormat(languageTag(), { dateStyle: 'medium', timeStyle: 'medium' }).format(new Date(at));
+  return formatted(at, { dateStyle: 'medium', timeStyle: 'medium' });
 }
 
 /** The time of day, with milliseconds. */
 export function clockTime(at: string): string {
-  const time = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const;
-  return new Intl.DateTimeFormat(languageTag(), { ...time, fractionalSecondDigits: 3 }).format(new Date(at));
+  return formatted(at, { ...timeOfDay, fractionalSecondDigits: 3 });
 }
 
 /** The date and time that clocks show in a time zone, with the day of the week. */
 export function wallTime(at: string, zone: string): string {
   const day = { weekday: 'short', year: 'numeric', month: 'short', day: 'numeric' } as const;
-  const time = { hour: '2-digit', minute: '2-digit', second: '2-digit', hourCycle: 'h23' } as const;
-  return new Intl.DateTimeFormat(languageTag(), { ...day, ...time, timeZone: zone }).format(new Date(at));
+  return formatted(at, { ...day, ...timeOfDay, timeZone: zone });
 }
 
 /** An instant as a distance from now, with the full time as a tooltip. */
@@ -73,6 +82,15 @@ export function Instant({ at }: { at: string }): VNode {
   return (
     <time dateTime={at} title={at}>
       {fullTime(at)} <span class="quiet">{distance(Date.parse(at) - Date.now())}</span>
+    </time>
+  );
+}
+
+/** An instant without its year. */
+export function ShortTime({ at }: { at: string }): VNode {
+  return (
+    <time dateTime={at} title={at}>
+      {formatted(at, { month: 'short', day: 'numeric', ...timeOfDay })}
     </time>
   );
 }

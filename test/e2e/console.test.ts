@@ -1,17 +1,27 @@
 /** Uses the console as an administrator does, in Chromium, with a cluster that has tokens. */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
 import { browserMissing, startBrowser } from '../../scripts/browser.js';
 import { freePort, runProgram, startTaskd, type Taskd } from '../../scripts/programs.js';
+import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
+import { type HttpReceiver, openHttpReceiver } from '../support/mock-receivers.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 
 const markup = '<img src=x onerror="document.title=1"> \u001b[31m=1+1';
+/** Sets a terminal's title, clears its screen, and reverses the text. */
+const escapes = '\u001b]0;title\u0007 \u009b2J \u202e';
+const controls = /(?![\r\n])[\p{Cc}\u202e]/u;
+const megabyte = 'x'.repeat(1_000_000);
 
 interface Cluster {
+  /** Receives the alarms. */
+  readonly chat: HttpReceiver;
+  /** Lets the run continue that waits in the processor `send`. */
+  proceed(): void;
   readonly browser: Browser;
   /** Address of the console. */
   readonly url: string;
@@ -20,20 +30,25 @@ interface Cluster {
 }
 
 async function open(t: Test): Promise<Cluster> {
-  const data = mkdtempSync(join(tmpdir(), 'taskd-console-'));
+  const folder = mkdtempSync(join(tmpdir(), 'taskd-console-'));
+  const [data, alarms] = [join(folder, 'data'), join(folder, 'alarms.yaml')];
+  const chat = await openHttpReceiver(t);
+  writeFileSync(alarms, `receivers:\n  chat: { type: wecom, url: "${chat.url}/" }\n`);
+  let proceed: (() => void) | undefined;
   let server: Taskd | undefined;
   let worker: Worker | undefined;
   let browser: Browser | undefined;
   t.teardown(async () => {
     await browser?.close();
+    proceed?.();
     await worker?.drain();
     await server?.program.stop('SIGKILL');
-    rmSync(data, { recursive: true, force: true });
+    rmSync(folder, { recursive: true, force: true });
   });
   const adminPort = String(await freePort());
   const port = String(await freePort());
   const argv = ['standalone', '--data', data, '--port', port, '--admin-port', adminPort, '--security', 'on'];
-  server = await startTaskd(argv);
+  server = await startTaskd([...argv, '--alarms', alarms]);
   const token = async (...rights: string[]): Promise<string> => {
     const added = await runProgram('taskctl', ['tokens', 'add', ...rights], { environment: { TASKD_DATA: data } });
     t.equal(added.code, 0, added.err);
@@ -48,14 +63,29 @@ async function open(t: Test): Promise<Cluster> {
         const { to } = args as { to?: string };
         log(`sending to ${to} ${markup}`);
         progress(0.5, 'half');
-        if (to === undefined) throw new Error(`no recipient ${markup}`);
-        return { sentTo: to };
+        // Only the first run without a recipient fails, so that its replay succeeds.
+        if (to !== undefined || proceed !== undefined) return { sentTo: to };
+        await new Promise<void>((resolve) => {
+          proceed = resolve;
+        });
+        log('giving up');
+        throw new Error(`no recipient ${markup}`);
+      },
+      '@SUM(1)': (_, { log }) => {
+        for (const line of [markup, escapes, megabyte]) log(line);
+        throw new Error(`${markup};=2+2\n-3 ${escapes} ${megabyte}`);
       },
     },
   });
   await worker.start();
   browser = await startBrowser();
-  return { browser, url: `http://127.0.0.1:${adminPort}/`, admin: await token('boss', '--admin') };
+  return {
+    chat,
+    proceed: () => proceed!(),
+    browser,
+    url: `http://127.0.0.1:${adminPort}/`,
+    admin: await token('boss', '--admin'),
+  };
 }
 
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
@@ -63,6 +93,7 @@ const button = (page: Page, name: string) => page.getByRole('button', { name, ex
 /** Opens a page that fails the test if a script fails, or if the content security policy refuses anything. */
 async function openPage(t: Test, { browser, url, admin }: Cluster): Promise<Page> {
   const page = await browser.newPage({ locale: 'en-US', timezoneId: 'UTC' });
+  t.teardown(() => page.close());
   page.on('pageerror', (error) => t.fail(`a script failed: ${error.message}`));
   page.on('console', (message) => {
     if (/Content Security Policy|TrustedHTML/.test(message.text())) t.fail(message.text());
@@ -80,12 +111,21 @@ async function openPage(t: Test, { browser, url, admin }: Cluster): Promise<Page
 }
 const shown = (page: Page, text: string | RegExp): Promise<void> => page.getByText(text).first().waitFor();
 
-t.test('an administrator works with jobs and runs', async (t) => {
-  if (browserMissing !== undefined) {
-    t.comment(`not run: ${browserMissing}`);
-    return;
-  }
-  const cluster = await open(t);
+async function downloaded(page: Page, name: string): Promise<string> {
+  const [file] = await Promise.all([page.waitForEvent('download'), button(page, name).click()]);
+  return readFileSync(await file.path(), 'utf8');
+}
+
+/** Runs a job once, and resolves with the run's id when the history has it. */
+async function endedRun(client: TaskdClient, job: string, processor: string): Promise<string> {
+  await client.jobs.put('mail', job, { processor, arguments: { to: job }, retry: { attemptsMax: 1 } });
+  const { id } = await client.jobs.run('mail', job);
+  await client.runs.result(id);
+  while ((await client.runs.historyPage({ job })).runs.length === 0);
+  return id;
+}
+
+async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   const page = await openPage(t, cluster);
 
   await page.getByRole('link', { name: 'New job' }).click();
@@ -116,15 +156,27 @@ t.test('an administrator works with jobs and runs', async (t) => {
     .getByLabel('Arguments')
     .fill(JSON.stringify({ note: markup }));
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
+  await shown(page, 'sending to undefined');
+  await shown(page, 'RUNNING');
+  cluster.proceed();
+  await shown(page, 'giving up');
   await shown(page, 'DEAD');
   await shown(page, 'no recipient <img src=x');
   t.equal(await page.locator('main img').count(), 0, 'markup of users stays text');
 
   const dead = await page.getByRole('heading', { name: /^Run / }).textContent();
+  t.match((await cluster.chat.request(0)).text, /1 dead run.*weekly/, 'the alarm reaches the chat');
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await page.getByRole('region', { name: 'Alarms' }).getByText('no recipient').waitFor();
+  await page.getByRole('link', { name: 'All alarms (1)' }).click();
+  await button(page, 'Send a trial message').click();
+  t.match((await cluster.chat.request(1)).text, /trial message/);
+  await page.getByRole('link', { name: 'Dead run' }).click();
+  await page.getByRole('heading', { name: dead!, exact: true }).waitFor();
   await button(page, 'Replay').click();
   await page.getByRole('heading', { name: dead!, exact: true }).waitFor({ state: 'detached' });
   await shown(page, 'Replay of');
-  await shown(page, 'DEAD');
+  await shown(page, 'SUCCEEDED');
 
   await page.getByRole('link', { name: 'weekly' }).click();
   await button(page, 'Pause').click();
@@ -154,6 +206,11 @@ t.test('an administrator works with jobs and runs', async (t) => {
   await shown(page, 'Resume: 1 done');
   await page.getByText(/^paused$/).waitFor({ state: 'detached' });
 
+  await page.getByRole('row', { name: 'weekly' }).getByRole('link', { name: 'Log' }).click();
+  await shown(page, 'Replay of');
+  await page.keyboard.press('4');
+  await shown(page, 'Runs / capacity');
+
   await page.getByRole('link', { name: 'Topics' }).click();
   await page.getByRole('link', { name: 'taskd.jobs', exact: true }).click();
   await shown(page, '127.0.0.1:');
@@ -161,6 +218,8 @@ t.test('an administrator works with jobs and runs', async (t) => {
   await page.getByRole('link', { name: 'Consumer groups' }).click();
   await shown(page, 'No consumer group yet.');
   await page.getByRole('link', { name: 'Servers' }).click();
+  await page.getByRole('link', { name: 'Name servers' }).click();
+  await shown(page, /^ready$/);
   await page.getByRole('link', { name: 'Tokens' }).click();
   await button(page, 'New token').click();
   const dialog = page.getByRole('dialog');
@@ -173,7 +232,7 @@ t.test('an administrator works with jobs and runs', async (t) => {
   page.once('dialog', (question) => question.accept());
   await row.getByRole('button', { name: 'Revoke' }).click();
   await row.getByRole('button', { name: 'Revoke' }).waitFor({ state: 'detached' });
-  await page.getByRole('link', { name: 'Apps' }).click();
+  await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByRole('link', { name: 'mail' }).click();
 
   await button(page, '中文').click();
@@ -185,4 +244,95 @@ t.test('an administrator works with jobs and runs', async (t) => {
   await button(page, 'Sign out').click();
   await page.getByLabel('Token or connection string').waitFor();
   t.notOk(await page.evaluate('sessionStorage.length'), 'signing out forgets the token');
+}
+
+async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
+  const [good, bad] = await Promise.all([
+    endedRun(client, 'past-good', 'send'),
+    endedRun(client, 'past-bad', '@SUM(1)'),
+  ]);
+  const page = await openPage(t, cluster);
+  // Each search begins with an empty page, as in a large history.
+  const newest = String(Number.MAX_SAFE_INTEGER);
+  await page.route(
+    ({ pathname, searchParams }) => pathname.endsWith('/history') && !searchParams.has('before'),
+    (route) => route.fulfill({ json: { runs: [], next: newest } }),
+  );
+  const only = (id: string): Promise<void> =>
+    page.locator('tbody tr:only-child').getByText(id, { exact: true }).waitFor();
+  await page.getByRole('link', { name: 'Failures of the last 24 hours' }).click();
+  await button(page, 'Export CSV').waitFor();
+  await page.keyboard.press('/');
+  await page.keyboard.type('PAST-');
+  await only(bad);
+  await page.getByLabel('State').selectOption('SUCCEEDED');
+  await only(good);
+  await page.getByLabel('Time').selectOption('between');
+  const misses = { App: 'shop', Job: 'daily', Worker: 'other', Since: '2100-01-01T00:00', Until: '2020-01-01T00:00' };
+  for (const [label, value] of Object.entries(misses)) {
+    await page.getByLabel(label, { exact: true }).fill(value);
+    await shown(page, 'No ended run matches.');
+    await page.getByLabel(label, { exact: true }).fill('');
+    await only(good);
+  }
+
+  // The answer for a run of which the history has only the beginning of the arguments.
+  await page.route(`**/runs/${encodeURIComponent(good)}`, async (route) => {
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), argumentsBytes: 20_000 } });
+  });
+  await page.getByLabel('Worker').focus();
+  for (const key of ['Escape', 'j', 'Enter']) await page.keyboard.press(key);
+  await shown(page, 'only the beginning of these 20 kB');
+  t.ok(await button(page, 'Run again').isDisabled(), 'incomplete arguments are not submitted again');
+}
+
+async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
+  for (const name of [escapes, megabyte]) {
+    const refusal = await client.jobs.put('mail', name, { processor: 'send' }).catch((error: Error) => error);
+    t.ok(refusal instanceof Error && refusal.message.length < 1_000, 'the name is refused with a short message');
+  }
+  const job = `=1+1,"<img src=x onerror=alert(1)>?#/%${'w'.repeat(80)}`;
+  const id = await endedRun(client, job, '@SUM(1)');
+  const page = await openPage(t, cluster);
+  await page.setViewportSize({ width: 375, height: 800 });
+  const visit = async (path: string, last: string): Promise<void> => {
+    await page.goto(`${cluster.url}#/${path}`);
+    await page.reload();
+    await shown(page, last);
+    t.equal(await page.locator('img').count(), 0, `${path}: markup stays text`);
+    t.equal(await page.evaluate('document.documentElement.scrollWidth'), 375, `${path}: the page fits a phone`);
+    t.notMatch(await page.locator('main').textContent(), controls, `${path}: no control characters`);
+  };
+  await visit('apps/mail/jobs', job);
+  await visit(`apps/mail/jobs/${encodeURIComponent(job)}`, 'Fired / skipped');
+  await visit(`runs/${id}`, 'the line has 1000000 characters');
+  const log = await downloaded(page, 'Download');
+  t.match(log, /#1 <img src=x.*\n.*title.*\n.*1000000 characters/);
+  await visit('history', job);
+  const csv = await downloaded(page, 'Export CSV');
+  t.match(csv, `"${id}","mail","'${job.replace('"', '""')}","'@SUM(1)","DEAD"`, 'formulas become text');
+  t.notMatch(csv, /[;\n][=+\-@]/, 'also for spreadsheets with another separator');
+  t.notMatch(log + csv, controls, 'the files have no control characters');
+
+  const environment = { TASKD_SERVER: cluster.admin };
+  for (const command of [`runs logs ${id}`, `runs logs ${id} --json`, `runs get ${id}`, 'runs history']) {
+    const { out } = await runProgram('taskctl', command.split(' '), { environment });
+    t.match(out, '<img src=x', command);
+    t.notMatch(out, controls, `${command}: no control characters`);
+    t.ok(out.length < 50_000, `${command}: long text is cut`);
+  }
+  await visit('alarms', job);
+}
+
+t.test('the console', async (t) => {
+  if (browserMissing !== undefined) {
+    t.comment(`not run: ${browserMissing}`);
+    return;
+  }
+  const cluster = await open(t);
+  const client = new TaskdClient({ servers: cluster.admin });
+  t.teardown(() => client.close());
+  await t.test('an administrator works with jobs and runs', (t) => workWithJobs(t, cluster));
+  await t.test('the history finds runs by each filter', (t) => searchHistory(t, cluster, client));
+  await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
 });

@@ -1,0 +1,172 @@
+import type { VNode } from 'preact';
+import type { Action } from './actions.js';
+import { get, pathOf, send } from './api.js';
+import { ActionButton, Answer, List } from './list.js';
+import { type Loaded, useLoaded } from './loading.js';
+import { firstLine } from './plain-text.js';
+import { count } from './quantities.js';
+import { linkTo } from './router.js';
+import { text } from './texts.js';
+import { Ago, shownDuration } from './times.js';
+
+const refreshMs = 5_000;
+const overviewRowsMax = 5;
+
+const titles = {
+  dead: 'alarmDead',
+  slow: 'alarmSlow',
+  skipped: 'alarmSkipped',
+  noWorker: 'alarmNoWorker',
+  queueLength: 'alarmQueueLength',
+  queueAge: 'alarmQueueAge',
+} as const;
+
+interface Alarm {
+  readonly kind: keyof typeof titles;
+  readonly app: string;
+  readonly job: string | null;
+  readonly processor: string | null;
+  readonly run: string | null;
+  readonly since: string;
+  readonly error: string | null;
+  readonly limit: number | null;
+  readonly ready: number | null;
+}
+
+interface Receiver {
+  readonly name: string;
+  readonly waiting: number;
+  readonly error: string | null;
+}
+
+interface AlarmList {
+  readonly alarms: readonly Alarm[];
+  readonly more: number;
+  readonly receivers: readonly Receiver[];
+}
+
+const replay: Action<Alarm> = {
+  name: 'replay',
+  applies: ({ kind, run }) => kind === 'dead' && run !== null,
+  perform: ({ run }) => send('POST', pathOf(['runs', run!, 'replay'])),
+};
+
+const sendTrial: Action<Receiver> = {
+  name: 'sendTrial',
+  applies: () => true,
+  perform: ({ name }) => send('POST', pathOf(['alarms', 'receivers', name, 'test'])),
+};
+
+const useAlarms = (): Loaded<AlarmList> => useLoaded('', refreshMs, (signal) => get<AlarmList>('/alarms', signal));
+
+/** All active alarms, and their receivers. */
+export function Alarms(): VNode {
+  const loaded = useAlarms();
+  return (
+    <>
+      <header class="title">
+        <h1>{text('alarms')}</h1>
+      </header>
+      <Answer
+        of={loaded}
+        show={({ alarms, more, receivers }) => (
+          <>
+            <AlarmRows alarms={alarms} actions={[replay]} onChanged={loaded.reload} />
+            {more > 0 && <p class="quiet">{text('moreAlarms', count(more))}</p>}
+            <h2>{text('receivers')}</h2>
+            <List
+              rows={receivers}
+              nameOf={({ name }) => name}
+              empty="alarmsOff"
+              columns={[
+                { title: 'name', cell: ({ name }) => name },
+                { title: 'state', cell: ({ error }) => error ?? <span class="state good">{text('noError')}</span> },
+                { title: 'unsent', cell: ({ waiting }) => count(waiting) },
+              ]}
+              buttons={(row) => <ActionButton action={sendTrial} row={row} name={row.name} onDone={loaded.reload} />}
+            />
+          </>
+        )}
+      />
+    </>
+  );
+}
+
+/** The newest alarms, for the overview. Empty if there are none, or if the token may not see them. */
+export function NewestAlarms(): VNode | null {
+  const { value, reload } = useAlarms();
+  if (value === undefined) return null;
+  const { alarms, more, receivers } = value;
+  return (
+    <>
+      {receivers.map(
+        ({ name, error }) =>
+          error && (
+            <p key={name} class="problem">
+              {text('failingReceiver', name, error)}
+            </p>
+          ),
+      )}
+      {alarms.length > 0 && (
+        <section class="alarms" aria-label={text('alarms')}>
+          <header class="subtitle">
+            <h2>{text('alarms')}</h2>
+            <a href={linkTo(['alarms'])}>{text('allAlarms', count(alarms.length + more))}</a>
+          </header>
+          <AlarmRows alarms={alarms.slice(0, overviewRowsMax)} actions={[]} onChanged={reload} />
+        </section>
+      )}
+    </>
+  );
+}
+
+interface AlarmRowsProps {
+  readonly alarms: readonly Alarm[];
+  readonly actions: readonly Action<Alarm>[];
+  readonly onChanged: () => void;
+}
+
+function AlarmRows({ alarms, actions, onChanged }: AlarmRowsProps): VNode {
+  return (
+    <List
+      rows={alarms}
+      nameOf={nameOf}
+      empty="noAlarms"
+      actions={actions}
+      onChanged={onChanged}
+      columns={[
+        {
+          title: 'alarm',
+          cell: (alarm) => (
+            <a class="state dead" href={causeLink(alarm)}>
+              {text(titles[alarm.kind])} {alarm.run}
+            </a>
+          ),
+        },
+        { title: 'app', cell: ({ app }) => app },
+        { title: 'job', cell: ({ job, processor }) => job ?? <span class="quiet">{processor}</span> },
+        { title: 'since', cell: ({ since }) => <Ago at={since} /> },
+        { title: 'details', cell: (alarm) => <span class="cut">{detailsOf(alarm)}</span> },
+      ]}
+      buttons={(alarm) => <ActionButton action={replay} row={alarm} name={nameOf(alarm)} onDone={onChanged} />}
+    />
+  );
+}
+
+const nameOf = ({ kind, app, job, processor, run }: Alarm): string => [kind, app, job, processor, run].join(' ');
+
+/** The page that explains an alarm. */
+function causeLink({ kind, app, job, run }: Alarm): string {
+  if (run !== null) return linkTo(['runs', run]);
+  if (job !== null) return linkTo(['apps', app, 'jobs', job]);
+  return linkTo(['apps', app, 'runs'], { state: kind === 'dead' ? 'dead' : 'waiting' });
+}
+
+function detailsOf({ kind, error, limit, ready }: Alarm): string {
+  const parts = [
+    error && firstLine(error),
+    ready && text('readyRuns', count(ready)),
+    limit && text('limit', kind === 'queueLength' ? count(limit) : shownDuration(limit)),
+  ];
+  return parts.filter(Boolean).join(' · ');
+}

@@ -1,0 +1,28 @@
+import { get, pathOf } from './api.js';
+import type { Run, RunList } from './model.js';
+
+/** The parameters of `GET /history`. */
+export type HistoryQuery = Readonly<Record<string, string | undefined>>;
+
+const pageMax = 1_000;
+
+/**
+ * Finds up to `count` ended runs. A request searches for a limited time, so its page may be short or empty although
+ * more runs follow. `onFound` gets the runs found so far, before each further request.
+ */
+export async function searchHistory(
+  query: HistoryQuery,
+  count: number,
+  signal: AbortSignal,
+  onFound?: (runs: readonly Run[]) => void,
+): Promise<RunList> {
+  let runs: readonly Run[] = [];
+  for (let { before } = query; ; ) {
+    const limit = String(Math.min(pageMax, count - runs.length));
+    const page = await get<RunList>(pathOf(['history'], { ...query, before, limit }), signal);
+    runs = [...runs, ...page.runs];
+    if (page.next === null || runs.length >= count) return { runs, next: page.next };
+    onFound?.(runs);
+    before = page.next;
+  }
+}

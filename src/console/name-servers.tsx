@@ -1,0 +1,69 @@
+import type { VNode } from 'preact';
+import { get } from './api.js';
+import { Answer, List } from './list.js';
+import { useLoaded } from './loading.js';
+import { count } from './quantities.js';
+import { text } from './texts.js';
+
+const refreshMs = 5_000;
+
+interface NameServer {
+  readonly address: string;
+  readonly error: null;
+  readonly nodeId: string;
+  readonly isReady: boolean;
+  readonly isFrozen: boolean;
+  readonly sessions: number;
+  readonly instances: number;
+  readonly watchers: number;
+  readonly peers: readonly { readonly isConnected: boolean }[];
+}
+
+interface NameServerList {
+  readonly nodes: readonly (NameServer | { readonly address: string; readonly error: { readonly message: string } })[];
+  readonly differences: readonly { readonly owner: string; readonly what: string; readonly values: object }[];
+}
+
+/** The state of each name server. Missing answers and differences between them are shown above the list. */
+export function NameServers(): VNode {
+  const loaded = useLoaded('', refreshMs, (signal) => get<NameServerList>('/name-servers', signal));
+  return (
+    <Answer
+      of={loaded}
+      show={({ nodes, differences }) => (
+        <>
+          {nodes.map(
+            ({ address, error }) => error && <p key={address} class="problem">{`${address}: ${error.message}`}</p>,
+          )}
+          {differences.map(({ owner, what, values }) => (
+            <p key={owner + what} class="why">
+              {text('disagree', `${owner} ${what}`, JSON.stringify(values))}
+            </p>
+          ))}
+          <List
+            rows={nodes.filter((node) => node.error === null)}
+            nameOf={({ address }) => address}
+            empty="none"
+            columns={[
+              { title: 'name', cell: ({ nodeId }) => nodeId },
+              { title: 'address', cell: ({ address }) => address },
+              { title: 'state', cell: (node) => <Readiness of={node} /> },
+              { title: 'sessions', cell: ({ sessions }) => count(sessions) },
+              { title: 'instances', cell: ({ instances }) => count(instances) },
+              { title: 'watchers', cell: ({ watchers }) => count(watchers) },
+              {
+                title: 'links',
+                cell: ({ peers }) => `${peers.filter((peer) => peer.isConnected).length} / ${peers.length}`,
+              },
+            ]}
+          />
+        </>
+      )}
+    />
+  );
+}
+
+function Readiness({ of: { isReady, isFrozen } }: { of: NameServer }): VNode {
+  if (isReady && !isFrozen) return <span class="state good">{text('ready')}</span>;
+  return <span class="state waiting">{text(isFrozen ? 'frozen' : 'notReady')}</span>;
+}
