@@ -1,14 +1,16 @@
 import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
 import { type Browser, chromium } from 'playwright-core';
 
-const path = process.env['TASKD_TEST_CHROMIUM'] ?? '/usr/bin/chromium';
+const onPath = (process.env['PATH'] ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
+const path = process.env['TASKD_TEST_CHROMIUM'] ?? onPath.find((file) => existsSync(file)) ?? '/usr/bin/chromium';
 
 /** Why no browser can be started here; undefined if one can. */
 export const browserMissing: string | undefined = existsSync(path)
   ? undefined
   : `there is no ${path}; install Chromium, or set TASKD_TEST_CHROMIUM to its path`;
 
-/** Starts Chromium without its sandbox, which needs rights that containers lack. Open only pages of taskd with it. */
+/** Playwright starts Chromium without its sandbox. Open only pages of taskd with it. */
 export function startBrowser(): Promise<Browser> {
-  return chromium.launch({ executablePath: path, args: ['--no-sandbox'] });
+  return chromium.launch({ executablePath: path, args: ['--disable-gpu', '--disable-quic'] });
 }
