@@ -59,51 +59,53 @@ export function List<T>({ rows, nameOf, columns, empty, actions = [], buttons, o
           </button>
         </div>
       )}
-      <table>
-        <thead>
-          <tr>
-            {actions.length > 0 && (
-              <th class="check">
-                <input
-                  type="checkbox"
-                  aria-label={text('selectAll')}
-                  checked={selected.length === rows.length}
-                  onChange={() => setNames(new Set(selected.length === rows.length ? [] : rows.map(nameOf)))}
-                />
-              </th>
-            )}
-            {columns.map(({ title }) => (
-              <th key={title}>{text(title)}</th>
-            ))}
-            {buttons && <th class="buttons">{text('actions')}</th>}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map((row) => {
-            const name = nameOf(row);
-            return (
-              <tr key={name} class={names.has(name) ? 'chosen' : undefined}>
-                {actions.length > 0 && (
-                  <td class="check">
-                    <input
-                      type="checkbox"
-                      aria-label={text('select', name)}
-                      checked={names.has(name)}
-                      onChange={() => toggle(name)}
-                    />
-                  </td>
-                )}
-                {columns.map(({ title, cell }) => (
-                  <td key={title} data-title={text(title)}>
-                    {cell(row)}
-                  </td>
-                ))}
-                {buttons && <td class="buttons">{buttons(row)}</td>}
-              </tr>
-            );
-          })}
-        </tbody>
-      </table>
+      <div class="rows">
+        <table>
+          <thead>
+            <tr>
+              {actions.length > 0 && (
+                <th class="check">
+                  <input
+                    type="checkbox"
+                    aria-label={text('selectAll')}
+                    checked={selected.length === rows.length}
+                    onChange={() => setNames(new Set(selected.length === rows.length ? [] : rows.map(nameOf)))}
+                  />
+                </th>
+              )}
+              {columns.map(({ title }) => (
+                <th key={title}>{text(title)}</th>
+              ))}
+              {buttons && <th class="buttons">{text('actions')}</th>}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((row) => {
+              const name = nameOf(row);
+              return (
+                <tr key={name} class={names.has(name) ? 'chosen' : undefined}>
+                  {actions.length > 0 && (
+                    <td class="check">
+                      <input
+                        type="checkbox"
+                        aria-label={text('select', name)}
+                        checked={names.has(name)}
+                        onChange={() => toggle(name)}
+                      />
+                    </td>
+                  )}
+                  {columns.map(({ title, cell }) => (
+                    <td key={title} data-title={text(title)}>
+                      {cell(row)}
+                    </td>
+                  ))}
+                  {buttons && <td class="buttons">{buttons(row)}</td>}
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      </div>
     </>
   );
 }
