@@ -1,74 +1,65 @@
 /**
- * Makes the picture of the console in the README: starts a server with a few jobs, and photographs a page.
- *   node build/scripts/screenshot.js [FILE]     default: docs/console.png
+ * Takes pictures of the console with sample apps.
+ *   node build/scripts/screenshot.js [FILE]         the picture in the README; default: docs/console.png
+ *   node build/scripts/screenshot.js --all FOLDER   the main pages with 100,000 jobs: light, dark, narrow and Chinese
  */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { TaskdClient } from '../src/client/client.js';
-import { Worker } from '../src/worker/worker.js';
+import { parseArgs } from 'node:util';
+import type { Page } from 'playwright-core';
 import { browserMissing, startBrowser } from './browser.js';
-import { freePort, root, startTaskd } from './programs.js';
+import { root } from './programs.js';
+import { withSampleApps } from './sample-apps.js';
 
-const file = process.argv[2] ?? join(root, 'docs', 'console.png');
+const light = { viewport: { width: 1200, height: 720 }, locale: 'en-US' };
+const looks = {
+  light,
+  dark: { ...light, colorScheme: 'dark' },
+  narrow: { ...light, viewport: { width: 375, height: 812 } },
+  chinese: { ...light, locale: 'zh-CN' },
+} as const;
 
-/** Stores the jobs, and runs one of them until its runs are in several states. */
-async function fill(servers: string): Promise<void> {
-  const client = new TaskdClient({ servers });
-  const processor = 'send';
-  const invoices = {
-    processor,
-    cron: '0 8 * * 1-5',
-    zone: 'Europe/Berlin',
-    arguments: { to: 'accounting@example.org' },
-  };
-  await client.jobs.put('mail', 'invoices', { ...invoices, retry: { attemptsMax: 1 } });
-  const results = [{}, {}, { to: 'nobody' }, {}];
-  for (const change of results) {
-    const { id } = await client.jobs.run('mail', 'invoices', { arguments: { ...invoices.arguments, ...change } });
-    await client.runs.result(id).catch(() => undefined);
-  }
-  await client.jobs.run('mail', 'invoices', { arguments: { wait: true } });
-  await client.jobs.run('mail', 'invoices');
-  await client.close();
+/** The address of each page, and an element that appears when it is complete. */
+const pages = {
+  overview: ['', 'main:has(.totals) .alarms tr:nth-child(3)'],
+  history: ['history', 'tbody tr'],
+  alarms: ['alarms', 'tbody tr'],
+  'jobs-100000': ['apps/mail/jobs?name=report-0990', 'tbody tr'],
+  job: ['apps/billing/jobs/invoices', 'main:has(dl) tbody tr'],
+  run: ['apps/billing/log/invoices', 'progress'],
+  edit: ['apps/billing/edit/invoices', '.fires li'],
+  workers: ['workers', 'tbody tr'],
+  'name-servers': ['name-servers', 'tbody tr'],
+} as const;
+
+async function photograph(
+  page: Page,
+  url: string,
+  [path, last]: readonly [string, string],
+  file: string,
+): Promise<void> {
+  await page.goto('about:blank');
+  await page.goto(`${url}#/${path}`);
+  await page.locator(last).first().waitFor();
+  await page.screenshot({ path: file });
+  process.stdout.write(`${file}\n`);
 }
 
-async function photograph(url: string): Promise<void> {
+const { values, positionals } = parseArgs({ options: { all: { type: 'string' } }, allowPositionals: true });
+const [file = join(root, 'docs', 'console.png')] = positionals;
+const folder = values.all;
+if (browserMissing !== undefined) throw new Error(browserMissing);
+await withSampleApps(folder === undefined ? 10 : 100_000, async ({ url }) => {
   const browser = await startBrowser();
   try {
-    const page = await browser.newPage({ viewport: { width: 1120, height: 760 }, locale: 'en-US' });
-    await page.goto(`${url}#/apps/mail/jobs/invoices`);
-    await page.getByRole('cell', { name: 'RUNNING' }).waitFor();
-    await page.screenshot({ path: file });
+    if (folder === undefined) return await photograph(await browser.newPage(light), url, pages.overview, file);
+    for (const [look, options] of Object.entries(looks)) {
+      const page = await browser.newPage(options);
+      for (const [name, shown] of Object.entries(pages))
+        await photograph(page, url, shown, join(folder, `${name}-${look}.png`));
+      await page.close();
+    }
   } finally {
     await browser.close();
   }
-}
-
-if (browserMissing !== undefined) throw new Error(browserMissing);
-const data = mkdtempSync(join(tmpdir(), 'taskd-screenshot-'));
-const adminPort = String(await freePort());
-const server = await startTaskd(['standalone', '--data', data, '--port', '0', '--admin-port', adminPort]);
-const worker = new Worker({
-  servers: server.listen,
-  app: 'mail',
-  workerId: 'mail-1',
-  processors: {
-    send: (args, { signal }) => {
-      const { to, wait } = args as { to?: string; wait?: boolean };
-      if (to === 'nobody') throw new Error('nobody is not an address');
-      if (!wait) return { sentTo: to };
-      return new Promise((resolve) => signal.addEventListener('abort', () => resolve(undefined)));
-    },
-  },
 });
-try {
-  await worker.start();
-  await fill(server.listen);
-  await photograph(`http://127.0.0.1:${adminPort}/`);
-  process.stdout.write(`${file}\n`);
-} finally {
-  await server.program.stop('SIGKILL');
-  rmSync(data, { recursive: true, force: true });
-}
 process.exit();

@@ -1,0 +1,76 @@
+/** Apps with jobs, workers and runs in several states, for pictures and measurements of the console. */
+import { once } from 'node:events';
+import { silentLogger } from '../src/base/logger.js';
+import type { TaskdClient } from '../src/client/client.js';
+import { type RunContext, Worker } from '../src/worker/worker.js';
+import { type TemporaryServer, withServer } from './temporary-server.js';
+
+interface Order {
+  readonly error?: string;
+  readonly isEndless?: boolean;
+}
+
+async function work({ error, isEndless }: Order, { log, progress, signal }: RunContext): Promise<unknown> {
+  log('loaded 1,250 customers');
+  for (const batch of [1, 2, 3]) progress(batch / 5, `batch ${batch} of 5`);
+  // The stack would show the paths of this machine.
+  if (error !== undefined) throw Object.assign(new Error(error), { stack: `Error: ${error}` });
+  if (isEndless) await once(signal, 'abort');
+  return { customers: 1_250 };
+}
+
+const jobs = [
+  ['billing', 'invoices', 'charge', '0 3 * * *', 'the payment service answered 503'],
+  ['billing', 'dunning', 'charge', '0 9 * * 1', undefined],
+  ['mail', 'digest', 'send', '0 8 * * 1-5', undefined],
+  ['mail', 'newsletter', 'send', '30 10 1 * *', 'the template "spring" is missing'],
+  ['search', 'reindex', 'index', '15 2 * * *', undefined],
+] as const;
+
+async function fill(client: TaskdClient, jobCount: number): Promise<void> {
+  const common = { zone: 'Europe/Berlin', arguments: { region: 'eu' }, retry: { attemptsMax: 1 } };
+  const more = jobCount - jobs.length;
+  for (let first = 0; first < more; first += 500) {
+    const numbers = Array.from({ length: Math.min(500, more - first) }, (_, i) => first + i);
+    await Promise.all(
+      numbers.map((n) =>
+        client.jobs.put('mail', `report-${String(n).padStart(6, '0')}`, {
+          ...common,
+          processor: 'send',
+          cron: `${n % 60} ${n % 24} 29 2 *`,
+        }),
+      ),
+    );
+  }
+  for (const [app, name, processor, cron, error] of jobs) {
+    await client.jobs.put(app, name, { ...common, processor, cron });
+    for (const order of [{}, {}, { error }]) {
+      await client.runs.result((await client.jobs.run(app, name, { arguments: { region: 'eu', ...order } })).id);
+    }
+  }
+  await client.jobs.run('search', 'reindex', { arguments: { isEndless: true } });
+  for (let i = 0; i < 12; i++) await client.runs.submit('images', { processor: 'resize' });
+}
+
+/** Runs a server with the sample apps until `use` ends. The app `mail` gets jobs until there are `jobCount` in all. */
+export function withSampleApps<T>(jobCount: number, use: (server: TemporaryServer) => Promise<T>): Promise<T> {
+  return withServer(async (server) => {
+    const workers = jobs.map(
+      ([app, , processor], i) =>
+        new Worker({
+          servers: server.servers,
+          app,
+          workerId: `${app}-${i + 1}`,
+          logger: silentLogger,
+          processors: { [processor]: work },
+        }),
+    );
+    try {
+      await Promise.all(workers.map((worker) => worker.start()));
+      await fill(server.client, jobCount);
+      return await use(server);
+    } finally {
+      await Promise.all(workers.map((worker) => worker.stop()));
+    }
+  });
+}
