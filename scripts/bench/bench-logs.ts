@@ -3,7 +3,7 @@
  * 100 bytes. That run shares the event loop and the connection of the measured runs' worker. The two phases alternate.
  * Each figure is the median of the rounds.
  *   --seconds S   length of a phase; default 2
- *   --rounds N    default 11
+ *   --rounds N    default 31
  */
 import { type RunContext, Worker } from '../../src/worker/worker.js';
 import { withServer } from '../temporary-server.js';
@@ -25,7 +25,7 @@ async function flood(seconds: number, { log }: RunContext): Promise<number> {
 
 export function run(args: BenchArguments): Promise<BenchResult> {
   const seconds = Number(args['seconds'] ?? 2);
-  const rounds = Number(args['rounds'] ?? 11);
+  const rounds = Number(args['rounds'] ?? 31);
   return withServer(async ({ servers, client }) => {
     let latencies: number[] = [];
     const probe = (submittedMs: number): void => void latencies.push(performance.now() - submittedMs);
