@@ -39,7 +39,7 @@ async function photograph(
 ): Promise<void> {
   await page.goto('about:blank');
   await page.goto(`${url}#/${path}`);
-  await page.locator(last).first().waitFor({ timeout: 120_000 });
+  await page.locator(last).first().waitFor();
   await page.screenshot({ path: file });
   process.stdout.write(`${file}\n`);
 }

@@ -41,6 +41,8 @@ export interface ShardView {
  */
 export class AlarmWatch {
   readonly #shard: number;
+  /** When the scheduler started. Wall clock. */
+  readonly #startedMs: number;
   /** When a queue was first found to have no worker, by key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
   /** Since when the condition of a lasting alarm is false, by key. Monotonic clock. */
@@ -50,8 +52,9 @@ export class AlarmWatch {
   /** The jobs with missed fires that the next checks look at. */
   #missed: Iterator<Job> | undefined;
 
-  constructor(shard: number) {
+  constructor(shard: number, startedMs: number) {
     this.#shard = shard;
+    this.#startedMs = startedMs;
   }
 
   check(view: ShardView, table: AlarmTable, rules: AlarmRules, wallMs: number, monoMs: number): Change[] {
@@ -100,8 +103,9 @@ export class AlarmWatch {
     const shard = this.#shard;
     const read = table.readIn(shard);
     if (read === undefined) {
-      // Dead letters that are older than the first use of alarms cause none.
-      changes.push({ read: { shard, offset: nextOffset } });
+      // Dead letters that are older than the first use of alarms cause none. The next check finds the newer ones.
+      const first = facts.deadSince(0).find(({ sinceMs }) => sinceMs >= this.#startedMs);
+      changes.push({ read: { shard, offset: first?.causeAt ?? nextOffset } });
       return;
     }
     const all = facts.deadSince(read.offset);

@@ -64,7 +64,7 @@ export class Alarms {
     this.#drivers = drivers;
     this.#apps = apps;
     this.#options = options;
-    this.#watches = drivers.map(({ shard }) => new AlarmWatch(shard));
+    this.#watches = drivers.map(({ shard }) => new AlarmWatch(shard, runtime.clock.wallMs()));
     this.#settings = options.outlet.settings;
     this.#rules = new AlarmRules(this.#settings.rules);
     this.#table = this.#newTable();

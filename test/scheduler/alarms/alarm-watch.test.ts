@@ -14,7 +14,7 @@ class Watched extends Harness {
     () => {},
     () => {},
   );
-  watch = new AlarmWatch(shard);
+  watch = new AlarmWatch(shard, this.wallMs);
   readonly #rules: AlarmRules;
   #offset = 0;
 
@@ -42,7 +42,7 @@ class Watched extends Harness {
 
   /** Another scheduler takes the shard over. It only knows the logs. */
   takeOver(): void {
-    this.watch = new AlarmWatch(shard);
+    this.watch = new AlarmWatch(shard, this.wallMs);
     this.core.abandon();
     this.acquire();
   }
@@ -78,8 +78,13 @@ t.test('dead letters from before the first use of alarms cause none', (t) => {
   h.fail(h.worker());
   const rules = new AlarmRules([{ apps: ['*'], jobs: ['*'], limits: { dead: 0 }, receivers: ['chat'] }]);
   const view = { facts: h.core.facts, nextOffset: h.core.nextOffset, nameOf: () => 'shop' };
-  const changes = h.watch.check(view, fresh, rules, h.wallMs, h.nowMs);
+  const changes = new AlarmWatch(shard, h.wallMs + 1).check(view, fresh, rules, h.wallMs, h.nowMs);
   t.strictSame(changes, [{ read: { shard, offset: h.core.nextOffset } }]);
+  t.strictSame(
+    h.watch.check(view, fresh, rules, h.wallMs, h.nowMs),
+    [{ read: { shard, offset: h.core.facts.deadSince(0)[0]!.causeAt } }],
+    'a run that died between the start and the first check is not skipped',
+  );
   t.end();
 });
 
