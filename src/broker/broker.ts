@@ -29,7 +29,7 @@ import {
   searchHistory,
 } from '../wire/methods.js';
 import { ClientQuota, noQuota, type QuotaRates } from './client-quota.js';
-import { Cluster, drawFirstIds } from './cluster.js';
+import { Cluster } from './cluster.js';
 import { clusterTopic, type TopicInfo } from './cluster-shard.js';
 import { addDeadLetterMetrics } from './dead-letter-metrics.js';
 import { DelayLevels, type DelayLevelsOptions, DelayService } from './delay/delay-levels.js';
@@ -301,7 +301,7 @@ export class Broker {
       throw error;
     }
     const clusterLog = partitions.get(clusterTopic.topicId, 0);
-    const cluster = new Cluster(new PartitionTaskLog(this.#runtime, clusterLog), drawFirstIds(this.#runtime.random));
+    const cluster = new Cluster(new PartitionTaskLog(this.#runtime, clusterLog), this.#runtime.random);
     const { autoCreateTopics } = this.#options;
     const topics = new TopicService(this.#runtime, cluster, partitions, this.#address, autoCreateTopics);
     const delay = new DelayLevels(this.#runtime, partitions, cluster, topics, this.#options.delay);

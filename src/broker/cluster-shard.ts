@@ -3,6 +3,7 @@
  * coordinator runtime), and has nothing to do with the shards of the scheduler. Only the replay of the records in the
  * topic `__cluster` changes it. A record that contradicts earlier records changes nothing, and its verdict says why.
  */
+
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { isPartition } from '../base/partition-key.js';
 import type { TopicConfig } from '../base/topic-config.js';
@@ -12,6 +13,7 @@ import type { Shard } from '../coordinator/shard-runtime.js';
 import type { CommittedBatch } from '../coordinator/task-log.js';
 import { taskd } from '../wire/generated/messages.js';
 import { readTopicConfig, writeTopicConfig } from '../wire/topic-config.js';
+import { IdRanges } from './id-ranges.js';
 import { isBrokersName } from './topic-name.js';
 
 /**
@@ -68,14 +70,12 @@ export type ClusterVerdict = string | undefined;
 export class ClusterShard implements Shard<ClusterVerdict> {
   /** Called after the replay of records that created, altered or deleted topics. */
   onTopics: () => void = () => {};
+  readonly topicIds: IdRanges = new IdRanges();
+  readonly producerIds: IdRanges = new IdRanges();
   readonly #byId = new Map<number, TopicInfo>();
   readonly #byName = new Map<string, TopicInfo>();
   #topicCount = 0;
   #partitionCount = 0;
-  #firstTopicId = 1;
-  #nextTopicId = 1;
-  #firstProducerId = 1;
-  #nextProducerId = 1;
   #hasNewTopics = false;
   #caughtUp: { readonly resolve: () => void; readonly reject: (error: TaskdError) => void } | undefined;
 
@@ -89,23 +89,14 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     return this.#partitionCount;
   }
 
-  get nextTopicId(): number {
-    return this.#nextTopicId;
-  }
-
-  /** The lowest producer id that has never been reserved. */
-  get nextProducerId(): number {
-    return this.#nextProducerId;
-  }
-
   /** True if this id was reserved in this data folder. */
   hasProducerId(id: number): boolean {
-    return id >= this.#firstProducerId && id < this.#nextProducerId;
+    return this.producerIds.has(id);
   }
 
   /** True if a topic had this id and was deleted. */
   wasDeleted(topicId: number): boolean {
-    return topicId >= this.#firstTopicId && topicId < this.#nextTopicId && !this.#byId.has(topicId);
+    return this.topicIds.has(topicId) && !this.#byId.has(topicId);
   }
 
   topic(topicId: number): TopicInfo | undefined {
@@ -174,12 +165,11 @@ export class ClusterShard implements Shard<ClusterVerdict> {
 
   #topicCreated(made: taskd.TopicCreated): ClusterVerdict {
     const { topicId, name, partitions, replicas, internal } = made;
-    if (topicId < this.#nextTopicId) return `topic id ${topicId} was used before`;
+    if (topicId < this.topicIds.next) return `topic id ${topicId} was used before`;
     if (this.#byName.has(name)) return `topic "${name}" exists`;
     this.#put({ topicId, name, partitions, replicas, internal, config: readTopicConfig(made.config) });
     this.#count(name, 1, partitions);
-    if (this.#nextTopicId === 1) this.#firstTopicId = topicId;
-    this.#nextTopicId = topicId + 1;
+    this.topicIds.add(topicId, 1);
     return undefined;
   }
 
@@ -215,9 +205,8 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   }
 
   #producerIdsTaken({ first, count }: taskd.ProducerIdsTaken): ClusterVerdict {
-    if (first < this.#nextProducerId) return `producer ids from ${first} on were taken before`;
-    if (this.#nextProducerId === 1) this.#firstProducerId = first;
-    this.#nextProducerId = first + count;
+    if (first < this.producerIds.next) return `producer ids from ${first} on were taken before`;
+    this.producerIds.add(first, count);
     return undefined;
   }
 }

@@ -21,6 +21,7 @@ import {
   topicPartitionsMax,
   topicsMax,
 } from './cluster-shard.js';
+import type { IdSpace } from './id-ranges.js';
 import { checkTopicName, hasReserve, isBrokersName, isInternalName } from './topic-name.js';
 
 export interface NewTopic {
@@ -43,15 +44,8 @@ export interface TopicChange {
   readonly partitions: number | undefined;
 }
 
-/**
- * The ids of the first topic and the first producer in a data folder. Later ones get the next higher ids. Each folder
- * begins at random ids, so no two folders have the same ones. If the broker is started with another folder, it refuses
- * the ids that clients remember. Folders of the first release begin at 1.
- */
-export interface FirstIds {
-  readonly topic: number;
-  readonly producer: number;
-}
+const topicIdSpace: IdSpace = { firstMin: 2 ** 16, firstMax: 2 ** 31, skipMax: 2 ** 18, idMax: topicIdMax };
+const producerIdSpace: IdSpace = { firstMin: 2 ** 16, firstMax: 2 ** 42, skipMax: 2 ** 32, idMax: 2 ** 48 - 1 };
 
 /**
  * The commands that change the cluster's metadata. They run one after another. A command ends when its record is
@@ -60,14 +54,15 @@ export interface FirstIds {
 export class Cluster {
   readonly shard: ClusterShard = new ClusterShard();
   readonly #runtime: ShardRuntime<ClusterVerdict>;
-  readonly #firstIds: FirstIds;
+  readonly #random: Random;
+  /** The lowest ids that this process gives out. */
+  #firstIds = { topic: 0, producer: 0 };
   #last: Promise<unknown> = Promise.resolve();
   /** The unused ids of the block of producer ids that this process has reserved. */
   #freeIds = { next: 0, end: 0 };
 
-  /** `firstIds` is used if the data folder is new. */
-  constructor(log: TaskLog, firstIds: FirstIds) {
-    this.#firstIds = firstIds;
+  constructor(log: TaskLog, random: Random) {
+    this.#random = random;
     this.#runtime = new ShardRuntime(log, this.shard);
   }
 
@@ -76,6 +71,10 @@ export class Cluster {
     const caughtUp = this.shard.untilCaughtUp();
     this.#runtime.start();
     await caughtUp;
+    this.#firstIds = {
+      topic: this.shard.topicIds.draw(this.#random, topicIdSpace),
+      producer: this.shard.producerIds.draw(this.#random, producerIdSpace),
+    };
   }
 
   close(): void {
@@ -89,7 +88,7 @@ export class Cluster {
       const existing = this.shard.topicNamed(wanted.name);
       if (existing !== undefined) return accepted(existing, wanted);
       const topic: TopicInfo = {
-        topicId: this.shard.nextTopicId === 1 ? this.#firstIds.topic : this.shard.nextTopicId,
+        topicId: Math.max(this.#firstIds.topic, this.shard.topicIds.next),
         name: wanted.name,
         partitions: wanted.partitions,
         replicas: 1,
@@ -176,7 +175,7 @@ export class Cluster {
 
   async #takeIds(): Promise<void> {
     if (this.#freeIds.next < this.#freeIds.end) return;
-    const first = this.shard.nextProducerId === 1 ? this.#firstIds.producer : this.shard.nextProducerId;
+    const first = Math.max(this.#firstIds.producer, this.shard.producerIds.next);
     await this.#write(producerIdsTaken(first, producerIdBlock));
     this.#freeIds = { next: first, end: first + producerIdBlock };
   }
@@ -186,10 +185,6 @@ export class Cluster {
     this.#last = result.catch(() => {});
     return result;
   }
-}
-
-export function drawFirstIds(random: Random): FirstIds {
-  return { topic: 0x1_0000 + random.below(0x7fff_0000), producer: producerIdBlock * (1 + random.u32()) };
 }
 
 function check({ name, partitions, replicas, config }: Omit<NewTopic, 'ifAbsent'>): void {

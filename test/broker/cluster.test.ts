@@ -3,13 +3,14 @@ import { ErrorCode } from '../../src/base/errors.js';
 import { Cluster } from '../../src/broker/cluster.js';
 import { clusterPartitionsMax, reservedPartitions, topicPartitionsMax } from '../../src/broker/cluster-shard.js';
 import { MemoryTaskLog } from '../../src/coordinator/memory-task-log.js';
+import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import { ManualClock } from '../support/manual-clock.js';
 
 t.test('the total number of partitions is limited, even after a restart', async (t) => {
   const clock = new ManualClock();
   const log = new MemoryTaskLog(clock);
   const started = async (): Promise<Cluster> => {
-    const cluster = new Cluster(log, { topic: 1, producer: 1 });
+    const cluster = new Cluster(log, new SeededRandom(1));
     const start = cluster.start();
     await clock.settle();
     await start;
