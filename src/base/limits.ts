@@ -147,3 +147,6 @@ assert(groupBeatMs <= groupSessionMsMin, 'a member beats within the shortest ses
 assert(groupSessionMsMin <= groupSessionMs && groupSessionMs <= groupSessionMsMax, 'the session lies in its bounds');
 assert(groupReleaseMs <= groupReleaseMsMax, 'the release timeout lies in its bounds');
 assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
+
+/** Marks in one `checkMarks` request. Each may need a read from the disk. */
+export const checkedMarksMax = 64;

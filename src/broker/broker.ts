@@ -16,6 +16,7 @@ import type { taskd } from '../wire/generated/messages.js';
 import {
   alterTopic,
   cancelDelayed,
+  checkMarks,
   createTopic,
   deleteTopic,
   describeTopics,
@@ -41,6 +42,7 @@ import { HistoryService } from './history/history-service.js';
 import { type HistoryOptions, HistoryStore, historyDefaults } from './history/history-store.js';
 import { addLogMetrics } from './log-metrics.js';
 import { Maintenance } from './maintenance.js';
+import { answerMarks } from './mark-check.js';
 import { PartitionTaskLog } from './partition-task-log.js';
 import { Partitions } from './partitions.js';
 import { ProduceService } from './produce-service.js';
@@ -172,6 +174,11 @@ export class Broker {
   /** Handles a produce request from a client whose rights were already checked. */
   produce(request: Parameters<ProduceService['handle']>[0], call: Parameters<ProduceService['handle']>[1]): void {
     this.#needParts().produce.handle(request, call);
+  }
+
+  /** Answers `checkMarks` for a client whose rights were already checked. */
+  checkMarks(request: taskd.CheckMarksRequest): Promise<taskd.ICheckMarksResponse> {
+    return answerMarks(this.#needParts().partitions, request);
   }
 
   registerMetrics(metrics: MetricSet): void {
@@ -386,6 +393,13 @@ export class Broker {
     this.#serve(services, fetch, (parts, request, call) => {
       parts.rights.checkAll(call.peer.principal, 'consume', request.partitions);
       parts.fetch.handle(request, call);
+    });
+    this.#serve(services, checkMarks, (parts, request, call) => {
+      parts.rights.checkAll(call.peer.principal, 'consume', request.marks);
+      this.checkMarks(request).then(
+        (answer) => call.reply(answer),
+        (error: unknown) => call.fail(error),
+      );
     });
     this.#serve(services, createTopic, (parts, request, call) => parts.topics.createTopic(request, call));
     this.#serve(services, alterTopic, (parts, request, call) => parts.topics.alterTopic(request, call));

@@ -1,4 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { moverProducerIdMin } from '../base/limits.js';
 import { type TopicConfig, type TopicSetting, topicConfigProblem } from '../base/topic-config.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
@@ -45,7 +46,12 @@ export interface TopicChange {
 }
 
 const topicIdSpace: IdSpace = { firstMin: 2 ** 16, firstMax: 2 ** 31, skipMax: 2 ** 18, idMax: topicIdMax };
-const producerIdSpace: IdSpace = { firstMin: 2 ** 16, firstMax: 2 ** 42, skipMax: 2 ** 32, idMax: 2 ** 48 - 1 };
+const producerIdSpace: IdSpace = {
+  firstMin: 2 ** 16,
+  firstMax: 2 ** 42,
+  skipMax: 2 ** 32,
+  idMax: moverProducerIdMin - 1,
+};
 
 /**
  * The commands that change the cluster's metadata. They run one after another. A command ends when its record is

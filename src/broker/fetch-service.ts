@@ -255,7 +255,7 @@ export class FetchService {
 
   #reply(answer: Answer, fetch: Fetch): void {
     this.#quota.settle(fetch, answer.bytes);
-    answer.reply(fetch);
+    answer.reply(fetch, this.#partitions.startId);
   }
 
   #fail(fetch: Fetch, error: TaskdError): void {
@@ -421,20 +421,22 @@ class Answer {
     for (const { pieces } of this.#found) releasePieces(pieces);
   }
 
-  reply(fetch: Fetch): void {
+  reply(fetch: Fetch, startId: number): void {
     const payload: Piece[] = [];
     const partitions = this.#found.map(({ state, pieces, bytes, end, error }, i) => {
       payload.push(...pieces);
-      const { topicId, partition } = fetch.wanted[i]!;
+      const { topicId, partition, offset } = fetch.wanted[i]!;
       const each: taskd.IFetchedPartition = { topicId, partition, payloadBytes: bytes };
       if (state?.isReadable) {
         each.highWatermark = state.highWatermark;
         each.logStart = state.logStart;
+        const isAtEnd = offset === state.logEnd && offset === state.highWatermark;
+        if (isAtEnd && state.isActive) each.lastAppendMs = state.log.lastTimestampMs;
       }
       if (end !== undefined && bytes > 0) each.nextOffset = end;
       if (error !== undefined) each.error = taskdErrorInfo(error);
       return each;
     });
-    fetch.call.reply({ partitions }, payload);
+    fetch.call.reply({ partitions, startId }, payload);
   }
 }

@@ -61,7 +61,7 @@ export interface Appended {
 /** The part of a partition's log that other code may use. Appends must go through `Partition`. */
 export type ReadableLog = Pick<
   PartitionLog,
-  'hotBytes' | 'offsetForTime' | 'read' | 'readHot' | 'regions' | 'regionsNow'
+  'hotBytes' | 'lastTimestampMs' | 'offsetForTime' | 'read' | 'readHot' | 'regions' | 'regionsNow'
 > & { readonly keeper: Pick<LogKeeper, 'stats'> };
 
 export class Partition {

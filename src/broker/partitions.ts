@@ -36,6 +36,11 @@ export class Partitions {
     this.#host = { logger, snapshotBytes: snapshotBytesMax };
   }
 
+  /** See `LogStore.startId`. */
+  get startId(): number {
+    return this.#store.startId;
+  }
+
   find(topicId: number, partition: number): Partition | undefined {
     return this.#byKey.get(partitionKey(topicId, partition));
   }

@@ -16,6 +16,9 @@ import { type Destination, readProduced } from './produced-batches.js';
 import { ThrottledAnswers } from './throttled-answers.js';
 import { isBrokersName } from './topic-name.js';
 
+type ProduceRequest = Pick<taskd.ProduceRequest, 'topicId' | 'partition' | 'batchClass'> & {
+  readonly startId?: number;
+};
 type ProduceCall = ServerCall<taskd.IProduceResponse>;
 
 const classMax = 2;
@@ -69,7 +72,7 @@ export class ProduceService {
   }
 
   /** Must be called in the turn in which the frame arrived: the payload is a view of the receive buffer. */
-  handle(request: Pick<taskd.ProduceRequest, 'topicId' | 'partition' | 'batchClass'>, call: ProduceCall): void {
+  handle(request: ProduceRequest, call: ProduceCall): void {
     try {
       this.#handle(request, call);
     } catch (error) {
@@ -78,8 +81,9 @@ export class ProduceService {
     }
   }
 
-  #handle(request: Pick<taskd.ProduceRequest, 'topicId' | 'partition' | 'batchClass'>, call: ProduceCall): void {
-    const { topicId, partition: number, batchClass } = request;
+  #handle(request: ProduceRequest, call: ProduceCall): void {
+    const { topicId, partition: number, batchClass, startId = 0 } = request;
+    if (startId !== 0 && startId !== this.#partitions.startId) throw restarted();
     if (topicId === clusterTopic.topicId) throw writtenByBrokers(clusterTopic.name);
     if (batchClass > classMax) throw new TaskdError(ErrorCode.INVALID, `there is no batch class ${batchClass}`);
     const partition = this.#partitions.get(topicId, number);
@@ -122,6 +126,11 @@ export class ProduceService {
     if (isBrokersName(name)) throw writtenByBrokers(name);
     return { batchClass, internal };
   }
+}
+
+function restarted(): TaskdError {
+  const message = 'the broker was restarted, perhaps with older data; call checkMarks, then send the records again';
+  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.SAME });
 }
 
 function writtenByBrokers(name: string): TaskdError {

@@ -38,6 +38,7 @@ export function localLogs(runtime: Runtime, connections: Connections, broker: Br
     pastRun: (id) => runFromHistory(topics, id),
     assignment: (scheduler) => new GroupAssignment({ runtime, callers, topics }, scheduler),
     produce: (request, call) => broker.produce(request, call),
+    checkMarks: (request) => broker.checkMarks(request),
     close: async () => topics.close(),
   };
 }
@@ -70,6 +71,7 @@ export function remoteLogs(runtime: Runtime, connections: Connections, discovery
     pastRun: (id) => logs.pastRun(id),
     assignment: (scheduler) => logs.assignment(scheduler),
     produce: (request, call) => logs.produce(request, call),
+    checkMarks: (request, jobsTopicId) => logs.checkMarks(request, jobsTopicId),
     async close() {
       logs.close();
       await producer.flush();

@@ -1,6 +1,6 @@
 import type { taskd } from '../wire/generated/messages.js';
 import { appStats, listApps } from '../wire/methods.js';
-import type { Schedulers } from './schedulers.js';
+import { appFields, type Schedulers } from './schedulers.js';
 
 export interface AppPlacement {
   readonly name: string;
@@ -55,8 +55,8 @@ export class Apps {
 
   /** Rejects with NOT_FOUND if the app has never been used. */
   async stats(appName: string): Promise<AppStats> {
-    const answer = await this.#schedulers.using(appName, false, undefined, ({ shard, appId, jobsTopicId }) =>
-      this.#schedulers.ask(shard, appStats, { shard, appId, jobsTopicId }),
+    const answer = await this.#schedulers.using(appName, false, undefined, (app) =>
+      this.#schedulers.ask(app.shard, appStats, appFields(app)),
     );
     const { scheduled, ready, running, retryWait, dead, submittedTotal, succeededTotal } = answer;
     const { failedAttemptsTotal, lostTotal, cancelledTotal, replayedTotal } = answer;

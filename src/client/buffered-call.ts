@@ -1,6 +1,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
+import type { LogMark } from './log-mark.js';
 import type { FlushGroup } from './send-buffer.js';
 
 /**
@@ -16,6 +17,8 @@ export class BufferedCall {
   readonly bytes: number;
   /** When the call was made. */
   readonly sinceMs: number;
+  /** The records may be stored only while this record is in its log. */
+  readonly mark: LogMark | undefined;
   /** Set by `SendBuffer` from the call's arrival until its end; otherwise undefined. */
   group: FlushGroup | undefined;
   /** Emptied once the records are in batches. */
@@ -38,6 +41,7 @@ export class BufferedCall {
     bytes: number,
     sinceMs: number,
     done: (call: BufferedCall) => void,
+    mark?: LogMark,
   ) {
     this.topicId = topicId;
     this.partition = partition;
@@ -48,6 +52,7 @@ export class BufferedCall {
     this.offsets = records.length === 1 ? [0] : new Array<number>(records.length).fill(0);
     this.left = records.length;
     this.done = done;
+    this.mark = mark;
   }
 
   /** Fails a call that `SendBuffer` has not admitted. */

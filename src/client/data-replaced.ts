@@ -6,7 +6,7 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
  */
 export function dataReplaced(cause?: unknown): TaskdError {
   const message =
-    'the broker has another data folder than before, in which this id means something else: start the broker with the ' +
-    'right folder, or look the app up again';
+    'the broker has another data folder than before, or an older copy, in which this id means something else: ' +
+    'start the broker with the right folder, or look the app up again';
   return new TaskdError(ErrorCode.DATA_REPLACED, message, { cause });
 }

@@ -7,7 +7,7 @@ import { BatchStream, type BatchStreamEvents } from './batch-stream.js';
 /** Callbacks for the answer to one fetch, called while it arrives. */
 export interface FetchAnswerEvents extends BatchStreamEvents {
   /** The answer has begun to arrive. Return false to ignore it: no other callback follows. */
-  begins(found: taskd.IFetchedPartition): boolean;
+  begins(found: taskd.IFetchedPartition, startId: number): boolean;
   /** All batches of the answer were delivered. */
   complete(found: taskd.IFetchedPartition): void;
 }
@@ -33,7 +33,7 @@ export class FetchAnswer implements PayloadSink<taskd.FetchResponse> {
     this.#found = answer.partitions[0];
     if (this.#found === undefined) {
       this.failure = new TaskdError(ErrorCode.MALFORMED, 'the answer to a fetch contains no partition');
-    } else if (!this.#events.begins(this.#found)) this.#found = undefined;
+    } else if (!this.#events.begins(this.#found, answer.startId)) this.#found = undefined;
     else if (this.#found.error?.code) this.failure = fromErrorInfo(this.#found.error);
     else {
       this.#left = payloadBytes;

@@ -18,6 +18,7 @@
  *                          lost (final)              close() ends it from any state
  * ```
  */
+
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { type BatchHeader, isControl } from '../batch/header.js';
 import type { Address } from '../runtime/net.js';
@@ -25,6 +26,8 @@ import type { Runtime } from '../runtime/runtime.js';
 import { taskd } from '../wire/generated/messages.js';
 import { fetch, listOffsets } from '../wire/methods.js';
 import { FetchAnswer } from './fetch-answer.js';
+import type { LogMark } from './log-mark.js';
+import { ReaderMarks } from './reader-marks.js';
 import type { CallerSource, TopicDirectory } from './topic-directory.js';
 
 /** Callbacks, in log order. They are never called synchronously from a method of the fetcher. */
@@ -38,9 +41,10 @@ export interface FetchEvents {
   caughtUp?(nextOffset: number, beganMs: number): void;
   /**
    * Reading can't continue from the current offset; the log now begins at `logStart`. For DATA_LOSS, `error.lost` is
-   * the lost range, if the broker knows it. No callbacks follow.
+   * the lost range, if the broker knows it. If an older copy of the log was put back, the error is OFFSET_OUT_OF_RANGE,
+   * and if the copy has all delivered records, reading can continue at `intactEnd`. No callbacks follow.
    */
-  lost?(logStart: number, error: TaskdError): void;
+  lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
    * The topic or partition no longer exists. No callbacks follow. Without this callback, the fetcher reports `trouble`
    * and retries.
@@ -81,6 +85,9 @@ export class Fetcher {
   readonly #events: FetchEvents;
   readonly #bytesMax: number;
   readonly #waitMs: number;
+  readonly #marks: ReaderMarks;
+  /** The last answer was ignored, because the broker was restarted. */
+  #mustConfirm = false;
   #offset: number;
   #logStart = 0;
   #pauseMs = pauseFirstMs;
@@ -116,6 +123,7 @@ export class Fetcher {
     this.#topicId = start.topicId;
     this.#partition = start.partition;
     this.#offset = start.offset;
+    this.#marks = new ReaderMarks(start.topicId, start.partition);
     this.#events = events;
     this.#bytesMax = options.bytesMax ?? 1024 * 1024;
     this.#waitMs = options.waitMs ?? 500;
@@ -125,6 +133,11 @@ export class Fetcher {
   /** Offset of the next record to deliver. */
   get nextOffset(): number {
     return this.#offset;
+  }
+
+  /** The last record that was read. */
+  get mark(): LogMark | undefined {
+    return this.#marks.last;
   }
 
   /** Asks for the log end now, so that `caughtUp` need not wait for the long poll. */
@@ -178,6 +191,7 @@ export class Fetcher {
       this.#next = undefined;
       try {
         await sent.over;
+        if (this.#mustConfirm) await this.#confirm(leader);
         if (this.#isClosed) return;
         const { failure, isDamaged } = sent.answer;
         this.#mustCheck = isDamaged;
@@ -190,6 +204,18 @@ export class Fetcher {
     }
   }
 
+  /** Ends the fetcher if the log is no longer the one that it has read. */
+  async #confirm(leader: Address): Promise<void> {
+    this.#mustConfirm = false;
+    const broker = this.#callers.to(leader, 'bulk');
+    if (await this.#marks.confirm(broker)) return;
+    const intactEnd = await this.#marks.intactEnd(broker);
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const message = `the broker has an older copy of the log, without the records that were read before offset ${this.#offset}`;
+    this.#events.lost?.(this.#logStart, new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message), intactEnd);
+  }
+
   #ask(leader: Address, offset: number): SentFetch {
     const beganMs = this.#runtime.clock.monotonicMs();
     let isNextAsked = false;
@@ -199,11 +225,14 @@ export class Fetcher {
       this.#next = this.#ask(leader, nextOffset);
     };
     const answer: FetchAnswer = new FetchAnswer(offset, beganMs, {
-      begins: (found) => {
+      begins: (found, startId) => {
         // Deliver this answer only if everything before it was delivered. Otherwise an earlier fetch failed, and this
         // offset is fetched again.
         if (this.#isClosed || this.#latest !== answer || this.#offset !== offset) return false;
         this.#logStart = found.logStart ?? 0;
+        this.#mustConfirm = !this.#marks.accepts(startId);
+        if (this.#mustConfirm) return false;
+        if (found.lastAppendMs) this.#marks.atEnd(offset, found.lastAppendMs);
         askNext(found.nextOffset ?? 0);
         return true;
       },
@@ -228,6 +257,7 @@ export class Fetcher {
   #batch(header: BatchHeader, bytes: Uint8Array): boolean {
     if (this.#isClosed) return false;
     this.#offset = header.baseOffset + header.recordCount;
+    this.#marks.read(header);
     if (!isControl(header)) this.#events.batch(header, bytes);
     return !this.#isClosed;
   }

@@ -8,7 +8,7 @@ import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-
 import { checkName, type JobDefinition, jobPut, type WorkFor } from './job-definition.js';
 import { encodePayload } from './payload.js';
 import { formatRunId } from './run-id.js';
-import type { App, Schedulers } from './schedulers.js';
+import { type App, appFields, type Schedulers } from './schedulers.js';
 import type { ShardLog } from './shard-log.js';
 import type { AnyTasks, ProcessorName, TaskMap } from './tasks.js';
 
@@ -124,8 +124,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   /** Rejects with NOT_FOUND if there is no such job. */
   async get(appName: string, name: string): Promise<Job> {
     checkName(name, 'the job');
-    return this.#schedulers.using(appName, false, undefined, async ({ shard, appId, jobsTopicId }) => {
-      const { job } = await this.#schedulers.ask(shard, getJob, { shard, appId, jobsTopicId, name });
+    return this.#schedulers.using(appName, false, undefined, async (app) => {
+      const { job } = await this.#schedulers.ask(app.shard, getJob, { ...appFields(app), name });
       return jobOf(job as taskd.JobView);
     });
   }
@@ -134,13 +134,13 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   async list(appName: string, options: ListOptions = {}): Promise<readonly Job[]> {
     checkOptions(options, 'jobs.list', listNames);
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
-    return this.#schedulers.using(appName, false, undefined, async ({ shard, appId, jobsTopicId }) => {
+    return this.#schedulers.using(appName, false, undefined, async (app) => {
       const jobs: Job[] = [];
       let after = options.after ?? '';
       while (jobs.length < limit) {
         const countMax = Math.min(limit - jobs.length, pageMax);
-        const request = { shard, appId, jobsTopicId, countMax, after, withArguments: true };
-        const answer = await this.#schedulers.ask(shard, listJobs, request);
+        const request = { ...appFields(app), countMax, after, withArguments: true };
+        const answer = await this.#schedulers.ask(app.shard, listJobs, request);
         for (const view of answer.jobs) jobs.push(jobOf(view as taskd.JobView));
         if (!answer.more || answer.jobs.length === 0) break;
         after = jobs.at(-1)!.name;

@@ -10,6 +10,8 @@ import { Timers } from '../timer/timers.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { initProducer, produce } from '../wire/methods.js';
 import { BufferedCall } from './buffered-call.js';
+import type { LogMark } from './log-mark.js';
+import { MarkGuard } from './mark-guard.js';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './producer-options.js';
 import { SendBuffer } from './send-buffer.js';
 import { type Failure, type QueuedBatch, SendQueue } from './send-queue.js';
@@ -29,6 +31,7 @@ interface QueueState {
   readonly topicId: number;
   readonly partition: number;
   readonly queue: SendQueue<BufferedCall>;
+  readonly guard: MarkGuard;
   /** The producer id that the queue used last. If the queue loses this id, it must get a different one. */
   usedId: number;
   /** When the queue's timer fires; infinity without a timer. */
@@ -89,7 +92,7 @@ export class Producer {
 
   /**
    * Stores one record. Resolves once the broker has acknowledged it. The delivery timeout starts at `sinceMs`, by
-   * default now.
+   * default now. Rejects with DATA_REPLACED if the record of `mark` was replaced.
    */
   send(
     topicId: number,
@@ -97,12 +100,21 @@ export class Producer {
     record: NewRecord,
     batchClass: BatchClass,
     sinceMs?: number,
+    mark?: LogMark,
   ): Promise<Delivered> {
     return new Promise((resolve, reject) => {
-      this.#deliver(topicId, partition, [record], batchClass, sinceMs, ({ offsets, appendTimestampMs, error }) => {
-        if (error === undefined) resolve({ partition, offset: offsets[0]!, appendTimestampMs });
-        else reject(error);
-      });
+      this.#deliver(
+        topicId,
+        partition,
+        [record],
+        batchClass,
+        sinceMs,
+        mark,
+        ({ offsets, appendTimestampMs, error }) => {
+          if (error === undefined) resolve({ partition, offset: offsets[0]!, appendTimestampMs });
+          else reject(error);
+        },
+      );
     });
   }
 
@@ -114,10 +126,11 @@ export class Producer {
     partition: number,
     records: readonly NewRecord[],
     batchClass: BatchClass,
+    mark?: LogMark,
   ): Promise<readonly number[]> {
     if (records.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
-      this.#deliver(topicId, partition, records, batchClass, undefined, ({ offsets, error }) => {
+      this.#deliver(topicId, partition, records, batchClass, undefined, mark, ({ offsets, error }) => {
         if (error === undefined) resolve(offsets);
         else reject(error);
       });
@@ -168,6 +181,7 @@ export class Producer {
     records: readonly NewRecord[],
     batchClass: BatchClass,
     sinceMs: number | undefined,
+    mark: LogMark | undefined,
     done: (call: BufferedCall) => void,
   ): void {
     let bytes = 0;
@@ -178,7 +192,7 @@ export class Producer {
     }
     if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the producer is closed');
     const beganMs = sinceMs ?? this.#runtime.clock.monotonicMs();
-    this.#buffer.arrive(new BufferedCall(topicId, partition, records, batchClass, bytes, beganMs, done));
+    this.#buffer.arrive(new BufferedCall(topicId, partition, records, batchClass, bytes, beganMs, done, mark));
   }
 
   #enter(call: BufferedCall): void {
@@ -197,7 +211,15 @@ export class Producer {
       // Records of internal topics are not compressed, because brokers read them.
       const compression = this.#topics.known(topicId)?.internal ? Compression.NONE : this.#settings.compression;
       const queue = new SendQueue<BufferedCall>(this.#runtime.random, { ...this.#settings, compression }, this.#memory);
-      state = { topicId, partition, queue, usedId: 0, wakeMs: Number.POSITIVE_INFINITY, isDirty: false };
+      state = {
+        topicId,
+        partition,
+        queue,
+        guard: new MarkGuard(),
+        usedId: 0,
+        wakeMs: Number.POSITIVE_INFINITY,
+        isDirty: false,
+      };
       this.#queues.set(key, state);
     }
     return state;
@@ -256,23 +278,30 @@ export class Producer {
   }
 
   #dispatch(state: QueueState, caller: Caller, batch: QueuedBatch<BufferedCall>): void {
-    const { topicId, partition, queue } = state;
-    const request = { topicId, partition, batchClass: batch.batchClass };
-    caller.call(produce, request, { payload: [batch.bytes], deadlineMs: attemptMs }).then(
-      ({ message }) => {
-        const nowMs = this.#runtime.clock.monotonicMs();
-        if (!queue.acknowledged(batch, nowMs)) return;
-        this.#store(batch, message);
-        this.#touch(state);
-      },
-      (error) => {
-        const problem = isTaskdError(error) ? error : unexpected(error);
-        if (problem.code === ErrorCode.NOT_FOUND) this.#topics.forget(topicId);
-        else if (leaderMayBeElsewhere(problem)) this.#topics.stale(topicId);
-        this.#fail(queue.refused(batch, problem, this.#runtime.clock.monotonicMs()));
-        this.#touch(state);
-      },
-    );
+    const { topicId, partition, queue, guard } = state;
+    const marks = marksOf(batch);
+    const fail = (error: unknown): void => {
+      const problem = isTaskdError(error) ? error : unexpected(error);
+      if (problem.code === ErrorCode.NOT_FOUND) this.#topics.forget(topicId);
+      else if (leaderMayBeElsewhere(problem)) this.#topics.stale(topicId);
+      this.#fail(queue.refused(batch, problem, this.#runtime.clock.monotonicMs()));
+      this.#touch(state);
+    };
+    const send = (startId: number): void => {
+      // The batch may have timed out while its marks were checked.
+      if (batch.state !== 'inFlight') return;
+      const request = { topicId, partition, batchClass: batch.batchClass, startId };
+      caller.call(produce, request, { payload: [batch.bytes], deadlineMs: attemptMs }).then(
+        ({ message }) => {
+          const nowMs = this.#runtime.clock.monotonicMs();
+          if (!queue.acknowledged(batch, nowMs)) return;
+          this.#store(batch, message);
+          this.#touch(state);
+        },
+        (error) => guard.refused(caller, marks, error, fail),
+      );
+    };
+    guard.send(caller, marks, send, fail);
   }
 
   #store(batch: QueuedBatch<BufferedCall>, answer: taskd.ProduceResponse): void {
@@ -333,6 +362,17 @@ export class Producer {
       this.#touch(state);
     });
   }
+}
+
+function marksOf({ parts }: QueuedBatch<BufferedCall>): LogMark[] {
+  const marks: LogMark[] = [];
+  let last: LogMark | undefined;
+  for (const { owner } of parts) {
+    if (owner.mark === undefined || owner.mark === last) continue;
+    last = owner.mark;
+    marks.push(last);
+  }
+  return marks;
 }
 
 function leaderMayBeElsewhere(error: TaskdError): boolean {

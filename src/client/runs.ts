@@ -4,8 +4,9 @@ import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import type { Clock } from '../runtime/clock.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../wire/fields.js';
 import { taskd } from '../wire/generated/messages.js';
-import { getRun, listRuns } from '../wire/methods.js';
+import { checkShardMarks, getRun, listRuns } from '../wire/methods.js';
 import type { TopicSource } from './client-network.js';
+import { dataReplaced } from './data-replaced.js';
 import { checkName, runSubmit, type Submission, type WorkFor } from './job-definition.js';
 import { resultValue } from './payload.js';
 import {
@@ -17,7 +18,7 @@ import {
   stateNumber,
   type UnsuccessfulRun,
 } from './run.js';
-import { RunFolders } from './run-folders.js';
+import { RunFolders, type RunRange } from './run-folders.js';
 import {
   type HistoryFilter,
   type HistoryPage,
@@ -35,8 +36,8 @@ import {
   type RunLogPage,
   type RunLogPageOptions,
 } from './run-logs.js';
-import { type App, callDeadlineMs, type Schedulers } from './schedulers.js';
-import type { ShardLog } from './shard-log.js';
+import { type App, appFields, callDeadlineMs, type Schedulers } from './schedulers.js';
+import type { ShardLog, Stored } from './shard-log.js';
 import type { AnyTasks, ProcessorName, RunId, TaskMap, ValueOf } from './tasks.js';
 
 const pageMax = 1_000;
@@ -83,8 +84,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const known = this.#schedulers.known(appName);
     if (known !== undefined) {
       try {
-        const { offset } = await this.#log.send(known, taskd.RecordType.RUN_SUBMIT, encoded(record, known));
-        return this.#submitted(known, offset);
+        const stored = await this.#log.send(known, taskd.RecordType.RUN_SUBMIT, encoded(record, known));
+        return this.#submitted(known, stored);
       } catch (error) {
         // In both cases the broker has another data folder than before, and has stored nothing.
         if (!isTaskdError(error, ErrorCode.NOT_FOUND) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
@@ -92,32 +93,43 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
     }
     return this.#schedulers.using(appName, true, 'submit', async (app) => {
-      const { offset } = await this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encoded(record, app));
-      return this.#submitted(app, offset);
+      const stored = await this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encoded(record, app));
+      return this.#submitted(app, stored);
     });
   }
 
-  #submitted<P extends ProcessorName<T>>({ shard, jobsTopicId }: App, offset: number): { readonly id: RunId<P> } {
-    this.#folders.add(shard, offset, jobsTopicId);
-    return { id: formatRunId(shard, offset) };
+  #submitted<P extends ProcessorName<T>>(app: App, stored: Stored): { readonly id: RunId<P> } {
+    this.#folders.add(app, stored);
+    return { id: formatRunId(app.shard, stored.offset) };
   }
 
   /**
    * A run with its arguments and result. Rejects with NOT_FOUND if there is no such run, or if it ended too long ago, and
-   * with DATA_REPLACED if this client has submitted the run and the broker has another data folder now. If the run comes
-   * from the history, it has only the first 8 KiB of its arguments and of its result.
+   * with DATA_REPLACED if this client has submitted the run and the broker has another data folder now, or an older
+   * copy in which the id belongs to another run. If the run comes from the history, it has only the first 8 KiB of its
+   * arguments and of its result.
    */
   async get(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
+    const range = this.#folders.of(shard, run);
+    let found: Run;
     try {
-      const request = { shard, run, atLeast: run, jobsTopicId: this.#folders.of(shard, run) };
+      const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
       const answer = await this.#schedulers.ask(shard, getRun, request);
-      return runOf(answer.run as taskd.RunView);
+      found = runOf(answer.run as taskd.RunView);
     } catch (error) {
       const past = isTaskdError(error, ErrorCode.NOT_FOUND) ? await runFromHistory(this.#brokers, id) : undefined;
       if (past === undefined) throw error;
-      return past;
+      found = past;
     }
+    if (isNewer(found, range) && (await this.#isReplaced(shard, range))) throw dataReplaced();
+    return found;
+  }
+
+  /** Resolves with true if the log has lost the last run of the range, because an older copy was put back. */
+  async #isReplaced(shard: number, { jobsTopicId, to, toMs }: RunRange): Promise<boolean> {
+    const marks = [{ topicId: jobsTopicId, partition: shard, offset: to, appendMs: toMs }];
+    return (await this.#schedulers.ask(shard, checkShardMarks, { marks })).replaced;
   }
 
   /** Finds ended runs of all apps in the history, newest first, without arguments and results. */
@@ -140,13 +152,13 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const states = wanted.map(stateNumber);
     const limit = countLimit(filter.limit ?? pageMax, 'limit');
     if (filter.job !== undefined && filter.job !== '') checkName(filter.job, 'the job');
-    return this.#schedulers.using(appName, false, undefined, async ({ shard, appId, jobsTopicId }) => {
+    return this.#schedulers.using(appName, false, undefined, async (app) => {
       const runs: Run[] = [];
       let before = filter.before === undefined ? null : parseRunId(filter.before).run;
       while (runs.length < limit) {
         const countMax = Math.min(limit - runs.length, pageMax);
-        const request = { shard, appId, jobsTopicId, states, job: filter.job ?? '', countMax, before };
-        const answer = await this.#schedulers.ask(shard, listRuns, request);
+        const request = { ...appFields(app), states, job: filter.job ?? '', countMax, before };
+        const answer = await this.#schedulers.ask(app.shard, listRuns, request);
         for (const view of answer.runs) runs.push(runOf(view as taskd.RunView));
         if (answer.nextBefore == null) break;
         before = answer.nextBefore;
@@ -180,7 +192,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. Rejects with DEADLINE after
    * `timeoutMs`; by default it waits without a limit, also while the broker has another data folder. For an id that does
-   * not come from `submit`, name the processor to get a typed value: `result<'greet'>(id)`.
+   * not come from `submit`, name the processor to get a typed value: `result<'greet'>(id)`. Rejects with
+   * DATA_REPLACED if an older copy of the folder has given the id to another run.
    */
   async result<P extends ProcessorName<T> = never>(
     id: RunId<P>,
@@ -191,7 +204,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       throw new TaskdError(ErrorCode.INVALID, `timeoutMs is ${shown(timeoutMs)}: give a number of milliseconds`);
     }
     const endMs = this.#clock.monotonicMs() + timeoutMs;
-    const jobsTopicId = this.#folders.of(shard, run);
+    const range = this.#folders.of(shard, run);
+    const jobsTopicId = range?.jobsTopicId ?? 0;
     for (;;) {
       const leftMs = endMs - this.#clock.monotonicMs();
       if (leftMs <= 0) {
@@ -202,6 +216,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId };
         const answer = await this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs);
         const view = runOf(answer.run as taskd.RunView);
+        if (isNewer(view, range) && (await this.#isReplaced(shard, range))) break;
         if (finalStates.has(view.state)) {
           return { ...view, value: resultValue(view.result) } as SucceededRun<ValueOf<T, P>> | UnsuccessfulRun;
         }
@@ -211,6 +226,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         if (error.code !== ErrorCode.DEADLINE) await this.#pause(Math.min(leftMs, callDeadlineMs / 30));
       }
     }
+    throw dataReplaced();
   }
 
   /**
@@ -229,6 +245,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => this.#clock.timer(ms, resolve));
   }
+}
+
+/** True if the run was created after the range that has its id. Then its id was reused, or the broker's clock was set back. */
+function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
+  return range?.startId !== undefined && createdMs > range.toMs;
 }
 
 const fields = new FieldWriter();

@@ -8,7 +8,7 @@
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../rpc/caller.js';
 import type { Address } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { appendRecords, type Method, produce } from '../wire/methods.js';
+import { appendRecords, checkMarks, checkShardMarks, type Method, produce } from '../wire/methods.js';
 import type { SchedulerNetwork } from './schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from './topic-directory.js';
 
@@ -77,7 +77,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   }
 }
 
-/** Turns calls of `broker.produce` into calls of `scheduler.append`. */
+/** Turns calls of `broker.produce` and `broker.checkMarks` into calls of the same methods of a scheduler. */
 class RelayCaller implements Caller {
   readonly #caller: Caller;
 
@@ -86,10 +86,13 @@ class RelayCaller implements Caller {
   }
 
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
+    if (method.id === checkMarks.id) {
+      return this.#caller.call(checkShardMarks as unknown as typeof method, request, options);
+    }
     if (method.id !== produce.id) return this.#caller.call(method, request, options);
-    const { topicId, partition, batchClass } = request as taskd.ProduceRequest.$Properties;
+    const { topicId, partition, batchClass, startId } = request as taskd.ProduceRequest.$Properties;
     const append = appendRecords as unknown as Method<Q, A, object, AIn>;
-    return this.#caller.call(append, { shard: partition, batchClass, jobsTopicId: topicId }, options);
+    return this.#caller.call(append, { shard: partition, batchClass, startId, jobsTopicId: topicId }, options);
   }
 
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void {

@@ -6,6 +6,7 @@ import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { type Method, resolveApp } from '../wire/methods.js';
 import { checkName } from './job-definition.js';
+import type { LogMark } from './log-mark.js';
 
 /** Where an app is stored. Its id and shard never change. */
 export interface App {
@@ -14,6 +15,8 @@ export interface App {
   readonly shard: number;
   /** Identifies the broker's data folder, because each folder has other topic ids. */
   readonly jobsTopicId: number;
+  /** The record that created the app. Undefined: a scheduler of the first release. */
+  readonly mark: LogMark | undefined;
   /**
    * Version of the shard's replay rules when the app was looked up. It never decreases. 0: a scheduler of the first
    * release.
@@ -132,11 +135,13 @@ export class Schedulers {
   ): Promise<{ readonly app: App; readonly owner: Address | undefined }> {
     checkName(name, 'the app');
     const answer = await this.ask(undefined, resolveApp, { app: name, create, verb: verb ?? '' });
+    const { appsTopicId: topicId, appId: offset, appCreatedMs: appendMs } = answer;
     const app = {
       name,
       appId: answer.appId,
       shard: answer.shard,
       jobsTopicId: answer.jobsTopicId,
+      mark: appendMs === 0 ? undefined : { topicId, partition: 0, offset, appendMs, startId: undefined },
       rules: answer.rules,
     };
     const endpoint = answer.owner as taskd.Endpoint | null | undefined;
@@ -223,6 +228,19 @@ export class Schedulers {
     const seen = new Set<string>();
     return all.filter((address) => !seen.has(formatAddress(address)) && seen.add(formatAddress(address)));
   }
+}
+
+/** The fields with which a request names an app. */
+export function appFields({
+  shard,
+  appId,
+  jobsTopicId,
+  mark,
+}: Pick<App, 'shard' | 'appId' | 'jobsTopicId'> & Partial<App>): Record<
+  'shard' | 'appId' | 'jobsTopicId' | 'appCreatedMs',
+  number
+> {
+  return { shard, appId, jobsTopicId, appCreatedMs: mark?.appendMs ?? 0 };
 }
 
 function isRetriable(error: TaskdError): boolean {

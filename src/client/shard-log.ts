@@ -2,7 +2,13 @@ import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
 import { dataReplaced } from './data-replaced.js';
+import type { LogMark } from './log-mark.js';
 import type { App } from './schedulers.js';
+
+export interface Stored {
+  readonly offset: number;
+  readonly appendTimestampMs: number;
+}
 
 /** The part of a producer that clients of jobs use. A record is on disk when `send` resolves. */
 export interface RecordSender {
@@ -11,7 +17,9 @@ export interface RecordSender {
     partition: number,
     record: NewRecord,
     batchClass: BatchClass,
-  ): Promise<{ readonly offset: number; readonly appendTimestampMs: number }>;
+    sinceMs?: number,
+    mark?: LogMark,
+  ): Promise<Stored>;
 }
 
 /** Appends a client's commands to the log of a shard. */
@@ -23,12 +31,12 @@ export class ShardLog {
   }
 
   /** As `append`, but rejects with NOT_FOUND. Faster, because it creates no promise of its own. */
-  send({ jobsTopicId, shard }: App, type: number, value: Uint8Array): Promise<{ readonly offset: number }> {
-    return this.#sender.send(jobsTopicId, shard, { type, value }, BatchClass.CLIENT);
+  send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array): Promise<Stored> {
+    return this.#sender.send(jobsTopicId, shard, { type, value }, BatchClass.CLIENT, undefined, mark);
   }
 
-  /** Resolves once the record is on disk. Rejects with DATA_REPLACED if the broker doesn't know the topic of `app`. */
-  async append(app: App, type: number, value: Uint8Array): Promise<{ readonly offset: number }> {
+  /** Resolves once the record is on disk. Rejects with DATA_REPLACED if the broker doesn't know `app` or its topic. */
+  async append(app: App, type: number, value: Uint8Array): Promise<Stored> {
     try {
       return await this.send(app, type, value);
     } catch (error) {

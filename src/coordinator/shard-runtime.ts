@@ -29,7 +29,7 @@ export interface Shard<V> {
   /** See `LogReader.caughtUp`. */
   caughtUp?(nextOffset: number, beganMs: number): void;
   /** See `LogReader.lost`. After this call, no more records are replayed. */
-  lost?(logStart: number): void;
+  lost?(logStart: number, error: TaskdError): void;
   /** See `LogReader.trouble`. */
   trouble?(error: TaskdError): void;
 }
@@ -154,9 +154,9 @@ export class ShardRuntime<V> {
         this.#isCaughtUp = true;
         this.#shard.caughtUp?.(nextOffset, beganMs);
       },
-      lost: (logStart) => {
+      lost: (logStart, error) => {
         if (this.#isClosed) return;
-        this.#shard.lost?.(logStart);
+        this.#shard.lost?.(logStart, error);
         this.close();
       },
       trouble: (error) => {

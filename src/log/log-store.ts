@@ -51,6 +51,8 @@ export class LogStore {
   readonly clusterId: string;
   /** 32 hexadecimal digits, chosen at random when the folder was created. */
   readonly diskId: string;
+  /** Chosen at random each time the folder is opened. Never 0. */
+  readonly startId: number;
   readonly space: DiskSpace;
   /**
    * Called once when the state journal can't be written. After that no log accepts appends, and the process should end.
@@ -82,6 +84,7 @@ export class LogStore {
   ) {
     this.clusterId = clusterId;
     this.diskId = toHex(diskId);
+    this.startId = runtime.random.u32() || 1;
     this.#runtime = runtime;
     this.#folder = folder;
     this.#lock = lock;

@@ -1,4 +1,4 @@
-import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { newNameProblem } from '../base/name-rules.js';
 import { BatchClass } from '../batch/header.js';
@@ -8,9 +8,13 @@ import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-tabl
 
 /** Reads the topic taskd.apps, which assigns each app to a shard, and adds new apps to it. */
 export class AppDirectory {
+  /** Called if an older copy of the topic was put back. */
+  onReplaced: () => void = () => {};
   readonly #table: AppTable;
   readonly #runtime: ShardRuntime<BoundApp | undefined>;
   readonly #shards: number;
+  /** By id of an app: the append time of its `AppBind`. */
+  readonly #createdMs = new Map<number, number>();
   /**
    * New apps whose `AppBind` is being written, by name. Other calls of `resolve` for the same name wait for the same
    * promise.
@@ -20,7 +24,16 @@ export class AppDirectory {
   constructor(log: TaskLog, shards: number) {
     this.#shards = shards;
     this.#table = new AppTable(shards);
-    this.#runtime = new ShardRuntime(log, this.#table);
+    this.#runtime = new ShardRuntime(log, {
+      replay: (record, batch) => {
+        const app = this.#table.replay(record, batch);
+        if (app?.appId === record.offset) this.#createdMs.set(app.appId, batch.appendTimestampMs);
+        return app;
+      },
+      lost: (logStart, error) => {
+        if (logStart === 0 && isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE)) this.onReplaced();
+      },
+    });
   }
 
   start(): void {
@@ -38,6 +51,12 @@ export class AppDirectory {
 
   nameOf(appId: number): string {
     return this.#table.nameOf(appId) ?? '';
+  }
+
+  /** When the app was created, or 0 if it is unknown. Throws NOT_READY if it may be in the unread part of the topic. */
+  createdMs(appId: number): number {
+    if (!this.#createdMs.has(appId)) this.#assertReady();
+    return this.#createdMs.get(appId) ?? 0;
   }
 
   /** Returns all apps, sorted by name. Throws NOT_READY until the topic has been read to its end once. */

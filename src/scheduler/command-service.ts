@@ -43,11 +43,11 @@ export class CommandService {
     this.#queries = queries;
   }
 
-  append(driver: ShardDriver, { batchClass }: taskd.AppendRequest, call: ProduceCall): void {
+  append(driver: ShardDriver, { batchClass, startId }: taskd.AppendRequest, call: ProduceCall): void {
     const { principal } = call.peer;
     if (!driver.isFollowing) throw driver.notOwner();
     if (principal !== undefined) new CommandCheck(principal, this.#apps, driver.core).batches(call.payload);
-    this.#deps.produce({ topicId: this.#jobsTopicId, partition: driver.shard, batchClass }, call);
+    this.#deps.produce({ topicId: this.#jobsTopicId, partition: driver.shard, batchClass, startId }, call);
   }
 
   command(request: taskd.CommandRequest, call: CommandCall, driverOf: (shard: number) => ShardDriver): void {

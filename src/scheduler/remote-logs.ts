@@ -6,7 +6,7 @@ import type { TopicMetadata } from '../client/topic-directory.js';
 import type { TaskLog } from '../coordinator/task-log.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { historyEnds, produce } from '../wire/methods.js';
+import { checkMarks, historyEnds, produce } from '../wire/methods.js';
 import { GroupAssignment } from './group-assignment.js';
 import { type LogClients, RemoteTaskLog } from './remote-task-log.js';
 import type { ProduceCall, SchedulerDeps, ShardBatches } from './scheduler.js';
@@ -80,6 +80,18 @@ export class RemoteLogs implements SchedulerDeps {
           call.fail(error);
         },
       );
+  }
+
+  async checkMarks({ marks }: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse> {
+    const { topics, callers } = this.#clients;
+    const leader = topics.leader(jobsTopicId, 0);
+    if (leader === undefined) {
+      throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler has no broker now: try again', {
+        retry: Retry.AFTER,
+        retryAfterMs: pauseMs,
+      });
+    }
+    return (await callers.to(leader).call(checkMarks, { marks })).message;
   }
 
   close(): void {

@@ -28,6 +28,8 @@ export class RemoteTaskLog implements TaskLog {
   readonly #clients: LogClients;
   readonly #topicId: number;
   readonly #partition: number;
+  /** The latest reader, until it is closed. Appends depend on what it has read, so they fail if that was replaced. */
+  #reader: Fetcher | undefined;
 
   constructor(runtime: Runtime, clients: LogClients, topicId: number, partition: number) {
     this.#runtime = runtime;
@@ -38,9 +40,10 @@ export class RemoteTaskLog implements TaskLog {
 
   async append(records: readonly NewRecord[], batchClass: BatchClass): Promise<readonly number[]> {
     try {
-      return await this.#clients.producer.sendAll(this.#topicId, this.#partition, records, batchClass);
+      const mark = this.#reader?.mark;
+      return await this.#clients.producer.sendAll(this.#topicId, this.#partition, records, batchClass, mark);
     } catch (error) {
-      if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
+      if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.DATA_REPLACED)) throw error;
       const message =
         'the broker does not know this log, so it may have another data folder now: try again in a moment';
       throw new TaskdError(ErrorCode.DATA_REPLACED, message, { retry: Retry.AFTER, retryAfterMs: 200, cause: error });
@@ -51,7 +54,7 @@ export class RemoteTaskLog implements TaskLog {
     const position = { topicId: this.#topicId, partition: this.#partition, offset };
     const { callers, topics } = this.#clients;
     const logger = this.#runtime.logger;
-    return new Fetcher(this.#runtime, callers, topics, position, {
+    const fetcher = new Fetcher(this.#runtime, callers, topics, position, {
       batch: (header, bytes) => {
         const records = recordsOf(header, bytes).filter((record) => record.offset >= offset);
         if (records.length === 0) return;
@@ -72,6 +75,14 @@ export class RemoteTaskLog implements TaskLog {
         reader.trouble?.(error);
       },
     });
+    this.#reader = fetcher;
+    return {
+      poke: () => fetcher.poke(),
+      close: () => {
+        fetcher.close();
+        if (this.#reader === fetcher) this.#reader = undefined;
+      },
+    };
   }
 
   async recordAt(offset: number): Promise<StoredRecord | undefined> {

@@ -10,7 +10,7 @@ export interface SchedulerProcess {
   readonly assignment: ShardAssignment;
   /** Returns a higher number with each call. */
   readonly nextSessionId: () => number;
-  /** Call this if a log ends before an offset that was read already, because its older copy was put back. */
+  /** Call this if a log no longer has records that were read already, because its older copy was put back. */
   readonly logReplaced: () => void;
   /**
    * Call this if the broker doesn't know the log of a shard. `isSameFolder` is called if the broker has the same data

@@ -14,6 +14,7 @@ import {
   appStats,
   attach,
   beginLeases,
+  checkShardMarks,
   claim,
   command,
   draining,
@@ -79,6 +80,8 @@ export interface SchedulerDeps {
    * returns.
    */
   produce(request: ShardBatches, call: ProduceCall): void;
+  /** Passes the request to the broker that has the topic taskd.jobs. */
+  checkMarks(request: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse>;
 }
 
 /** The partition in which to store batches, and their class. */
@@ -86,6 +89,8 @@ export interface ShardBatches {
   readonly topicId: number;
   readonly partition: number;
   readonly batchClass: number;
+  /** See `ProduceRequest.start_id`. */
+  readonly startId: number;
 }
 
 /** A call with the payload and the answer of `broker.produce`. */
@@ -98,6 +103,14 @@ export interface SchedulerOptions {
   readonly replayRules: () => Promise<number>;
   /** Undefined: no alarms. */
   readonly alarms?: AlarmOptions | undefined;
+}
+
+/** A request for a shard. The other fields are absent or 0 if the caller didn't say where it has its ids from. */
+interface ShardRequest {
+  readonly shard: number;
+  readonly jobsTopicId?: number;
+  readonly appId?: number;
+  readonly appCreatedMs?: number;
 }
 
 interface Topics {
@@ -263,12 +276,13 @@ export class Scheduler {
       assignment,
       nextSessionId: () => ++this.#sessionId,
       logReplaced: () => {
+        if (this.#isStopped || this.#drivers() !== drivers) return;
         this.#runtime.logger.error({}, 'the broker has an older copy of its data than before: all logs are read again');
         this.#reopen(topics);
       },
       logMissing: (isSameFolder) => void this.#lookAgain(isSameFolder),
     };
-    const drivers = Array.from(
+    const drivers: readonly ShardDriver[] = Array.from(
       { length: partitions },
       (_, shard) => new ShardDriver(this.#runtime, shard, this.#deps.taskLog(jobsTopicId, shard), owner),
     );
@@ -280,6 +294,7 @@ export class Scheduler {
     const alarms = options === undefined ? undefined : new Alarms(this.#runtime, this.#deps, drivers, apps, options);
     const history = new HistoryWriter(this.#runtime, this.#deps, apps, drivers);
     this.#parts = { topics, apps, drivers, queries, commands, logs, alarms, history, assignment };
+    apps.onReplaced = owner.logReplaced;
     apps.start();
     for (const driver of drivers) driver.start();
     alarms?.start();
@@ -331,6 +346,15 @@ export class Scheduler {
 
   #register(services: ServiceRegistry): void {
     services.onCall(resolveApp, (request, call) => this.#resolve(request, call));
+    services.onCall(checkShardMarks, (request, call) => {
+      const { apps, jobs } = this.#needParts().topics;
+      if (request.marks.some(({ topicId }) => topicId !== apps.topicId && topicId !== jobs.topicId))
+        throw dataReplaced();
+      this.#deps.checkMarks(request, jobs.topicId).then(
+        (answer) => call.reply(answer),
+        (error: unknown) => call.fail(error),
+      );
+    });
     services.onCall(listApps, (_request, call) => {
       const { principal } = call.peer;
       const apps = this.#needParts().apps.list();
@@ -349,7 +373,7 @@ export class Scheduler {
       this.#needParts().logs.store(driver, request, call);
     });
     services.onCall(command, (request, call) => {
-      this.#needParts().commands.command(request, call, (shard) => this.#driver(shard));
+      this.#needParts().commands.command(request, call, (shard) => this.#driver({ shard }));
     });
     this.#onQuery(services, sessionPing, (driver, request, call) => {
       const { principal } = call.peer;
@@ -359,7 +383,7 @@ export class Scheduler {
     this.#onQuery(services, claim, (driver, request, call) => driver.sessions.claim(request, call));
     services.onStream(attach, (request, stream) => {
       const { principal } = stream.peer;
-      const driver = this.#driver(request.shard, request.jobsTopicId);
+      const driver = this.#driver(request);
       principal?.demand('work', this.#needParts().apps.nameOf(request.appId));
       driver.sessions.attach(request, stream);
     });
@@ -381,13 +405,13 @@ export class Scheduler {
     this.#onMessage(services, draining, (driver, _request, peer) => driver.sessions.draining(peer));
   }
 
-  #onQuery<Q extends { shard: number; jobsTopicId?: number }, A, QIn, AIn>(
+  #onQuery<Q extends ShardRequest, A, QIn, AIn>(
     services: ServiceRegistry,
     method: Method<Q, A, QIn, AIn>,
     answer: (driver: ShardDriver, request: Q, call: ServerCall<AIn>, queries: QueryService) => void,
   ): void {
     services.onCall(method, (request, call) => {
-      answer(this.#driver(request.shard, request.jobsTopicId), request, call, this.#needParts().queries);
+      answer(this.#driver(request), request, call, this.#needParts().queries);
     });
   }
 
@@ -421,7 +445,8 @@ export class Scheduler {
         const core = drivers[shard]?.core;
         const owner = core?.owner ?? this.#address();
         const location = { appId, shard, jobsTopicId: topics.jobs.topicId, rules: core?.rules ?? 0 };
-        call.reply({ ...location, owner: { host: owner.host, port: owner.port } });
+        const mark = { appsTopicId: topics.apps.topicId, appCreatedMs: apps.createdMs(appId) };
+        call.reply({ ...location, ...mark, owner: { host: owner.host, port: owner.port } });
       },
       (error: unknown) => call.fail(error),
     );
@@ -433,11 +458,12 @@ export class Scheduler {
 
   /**
    * Returns the driver of a shard. Throws NOT_READY until the topics exist, and NOT_FOUND if there is no such shard.
-   * Throws DATA_REPLACED if the caller has its ids from another data folder. `jobsTopicId` is 0 if it didn't say.
+   * Throws DATA_REPLACED if the caller has its ids from another data folder, or from records that were replaced.
    */
-  #driver(shard: number, jobsTopicId = 0): ShardDriver {
-    const { drivers, topics } = this.#needParts();
+  #driver({ shard, jobsTopicId = 0, appId = 0, appCreatedMs = 0 }: ShardRequest): ShardDriver {
+    const { apps, drivers, topics } = this.#needParts();
     if (jobsTopicId !== 0 && jobsTopicId !== topics.jobs.topicId) throw dataReplaced();
+    if (appCreatedMs !== 0 && appCreatedMs !== apps.createdMs(appId)) throw dataReplaced();
     const driver = drivers[shard];
     if (driver !== undefined) return driver;
     const message = `there is no shard ${shard}: they are numbered from 0 to ${drivers.length - 1}`;

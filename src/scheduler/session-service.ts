@@ -7,7 +7,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { attachProblem } from './attach-rules.js';
 import type { ShardCore } from './core/shard-core.js';
-import { SessionStream } from './session-stream.js';
+import { type LastRead, SessionStream } from './session-stream.js';
 
 const sessionsMax = 10_000;
 /** In each period of this length, at most `stallsMax` blocked event loops of workers are logged. */
@@ -29,6 +29,7 @@ export interface SessionServiceDeps {
 
 /** The sessions of a shard's workers. Passes messages between workers and the core. */
 export class SessionService {
+  readonly lastRead: LastRead = { offset: 0, appendMs: 0 };
   readonly #runtime: Runtime;
   readonly #core: ShardCore;
   readonly #deps: SessionServiceDeps;
@@ -92,7 +93,7 @@ export class SessionService {
     }
     // 48 random bits fit into a number exactly, and can't be guessed.
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
-    const session = new SessionStream(this.#deps.nextSessionId(), key, stream);
+    const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead);
     const isAccepted = this.#core.attach({
       sessionId: session.id,
       appId: request.appId,

@@ -12,6 +12,12 @@ const pushCountMax = 4_096;
 const dispatchBytes = 64;
 const pingsMax = 16;
 
+/** The last batch that was read from the shard's log. Workers keep it as the mark of their leases. */
+export interface LastRead {
+  offset: number;
+  appendMs: number;
+}
+
 interface WaitingPing {
   readonly sentMs: number;
   readonly call: ServerCall<taskd.SessionPingResponse.$Properties>;
@@ -27,6 +33,7 @@ export class SessionStream {
   /** A secret that identifies the session on other connections of the worker's process. */
   readonly key: number;
   readonly #stream: Stream;
+  readonly #lastRead: LastRead;
   #dispatches: taskd.Dispatch.$Properties[] = [];
   #cancels: number[] = [];
   #begun: number[] = [];
@@ -37,7 +44,8 @@ export class SessionStream {
   #isWaiting = false;
   #isOver = false;
 
-  constructor(id: number, key: number, stream: Stream) {
+  constructor(id: number, key: number, stream: Stream, lastRead: LastRead) {
+    this.#lastRead = lastRead;
     this.id = id;
     this.key = key;
     this.#stream = stream;
@@ -95,7 +103,14 @@ export class SessionStream {
   }
 
   claimed(epoch: number, kept: readonly number[]): void {
-    this.#claim?.reply({ epoch, kept: [...kept], sessionKey: this.key, takesLogs: true });
+    this.#claim?.reply({
+      epoch,
+      kept: [...kept],
+      sessionKey: this.key,
+      takesLogs: true,
+      readOffset: this.#lastRead.offset,
+      readAppendMs: this.#lastRead.appendMs,
+    });
     this.#claim = undefined;
   }
 
@@ -112,6 +127,8 @@ export class SessionStream {
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
         begun: this.#begun,
+        readOffset: this.#lastRead.offset,
+        readAppendMs: this.#lastRead.appendMs,
       };
       if (!this.#stream.push(push)) {
         this.#isWaiting = true;

@@ -189,6 +189,8 @@ export class ShardDriver {
   #reader(): LogReader {
     return {
       batch: (batch) => {
+        this.sessions.lastRead.offset = batch.baseOffset;
+        this.sessions.lastRead.appendMs = batch.appendTimestampMs;
         this.core.replay(batch, this.#runtime.clock.monotonicMs());
         this.#planTurn();
       },

@@ -171,6 +171,13 @@ export const openDelayLevel: MethodOf<typeof taskd.OpenDelayLevelRequest, typeof
   taskd.OpenDelayLevelResponse,
   { role: 'producer', idempotent: true },
 );
+export const checkMarks: MethodOf<typeof taskd.CheckMarksRequest, typeof taskd.CheckMarksResponse> = method(
+  0x020b,
+  'broker.checkMarks',
+  taskd.CheckMarksRequest,
+  taskd.CheckMarksResponse,
+  { role: 'consumer', idempotent: true },
+);
 
 // 3: consumer groups
 export const joinGroup: MethodOf<typeof taskd.JoinGroupRequest, typeof taskd.GroupPush> = method(
@@ -315,6 +322,13 @@ export const readRunLogs: MethodOf<typeof taskd.ReadRunLogsRequest, typeof taskd
   taskd.ReadRunLogsRequest,
   taskd.ReadRunLogsResponse,
   { role: 'observer', idempotent: true, size: 'data', deadlineMs: 60_000 },
+);
+export const checkShardMarks: MethodOf<typeof taskd.CheckMarksRequest, typeof taskd.CheckMarksResponse> = method(
+  0x040b,
+  'scheduler.checkMarks',
+  taskd.CheckMarksRequest,
+  taskd.CheckMarksResponse,
+  { role: 'observer', idempotent: true },
 );
 
 // 5: the scheduler, for workers

@@ -2,6 +2,7 @@ import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
 import { ClusterNetwork } from '../client/client-network.js';
+import type { LogMark } from '../client/log-mark.js';
 import { Schedulers } from '../client/schedulers.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
 import { defaultNamespace, schedulerService } from '../discovery/instance.js';
@@ -58,19 +59,20 @@ export class ClusterLink implements OwnerLink {
         retryAfterMs: 100,
       });
     }
-    return { appId: app.appId, shard: app.shard, jobsTopicId: app.jobsTopicId, owner };
+    return { appId: app.appId, shard: app.shard, jobsTopicId: app.jobsTopicId, mark: app.mark, owner };
   }
 
   dial(owner: Address): Promise<SessionConnection> {
     return dial(this.#runtime, owner, this.#self);
   }
 
-  async append(location: AppLocation, records: readonly NewRecord[]): Promise<number> {
+  async append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number> {
     const offsets = await this.#network.sender.sendAll(
       location.jobsTopicId,
       location.shard,
       records,
       BatchClass.WORKER,
+      mark,
     );
     return offsets.at(-1)!;
   }

@@ -34,7 +34,9 @@
  * - If the broker is started with another data folder, the worker continues its attempts, and keeps their reports until
  *   the folder is back. Meanwhile it accepts leases from the other folder. See `follow`.
  */
+
 import { assert } from '../base/errors.js';
+import type { LogMark } from '../client/log-mark.js';
 import { FolderLeases } from './folder-leases.js';
 
 /** A session can start runs until this long after the worker sent its last answered ping. */
@@ -66,6 +68,8 @@ export class HeldLease {
   readonly slotQueue: SlotQueue | undefined;
   /** The data folder that this lease is from. */
   folder: FolderLeases<HeldLease> | undefined;
+  /** The mark of its folder when it arrived. */
+  mark: LogMark | undefined;
   /** When the worker last asked for a confirmation of the start. Monotonic clock. */
   requestedMs: number | undefined;
   /** When its report was created. Monotonic clock. */
@@ -251,11 +255,7 @@ export class LeaseCore<L extends HeldLease> {
     this.#isClaimed = true;
     if (epoch > this.#here.epochMax) this.#here.epochMax = epoch;
     const keep = new Set(kept);
-    const gone: L[] = [];
-    for (const lease of this.#claimed) {
-      if (keep.has(lease.token)) continue;
-      if (lease.phase === LeasePhase.RUNNING) gone.push(lease);
-    }
+    const gone = this.#claimed.filter(({ token, phase }) => !keep.has(token) && phase === LeasePhase.RUNNING);
     this.#claimed = [];
     return gone;
   }
@@ -284,6 +284,7 @@ export class LeaseCore<L extends HeldLease> {
     this.#here.epochMax = epoch;
     this.#here.byToken.set(lease.token, lease);
     lease.folder = this.#here;
+    lease.mark = this.#here.mark;
     this.#slotQueueOf(lease).push(lease);
     this.#queuedCount++;
     return 'start';

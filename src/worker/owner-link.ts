@@ -1,4 +1,5 @@
 import type { NewRecord } from '../batch/record.js';
+import type { LogMark } from '../client/log-mark.js';
 import type { Caller } from '../rpc/caller.js';
 import type { Address } from '../runtime/net.js';
 import type { Method } from '../wire/methods.js';
@@ -24,6 +25,8 @@ export interface AppLocation {
   readonly appId: number;
   readonly shard: number;
   readonly jobsTopicId: number;
+  /** See `App.mark`. */
+  readonly mark?: LogMark | undefined;
   readonly owner: Address;
 }
 
@@ -35,8 +38,11 @@ export interface OwnerLink {
    */
   locate(silent?: Address): Promise<AppLocation>;
   dial(owner: Address): Promise<SessionConnection>;
-  /** Appends records of class WORKER to the shard. Resolves with the offset of the last record when all are durable. */
-  append(location: AppLocation, records: readonly NewRecord[]): Promise<number>;
+  /**
+   * Appends records of class WORKER to the shard, unless the record of `mark` was replaced. Resolves with the offset of
+   * the last record when all are durable.
+   */
+  append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number>;
   /**
    * From now on, another thread keeps the session alive while this thread's event loop is blocked. If another scheduler
    * takes over meanwhile, that thread tells it that the worker is alive. Returns a function that ends the watch.

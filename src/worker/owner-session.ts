@@ -7,18 +7,23 @@
  * second try, unless the worker had a session before.
  *
  * A new session sends, in this order on one connection: attach, ping, claim, and then the worker's other messages.
+ * Before that, a worker that had a session asks whether the log still has its leases.
  */
+
 import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';
+import { confirmMarks } from '../client/log-mark.js';
+import { appFields } from '../client/schedulers.js';
 import type { ClientStream } from '../rpc/caller.js';
 import type { Timer } from '../runtime/clock.js';
 import { formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { LoopSignals } from '../watch/loop-signals.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { attach, claim, draining, sessionPing, storeRunLogs } from '../wire/methods.js';
+import { attach, checkShardMarks, claim, draining, sessionPing, storeRunLogs } from '../wire/methods.js';
 import type { Attempt } from './attempt.js';
 import type { LeaseCore } from './lease-core.js';
 import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js';
+import { removeReplaced } from './replaced-leases.js';
 import type { LogTarget } from './run-logs.js';
 
 const pingMs = 1_000;
@@ -54,6 +59,8 @@ export interface SessionEvents {
    * has lost.
    */
   claimed(gone: readonly Attempt[]): void;
+  /** An older copy of the broker's data folder was put back, which doesn't have the leases of these attempts. */
+  replaced(attempts: readonly Attempt[]): void;
   /** The worker may now be able to start runs or send messages. */
   changed(): void;
   /** The session has ended. Messages that weren't sent yet must not be sent on the next session. */
@@ -218,6 +225,7 @@ export class OwnerSession {
     this.#location = location;
     this.#core.follow(location.jobsTopicId);
     const connection = await this.#link.dial(location.owner);
+    await this.#checkLeases(connection);
     if (this.#hasClosed()) {
       connection.close();
       return;
@@ -243,9 +251,7 @@ export class OwnerSession {
     session.stream = connection.open(
       attach,
       {
-        shard: location.shard,
-        appId: location.appId,
-        jobsTopicId: location.jobsTopicId,
+        ...appFields(location),
         workerId,
         incarnation,
         processors: [...processors],
@@ -286,6 +292,7 @@ export class OwnerSession {
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
       this.#runtime.logger.warn(fields, 'connected to a scheduler again');
     }
+    this.#noteMark(location, message);
     this.#failures = 0;
     this.#hasWorked = true;
     const { shard } = location;
@@ -298,6 +305,26 @@ export class OwnerSession {
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept));
   }
 
+  /** Closes the connection if it rejects. */
+  async #checkLeases(connection: SessionConnection): Promise<void> {
+    try {
+      const removed = await removeReplaced(this.#core.folder, (mark) =>
+        confirmMarks(connection, [mark], checkShardMarks),
+      );
+      if (removed !== undefined && !this.#isClosed) this.#events.replaced(removed);
+    } catch (error) {
+      connection.close();
+      throw error;
+    }
+  }
+
+  #noteMark(
+    { jobsTopicId: topicId, shard: partition }: AppLocation,
+    { readOffset: offset, readAppendMs: appendMs }: taskd.SessionPush | taskd.ClaimResponse,
+  ): void {
+    if (appendMs > 0) this.#core.folder.mark = { topicId, partition, offset, appendMs, startId: undefined };
+  }
+
   /** A method, so that the compiler expects `#isClosed` to change while `#open` waits. */
   #hasClosed(): boolean {
     return this.#isClosed;
@@ -305,6 +332,7 @@ export class OwnerSession {
 
   #pushed(session: OpenSession, push: taskd.SessionPush): void {
     if (this.#session !== session) return;
+    this.#noteMark(session.location, push);
     this.#events.pushed(push, session.location);
     if (++session.pushesTaken >= pushCredit / 2) {
       session.stream?.credit(session.pushesTaken);

@@ -67,6 +67,7 @@ export class RunLogs implements LogSink {
   /** Adds a text of one or more lines. Without `timeMs`, they were written now. */
   write(attempt: Attempt, line: LogLine): void {
     if (attempt.report !== undefined || this.#isClosed || this.#target() === 'none') return;
+    if (attempt.folder?.isReplaced) return;
     attempt.lines ??= new AttemptLog(attempt.run, attempt.attempt, attempt.folder);
     const log = attempt.lines;
     line.timeMs ||= this.#clock.wallMs();
@@ -76,8 +77,8 @@ export class RunLogs implements LogSink {
   }
 
   /** Call this when an attempt has ended, before its report is sent. */
-  ended({ lines: log }: Attempt): void {
-    if (log === undefined) return;
+  ended({ lines: log, folder }: Attempt): void {
+    if (log === undefined || folder?.isReplaced) return;
     const before = log.waitingBytes;
     log.end();
     this.#changed(log, before);
@@ -87,6 +88,13 @@ export class RunLogs implements LogSink {
   /** Sends the lines of attempts that have ended, and all others that wait. Call this before reports are sent. */
   flushEnded(): void {
     if (this.#hasEnded) this.#flush();
+  }
+
+  /** Drops all lines that wait to be sent. */
+  discard(): void {
+    for (const log of this.#waiting) log.take(Number.POSITIVE_INFINITY);
+    this.#waiting.clear();
+    this.#waitingBytes = 0;
   }
 
   close(): void {
@@ -113,11 +121,8 @@ export class RunLogs implements LogSink {
   #flush(): void {
     this.#hasEnded = false;
     const target = this.#target();
-    if (target === 'none') {
-      for (const log of this.#waiting) log.take(Number.POSITIVE_INFINITY);
-      this.#waiting.clear();
-      this.#waitingBytes = 0;
-    } else if (target !== undefined) this.#send(target);
+    if (target === 'none') this.discard();
+    else if (target !== undefined) this.#send(target);
     if (this.isEmpty) this.#emptied();
     else this.#plan();
   }

@@ -124,6 +124,14 @@ export class WorkerDriver {
         for (const { resolve } of this.#attached.splice(0)) resolve();
         this.#planPump();
       },
+      replaced: (attempts) => {
+        const text =
+          'the broker has an older copy of its data than before: attempts that began after the copy are dropped';
+        runtime.logger.warn({ worker: options.workerId, attempts: attempts.length }, text);
+        this.#logs.discard();
+        for (const attempt of attempts) if (isRunning(attempt)) this.#runner.stop(attempt, 'lease-lost');
+        this.#checkWaits();
+      },
       changed: () => this.#planPump(),
       ended: () => {
         // Don't return these leases on the next session, because the owner may dispatch them again on that session.
@@ -423,7 +431,7 @@ export class WorkerDriver {
         type: taskd.RecordType.RUN_REPORT,
         value: taskd.RunReport.encode(report!).finish(),
       }));
-      this.#link.append(location, records).then(
+      this.#link.append(location, records, folder.mark).then(
         (offset) => {
           // In another data folder, these tokens belong to other leases.
           if (this.#core.folder !== folder) this.#core.appendFailed(overdue);
@@ -443,9 +451,11 @@ export class WorkerDriver {
     if (running === undefined) return;
     const { workerId, incarnation } = this.#options;
     const value = taskd.WorkerAlive.encode({ workerId, incarnation, running }).finish();
-    this.#link.append(location, [{ type: taskd.RecordType.WORKER_ALIVE, value }]).catch((error: unknown) => {
-      this.events.trouble(error, 'the heartbeat through the log failed');
-    });
+    this.#link
+      .append(location, [{ type: taskd.RecordType.WORKER_ALIVE, value }], folder.mark)
+      .catch((error: unknown) => {
+        this.events.trouble(error, 'the heartbeat through the log failed');
+      });
   }
 }
 

@@ -62,6 +62,10 @@ export class MemoryLogs implements SchedulerDeps {
     );
   }
 
+  checkMarks(): Promise<taskd.ICheckMarksResponse> {
+    return Promise.resolve({ startId: 1 });
+  }
+
   historyEnds(): Promise<readonly taskd.HistoryEnd[]> {
     return Promise.resolve(this.ends);
   }

@@ -85,6 +85,7 @@ export class Consumption {
         added: () => this.#runner.plan(),
         caughtUp: () => this.#events.progress(),
         outOfRange: (at, logStart, error) => void this.#outOfRange(partition, at, logStart, error),
+        rewound: (end) => this.#reopen(partition, work, Math.min(end, work.doneEnd)),
         gone: () => this.#events.gone(partition),
         dataLost: (from, to, error, isGivenUp) => this.#dataLost(partition, { from, to, error, isGivenUp }),
         trouble: (error) => this.#network.runtime.logger.debug({ partition: partition.name, error }, 'a fetch failed'),
@@ -158,19 +159,24 @@ export class Consumption {
       const to = policy === 'earliest' ? logStart : await offsetOf(this.#leaders, partition, 'latest', endMs);
       if (partition.isOver || work === undefined || work.isStopped) return;
       this.resetsTotal++;
-      const message = `${partition.name} has no record at offset ${at} (it begins at ${logStart}): the consumer continues at ${to}`;
+      const what = at < logStart ? `it begins at ${logStart}` : error.message;
+      const message = `${partition.name} has no record at offset ${at} (${what}): the consumer continues at ${to}`;
       this.#events.trouble(new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message), partition);
       if (to > at) {
         partition.reader?.continueAt(to);
         return;
       }
-      // The log has lost its last records and has new ones at the same offsets. Forget the old records.
-      this.#byWork.delete(work);
-      this.#queue.close(work);
-      this.open(partition, to);
+      this.#reopen(partition, work, to);
     } catch (problem) {
       this.#stop(partition, problem as Error, 'start the consumer again');
     }
+  }
+
+  /** The log has lost its last records and has new ones at the same offsets. Forgets the old records. */
+  #reopen(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, offset: number): void {
+    this.#byWork.delete(work);
+    this.#queue.close(work);
+    this.open(partition, offset);
   }
 
   #dataLost(partition: OpenPartition, lost: Omit<LostData, keyof TopicPartition>): void {

@@ -24,6 +24,8 @@ export interface ReaderEvents {
    * if an operator has accepted the loss. With MALFORMED their format is invalid.
    */
   dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
+  /** An older copy of the log was put back, which has all records that were read. New records begin at `offset`. */
+  rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;
   trouble(error: TaskdError): void;
@@ -107,7 +109,10 @@ export class PartitionReader {
           this.#queue.skipTo(this.#work, nextOffset);
           this.#events.caughtUp();
         },
-        lost: (logStart, error) => this.#lost(logStart, error),
+        lost: (logStart, error, intactEnd) => {
+          if (intactEnd === undefined) this.#lost(logStart, error);
+          else this.#events.rewound(intactEnd);
+        },
         gone: () => this.#events.gone(),
         trouble: (error) => this.#events.trouble(error),
       },

@@ -1,0 +1,35 @@
+/** Tells clients whether records that they have seen are still in the logs. See `client/log-mark.ts`. */
+import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { checkedMarksMax } from '../base/limits.js';
+import { readBatch } from '../batch/header.js';
+import type { taskd } from '../wire/generated/messages.js';
+import type { Partitions } from './partitions.js';
+
+export async function answerMarks(
+  partitions: Partitions,
+  { marks }: taskd.CheckMarksRequest,
+): Promise<taskd.ICheckMarksResponse> {
+  if (marks.length > checkedMarksMax) {
+    const message = `a request may have at most ${checkedMarksMax} marks, but this one has ${marks.length}`;
+    throw new TaskdError(ErrorCode.INVALID, message);
+  }
+  let replaced = false;
+  for (const mark of marks) replaced ||= await isReplaced(partitions, mark as taskd.LogMark);
+  return { replaced, startId: partitions.startId };
+}
+
+/** A record that was deleted or is damaged doesn't count as replaced. Requests for it fail with errors of their own. */
+async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
+  const partition = partitions.find(mark.topicId, mark.partition);
+  if (partition === undefined || partition.problem !== undefined) return false;
+  partition.assertServing();
+  if (mark.offset >= partition.highWatermark) return true;
+  try {
+    const [bytes] = await partition.log.read(mark.offset, 1);
+    const header = readBatch(bytes!, 0);
+    return typeof header !== 'string' && header.appendTimestamp !== mark.appendMs;
+  } catch (error) {
+    if (isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE, ErrorCode.DATA_LOSS)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,41 @@
+import type { LogMark } from '../client/log-mark.js';
+import { FolderLeases } from './folder-leases.js';
+import { type HeldLease, LeasePhase } from './lease-core.js';
+
+/**
+ * Call this before each session. If an older copy of the data folder was put back, removes the started leases that the
+ * copy doesn't have, because their tokens are given out again. Resolves with them, or with undefined if the log has lost
+ * nothing. Leases that haven't started are dropped when the session opens.
+ */
+export async function removeReplaced<L extends HeldLease>(
+  folder: FolderLeases<L>,
+  isInLog: (mark: LogMark) => Promise<boolean>,
+): Promise<L[] | undefined> {
+  if (folder.mark === undefined || (await isInLog(folder.mark))) return undefined;
+  // The leases are in the order of their arrival, so a binary search finds the first one that was replaced.
+  const leases = [...folder.byToken.values()];
+  let kept = 0;
+  for (let end = leases.length; kept < end; ) {
+    const middle = (kept + end) >>> 1;
+    const { mark } = leases[middle]!;
+    if (mark === undefined || (await isInLog(mark))) kept = middle + 1;
+    else end = middle;
+  }
+  const removed = leases
+    .slice(kept)
+    .filter(({ phase }) => phase === LeasePhase.RUNNING || phase === LeasePhase.UNREPORTED);
+  const replaced = new FolderLeases<L>();
+  replaced.isReplaced = true;
+  for (const lease of removed) {
+    folder.byToken.delete(lease.token);
+    replaced.byToken.set(lease.token, lease);
+    lease.folder = replaced;
+    if (lease.phase === LeasePhase.RUNNING) continue;
+    lease.phase = LeasePhase.FORGOTTEN;
+    folder.unreportedCount--;
+  }
+  folder.mark = leases[kept - 1]?.mark;
+  folder.acknowledgedOffset = undefined;
+  folder.epochMax = -1;
+  return removed;
+}

@@ -1,0 +1,94 @@
+import { MetricSet } from '../../src/base/counters.js';
+import { startRoles } from '../../src/cli/roles.js';
+import type { Role } from '../../src/cli/settings.js';
+import { TaskdClient } from '../../src/client/client.js';
+import type { Runtime } from '../../src/runtime/runtime.js';
+import type { SimDisk } from '../../src/runtime/sim/sim-disk.js';
+import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { type RunContext, Worker } from '../../src/worker/worker.js';
+
+const address = { host: '127.0.0.1', port: 7400 };
+const servers = [address];
+const stepMs = 120_000;
+
+/** A simulated cluster with one shard, in which a test copies the broker's data folder and puts the copy back. */
+export class CopiedCluster {
+  readonly world: SimWorld = new SimWorld(1);
+  #dataFolder = '/data';
+
+  /** `isApart`: the scheduler has its own process. */
+  constructor(isApart: boolean) {
+    this.#serve('server', ['nameserver', 'broker', ...(isApart ? [] : (['scheduler'] as const))], address.port);
+    if (isApart) this.#serve('scheduler', ['scheduler'], address.port + 1);
+  }
+
+  /** Takes a snapshot while the broker runs. */
+  copy(): void {
+    copyFolder(this.world.process('server').disk, this.#dataFolder, '/copy');
+  }
+
+  /** Resolves when the other processes know that their connections are closed. */
+  restart(): Promise<void> {
+    this.world.process('server').restart();
+    return this.elapse(100);
+  }
+
+  restore(): Promise<void> {
+    this.#dataFolder = '/copy';
+    return this.restart();
+  }
+
+  client(process: string): TaskdClient {
+    return new TaskdClient({ servers, runtime: this.#runtimeOf(process) });
+  }
+
+  /** Starts a worker whose only processor has the name `work`. */
+  worker(app: string, work: (text: string, context: RunContext) => unknown): Promise<void> {
+    const runtime = this.#runtimeOf('worker');
+    return this.finish(new Worker({ servers, runtime, app, slots: 32, processors: { work } }).start());
+  }
+
+  /** Runs the world until the promise has settled. */
+  async finish<T>(promise: Promise<T>): Promise<T> {
+    let isOver = false;
+    void Promise.allSettled([promise]).then(() => {
+      isOver = true;
+    });
+    await this.until(() => isOver);
+    return promise;
+  }
+
+  async until(until: () => boolean): Promise<void> {
+    if (!(await this.world.run({ until, untilMs: this.world.nowMs + stepMs }))) throw new Error(`never true: ${until}`);
+  }
+
+  async elapse(ms: number): Promise<void> {
+    await this.world.run({ untilMs: this.world.nowMs + ms });
+  }
+
+  #runtimeOf(name: string): Runtime {
+    const process = this.world.process(name);
+    if (!process.isAlive) process.start(() => {});
+    return process.runtime;
+  }
+
+  #serve(name: string, roles: readonly Role[], port: number): void {
+    this.world.process(name).start(async (runtime) => {
+      const options = { nameServers: servers, nodeId: undefined, listen: { ...address, port }, roles, shards: 1 };
+      await startRoles(runtime, { ...options, dataFolder: this.#dataFolder }, new MetricSet());
+    });
+  }
+}
+
+function copyFolder(disk: SimDisk, from: string, to: string): void {
+  disk.makeFolder(to);
+  for (const { name, isFolder } of disk.list(from)) {
+    if (isFolder) copyFolder(disk, `${from}/${name}`, `${to}/${name}`);
+    else {
+      const file = disk.file(`${from}/${name}`);
+      const bytes = new Uint8Array(file.size);
+      file.read(bytes, 0);
+      disk.createFile(`${to}/${name}`).write(bytes, 0);
+    }
+  }
+}
