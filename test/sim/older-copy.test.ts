@@ -50,7 +50,7 @@ for (const isApart of [false, true]) {
   });
 }
 
-t.test('ids of apps, producers and topics from after the copy are not used for others', async (t) => {
+t.test('ids of apps and topics from after the copy are not used for others', async (t) => {
   const cluster = new CopiedCluster(false);
   const [writer, reader, newcomer] = [cluster.client('writer'), cluster.client('reader'), cluster.client('newcomer')];
   await cluster.finish(submit(cluster.client('first'), 'kept', ['kept']));
@@ -119,4 +119,18 @@ t.test('a paused consumer skips nothing, and repeats only partitions that have l
   t.same(busy, ['kept', 'lost', 'kept', ...added]);
   t.same(late, ['kept', ...added]);
   t.same(idle, ['kept', ...added]);
+});
+
+t.test('a submit does not count as a repeat of a producer that began after the copy was put back', async (t) => {
+  const cluster = new CopiedCluster(false);
+  const client = cluster.client('client');
+  await cluster.finish(submit(cluster.client('first'), 'a', ['kept']));
+  cluster.copy();
+  await cluster.restart();
+  await cluster.finish(submit(client, 'a', ['lost']));
+  await cluster.restore();
+  await cluster.finish(submit(cluster.client('newcomer'), 'a', texts('new', 3)));
+  const ids = await cluster.finish(submit(client, 'a', ['last']));
+  await cluster.worker('a', (text) => text);
+  t.same(await cluster.finish(results(client, ids)), ['last']);
 });
