@@ -140,7 +140,8 @@ export class TopicProducer {
       deliverAtOf(record, nowMs);
     }
     const outcomes = await Promise.allSettled(records.map((record) => this.send(topic, record)));
-    const failed = outcomes.find((outcome) => outcome.status === 'rejected');
+    const failures = outcomes.filter((outcome) => outcome.status === 'rejected');
+    const failed = failures.find(({ reason }) => isTaskdError(reason, ErrorCode.OUTCOME_UNKNOWN)) ?? failures[0];
     if (failed === undefined) return outcomes.map((outcome) => (outcome as PromiseFulfilledResult<Delivered>).value);
     const error = failed.reason as TaskdError;
     const stored = outcomes.filter(({ status }) => status === 'fulfilled').length;

@@ -17,17 +17,22 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   const before = of.arguments === null ? '' : jsonText(of.arguments, 2);
   const [given, setGiven] = useState(before);
   const [problem, setProblem] = useState('');
+  const [isStarting, setStarting] = useState(false);
   const start = async (event: Event): Promise<void> => {
     event.preventDefault();
+    // If the field is omitted, a job uses its own arguments.
+    const none = of.job === null ? undefined : null;
     let changed: { arguments?: unknown } = {};
     try {
       // A job's own arguments need not be sent, and may be bytes that are not JSON.
-      if (given !== before || of.job === null) changed = given.trim() === '' ? {} : { arguments: parseJson(given) };
+      if (given !== before || of.job === null) changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {
       setProblem(text('badJson', (error as Error).message));
       return;
     }
+    setStarting(true);
     const id = await startRun(of, changed);
+    setStarting(false);
     if (id === undefined) return;
     onClose();
     go(['runs', id]);
@@ -50,7 +55,7 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
           <button type="button" onClick={onClose}>
             {text('back')}
           </button>
-          <button type="submit" class="main">
+          <button type="submit" class="main" disabled={isStarting}>
             {text('runNow')}
           </button>
         </div>

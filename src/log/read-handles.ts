@@ -37,6 +37,7 @@ export class ReadHandles {
   open(segment: Segment): Promise<FileHandle> {
     const known = this.#use(segment);
     if (known !== undefined) return known.opening;
+    this.#closeOldest();
     if (this.#handles.size >= this.#handlesMax * 8) return Promise.reject(tooManyOpen(this.#handles.size));
     const opening = this.#files.open(segment.path, 'background');
     const entry: Opening = { opening, handle: undefined };

@@ -249,6 +249,7 @@ t.test('taskctl lists, shows and replays dead letters', async (t) => {
   const { id } = JSON.parse(failed.out) as { id: string };
   t.match(await taskctl('dlq', 'ls', 'hello'), { code: 0, out: new RegExp(`^${id} +DEAD`, 'm') });
   t.match(await json('dlq', 'show', id), { id, state: 'DEAD', error: /destructure/ });
+  t.same(await json('dlq', 'replay', id, '--dry-run'), [{ replayOf: id }]);
   const replayed = (await json('dlq', 'replay', id)) as { run: string; replayOf: string }[];
   t.match(replayed, [{ replayOf: id }]);
   t.match(await json('runs', 'get', replayed[0]!.run), { replayOf: id });

@@ -19,3 +19,15 @@ t.test('if opening a file fails late, the handle of the next attempt is kept', a
   t.equal(handles.openNow(segment), handle);
   t.equal(handles.size, 1);
 });
+
+t.test('after the hard limit was reached, files can be opened again once readers are done', async (t) => {
+  const handles = new ReadHandles({ open: async () => ({ close: async () => {} }) } as unknown as Files, 1);
+  const [last, ...busy] = Array.from({ length: 9 }, (_, i) => new Segment(i, '/log', 10, 10));
+  for (const segment of busy) {
+    segment.acquire();
+    await handles.open(segment);
+  }
+  await t.rejects(handles.open(last!), /8 segment files/);
+  for (const segment of busy) segment.release();
+  await t.resolves(handles.open(last!));
+});

@@ -47,7 +47,9 @@ export async function showFolder(folder: string): Promise<{ jobs: object[]; runs
       runs.push(await wholeRunView(0, '', run, (offset) => log.recordAt(offset)));
     }
     const jobs = [...apps].flatMap((app) => core.jobs(app, '', 1_000).map((job) => jobView(0, '', job, true)));
-    return JSON.parse(JSON.stringify({ jobs, runs }));
+    const asBuffer = (_key: string, value: unknown) =>
+      value instanceof Uint8Array ? Buffer.from(value).toJSON() : value;
+    return JSON.parse(JSON.stringify({ jobs, runs }, asBuffer));
   } finally {
     await node.stop();
   }

@@ -57,7 +57,8 @@ export class HistoryRetention {
       const [first] = group;
       if (group.length === 1 && this.#complete.get(first!.block) === replayed.size) continue;
       const fresh = await this.#rewrite(group);
-      if (fresh !== undefined) this.#complete.set(fresh, replayed.size);
+      // Runs other than dead letters will still expire.
+      if (fresh !== undefined && fresh.head.dead === fresh.head.count) this.#complete.set(fresh, replayed.size);
       if (fresh !== first!.block) await this.#replace(group, fresh, replace);
     }
   }

@@ -92,6 +92,16 @@ Examples:
         }
         const { client, output } = session;
         const ids = id === undefined ? (await client.dead.list(all!, 10_000)).map((run) => run.id) : [id];
+        if (flags.dryRun) {
+          if (id !== undefined) await client.runs.get(id);
+          output.list(
+            ids,
+            [['WOULD REPLAY', (dead) => dead]],
+            (dead) => ({ replayOf: dead }),
+            `no dead letters in ${all}`,
+          );
+          return ExitCode.OK;
+        }
         const replayed: { readonly run: string; readonly replayOf: string }[] = [];
         for (const dead of ids) {
           const run = await client.dead.replay(dead);

@@ -75,6 +75,8 @@ export class TlsAcceptor {
     this.#server.on('tlsClientError', (error, socket) => {
       // The address is missing if the client has disconnected. `#await` logs that case.
       if (socket.remoteAddress !== undefined) this.#warn(failedHandshake, socket.remoteAddress, error.message);
+      // Node.js leaves the socket open after a handshake timeout.
+      socket.destroy();
     });
   }
 

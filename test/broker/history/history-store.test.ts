@@ -197,6 +197,13 @@ t.test('an app that has too many runs loses only its own', async (t) => {
     await search(history, { app: 'busy' }),
     range(8_192, 13_000, (i) => i % 100 !== 0),
   );
+  options.retentionMs = 0;
+  await store!.expire();
+  t.same(
+    await search(history, { app: 'quiet' }),
+    range(8_192, 13_000, (i) => i % 100 === 0),
+    'the rest expires later',
+  );
 });
 
 t.test('a damaged file is skipped and logged', async (t) => {

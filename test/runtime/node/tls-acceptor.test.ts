@@ -90,3 +90,12 @@ t.test('above the limit of unfinished handshakes, the oldest one of the busiest 
   t.notOk(honest.destroyed);
   t.match(reasons(), [/1024 others are in their TLS handshake \(preHelloConnectionsMax\)/]);
 });
+
+t.test('a client that stops in the middle of its handshake is disconnected', async (t) => {
+  const { dial, reasons } = await open(t, 2);
+  const socket = await dial('127.0.0.2');
+  // The headers of a record and of a ClientHello with 96 bytes.
+  socket.write(Buffer.from([22, 3, 1, 0, 100, 1, 0, 0, 96]));
+  await closed(socket);
+  t.match(reasons(), [/timeout/]);
+});
