@@ -1,10 +1,10 @@
 /**
- * Detects that an older copy of the broker's data folder was put back.
+ * Detects that the broker's data folder was restored from an older copy.
  *
- * Ids of apps, tokens of leases and positions of readers are offsets, and the copy gives these offsets to other records.
- * So a process keeps a mark with them: the offset and append time of a record that it has seen. If this record is still in
- * the log, all records before it are too. The folder can only be replaced while the broker is stopped, so a mark needs one
- * check for each start of the broker.
+ * App ids, lease tokens and reader positions are all offsets, and a restored log reuses offsets for different records.
+ * A process that holds offsets therefore also keeps a mark: the offset and append time of a record it has seen. If that
+ * record is still in the log, so are all earlier records. The folder can only be replaced while the broker is stopped,
+ * so each mark needs to be checked only once per broker start.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { checkedMarksMax } from '../base/limits.js';
@@ -16,13 +16,16 @@ export interface LogMark {
   readonly partition: number;
   readonly offset: number;
   readonly appendMs: number;
-  /** The start of the broker in which the record was last found. 0: the server can't check marks. Undefined: not checked. */
+  /**
+   * The broker's start id (a random number chosen at each startup) when the mark was last confirmed. It is 0 if the
+   * server can't check marks, and undefined if the mark still needs to be checked.
+   */
   startId: number | undefined;
 }
 
 const checkMs = 3_000;
 
-/** Resolves with false if one of the records was replaced. Otherwise updates `startId` of the marks. @internal */
+/** Resolves with false if any marked record was replaced. Otherwise updates each mark's `startId`. @internal */
 export async function confirmMarks(
   caller: Pick<Caller, 'call'>,
   marks: readonly LogMark[],

@@ -5,11 +5,12 @@ import { confirmMarks, type LogMark } from './log-mark.js';
 import { outcomeIsOpen } from './send-outcome.js';
 
 /**
- * Sends the batches of one partition in order, each only after the broker has confirmed the marks of its records. The
- * request names the start of the broker that confirmed them, so a broker that was restarted since refuses it.
+ * Sends the batches of one partition in order, holding each batch until the broker has confirmed its marks. The produce
+ * request carries the `startId` from that confirmation, so the broker rejects the request if it has restarted in the
+ * meantime.
  */
 export class MarkGuard {
-  /** Number of batches that wait for a check. */
+  /** Number of batches waiting for their marks to be checked. */
   #waiting = 0;
   #lastCheck: Promise<unknown> = Promise.resolve();
 
@@ -33,13 +34,14 @@ export class MarkGuard {
   }
 
   /**
-   * Call this if the produce request has failed. Calls `fail` with the error for the batch. Does so synchronously if the
-   * batch may be repeated, because the queue must see such answers in the order of their arrival.
+   * Handles a failed produce request by calling `fail` with the batch's error. For retriable errors, `fail` is called
+   * synchronously, because the send queue must see them in arrival order.
    */
   refused(caller: Caller, marks: readonly LogMark[], error: unknown, fail: (error: unknown) => void): void {
     if (isTaskdError(error, ErrorCode.NOT_READY)) for (const mark of marks) mark.startId = undefined;
     if (marks.length > 0 && isTaskdError(error, ErrorCode.FORBIDDEN)) {
-      // A scheduler checks rights before the broker sees the batch, and the id of an app may now belong to another app.
+      // After a restore, the app id may belong to a different app, and the scheduler then returns FORBIDDEN before the
+      // broker sees the batch. Check the marks so that this case is reported as DATA_REPLACED.
       confirmMarks(caller, [...new Set(marks)]).then(
         (isSame) => fail(isSame ? error : dataReplaced(error)),
         () => fail(error),
@@ -48,7 +50,7 @@ export class MarkGuard {
   }
 }
 
-/** The start of the broker in which all marks were confirmed, if there is one. */
+/** Returns the `startId` shared by all marks, or undefined if the ids differ or a mark is unchecked. */
 function commonStart(marks: readonly LogMark[]): number | undefined {
   if (marks.length === 0) return 0;
   const { startId } = marks[0]!;
@@ -66,7 +68,7 @@ async function confirmedStart(caller: Caller, marks: readonly LogMark[]): Promis
       if (!(await confirmMarks(caller, unchecked.length > 0 ? unchecked : distinct))) throw dataReplaced();
     } catch (error) {
       if (!isTaskdError(error) || !outcomeIsOpen(error)) throw error;
-      // Only the outcome of the check is unknown. The batch was not sent.
+      // The check's outcome is unknown, but the batch itself was never sent, so report NOT_SENT.
       throw new TaskdError(ErrorCode.NOT_SENT, error.message, { retry: Retry.OTHER, cause: error });
     }
   }

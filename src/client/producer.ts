@@ -20,7 +20,7 @@ import type { CallerSource, LeaderDirectory } from './topic-directory.js';
 /** The position of a stored record. */
 export interface Delivered {
   readonly partition: number;
-  /** Offset of the record in its partition. For a delayed record: its offset in the internal queue where it waits. */
+  /** Offset of the record in its partition or, for a delayed record, in the internal delay queue. */
   readonly offset: number;
   readonly appendTimestampMs: number;
   /** Set for delayed records: pass it to `cancelDelayed` to cancel the delivery. */
@@ -32,22 +32,22 @@ interface QueueState {
   readonly partition: number;
   readonly queue: SendQueue<BufferedCall>;
   readonly guard: MarkGuard;
-  /** The producer id that the queue used last. If the queue loses this id, it must get a different one. */
+  /** The queue's most recent producer id. Once the queue has dropped an id, it must not be given the same id again. */
   usedId: number;
-  /** When the queue's timer fires; infinity without a timer. */
+  /** When the queue's timer fires, or Infinity if no timer is set. */
   wakeMs: number;
   isDirty: boolean;
 }
 
-/** If an attempt has no answer after this time, the batch is sent again. */
+/** Timeout of one produce request. When it expires, the batch is resent. */
 const attemptMs = 30_000;
 const idRetryMs = 200;
 const slowMs = 1_000;
 const nothing: readonly NewRecord[] = [];
 
 /**
- * The idempotent producer. Each record is stored once or its promise rejects. Records of one partition are stored in
- * the order of the calls. Both hold across lost connections and broker restarts.
+ * The idempotent producer. Each record is stored exactly once, or its promise rejects. Within a partition, records are
+ * stored in call order. Both guarantees hold across lost connections and broker restarts.
  *
  * If a promise rejects with OUTCOME_UNKNOWN, the record may have been stored. With any other error, it was not stored.
  * Records share a batch if they are sent in the same turn of the event loop, or while an earlier batch of their
@@ -66,7 +66,7 @@ export class Producer {
   readonly #forgetTopics: () => void;
   #dirty: QueueState[] = [];
   #isFlushing = false;
-  /** Wall-clock time of the first record in this turn of the event loop. All batches that begin in this turn use it. */
+  /** Wall-clock time of the first record in this event-loop turn, shared by all batches started in the turn. */
   #turnWallMs = 0;
   /** 0 until a broker has assigned an id. */
   #producerId = 0;
@@ -85,14 +85,14 @@ export class Producer {
     this.#forgetTopics = topics.onChange(() => this.#touchAll());
   }
 
-  /** Bytes of admitted records that have no outcome yet. */
+  /** Total size of the records in the send buffer that have not yet succeeded or failed. */
   get bufferedBytes(): number {
     return this.#buffer.bytes;
   }
 
   /**
-   * Stores one record. Resolves once the broker has acknowledged it. The delivery timeout starts at `sinceMs`, by
-   * default now. Rejects with DATA_REPLACED if the record of `mark` was replaced.
+   * Stores one record and resolves once the broker has acknowledged it. The delivery timeout is measured from `sinceMs`
+   * (default: now). Rejects with DATA_REPLACED if the record identified by `mark` was replaced.
    */
   send(
     topicId: number,
@@ -137,18 +137,18 @@ export class Producer {
     });
   }
 
-  /** Number of a partition's batches without an outcome. The partition chooser prefers short queues. */
+  /** Number of pending batches for the partition. The partition chooser uses it to favor short queues. */
   queued(topicId: number, partition: number): number {
     return this.#queues.get(partitionKey(topicId, partition))?.queue.queued ?? 0;
   }
 
-  /** True if the oldest record of the partition has waited for its outcome for at least a second. */
+  /** True if the partition's oldest record has been pending for at least a second. */
   isSlow(topicId: number, partition: number): boolean {
     const oldestMs = this.#queues.get(partitionKey(topicId, partition))?.queue.oldestMs;
     return oldestMs !== undefined && oldestMs + slowMs <= this.#runtime.clock.monotonicMs();
   }
 
-  /** Resolves once every record sent so far has an outcome, or after `withinMs`. */
+  /** Resolves once every record sent so far has succeeded or failed, or after `withinMs` at the latest. */
   flush(withinMs?: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = withinMs === undefined ? undefined : this.#runtime.clock.timer(withinMs, resolve);
@@ -159,12 +159,12 @@ export class Producer {
     });
   }
 
-  /** Resolves once a new call would be admitted without waiting. */
+  /** Resolves once the send buffer has room for a new call. */
   room(): Promise<void> {
     return new Promise((resolve) => this.#buffer.whenRoom(resolve));
   }
 
-  /** Rejects all records that have no outcome yet. To wait for them, call `flush` first. */
+  /** Rejects all pending records. To wait for them instead, call `flush` first. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -345,7 +345,7 @@ export class Producer {
       this.#touchAll();
     } catch (error) {
       this.#idProblem = isTaskdError(error) ? error : unexpected(error);
-      this.#runtime.logger.warn({ error }, 'no broker gave a producer id; asking again');
+      this.#runtime.logger.warn({ error }, 'could not get a producer id from any broker; retrying');
       this.#timers.after(idRetryMs, () => {
         this.#isAskingId = false;
         this.#touchAll();
@@ -353,7 +353,7 @@ export class Producer {
     }
   }
 
-  /** Makes sure that the queue is checked at `dueMs`. A timer that fires earlier does no harm, so it is kept. */
+  /** Schedules a check of the queue no later than `dueMs`. An existing earlier timer is kept, as it is harmless. */
   #arm(state: QueueState, nowMs: number, dueMs: number | undefined): void {
     if (dueMs === undefined || dueMs >= state.wakeMs) return;
     state.wakeMs = dueMs;
@@ -388,7 +388,7 @@ function unexpected(cause: unknown): TaskdError {
 
 function offsetsUnknown(): TaskdError {
   const message =
-    'the records are stored, but their offsets are unknown: the broker no longer remembers the attempt that stored them';
+    'the records are stored, but their offsets are unknown: the broker has forgotten the attempt that stored them';
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message);
 }
 

@@ -2,15 +2,15 @@ import { type BatchHeader, isControl } from '../batch/header.js';
 import type { Caller } from '../rpc/caller.js';
 import { confirmMarks, type LogMark } from './log-mark.js';
 
-/** What a reader has seen of a partition. With it, the reader finds out whether a restarted broker has the same log. */
+/** Tracks how far a reader has read a partition, so it can verify that a restarted broker still has the same log. */
 export class ReaderMarks {
   /** The record before the reader's position. */
   last: LogMark | undefined;
   readonly #topicId: number;
   readonly #partition: number;
-  /** The reader has seen only control batches after this record. */
+  /** The last delivered record. The reader has seen only control batches since. */
   #lastDelivered: LogMark | undefined;
-  /** The start of the broker that sent the latest answer. */
+  /** The broker's start id from the latest fetch response. */
   #startId = 0;
 
   constructor(topicId: number, partition: number) {
@@ -18,7 +18,7 @@ export class ReaderMarks {
     this.#partition = partition;
   }
 
-  /** An answer begins. Returns false if it must be ignored, because `confirm` is needed first. */
+  /** Called at the start of a fetch response. Returns false if the reader must discard it and call `confirm` first. */
   accepts(startId: number): boolean {
     this.#startId = startId;
     return this.last === undefined || this.last.startId === startId;
@@ -29,7 +29,7 @@ export class ReaderMarks {
     if (this.#lastDelivered === undefined || !isControl(header)) this.#lastDelivered = this.last;
   }
 
-  /** The reader is at the end of the log. It needs a mark even if it has begun there. */
+  /** Called at the end of the log. Sets an initial mark if the reader started at the end and has read nothing yet. */
   atEnd(end: number, appendMs: number): void {
     this.last ??= this.#before(end, appendMs);
     this.#lastDelivered ??= this.last;
@@ -40,7 +40,7 @@ export class ReaderMarks {
     return confirmMarks(broker, this.last === undefined ? [] : [this.last]);
   }
 
-  /** Resolves with the end of the delivered records, if the log still has all of them. */
+  /** Resolves with the offset after the last delivered record, or undefined if that record is not in the log. */
   async intactEnd(broker: Caller): Promise<number | undefined> {
     const mark = this.#lastDelivered;
     return mark !== undefined && (await confirmMarks(broker, [mark])) ? mark.offset + 1 : undefined;

@@ -3,9 +3,9 @@ import type { Stored } from './shard-log.js';
 
 const rangesMax = 64;
 
-/** The runs that this client has submitted to one shard, during one start of the broker. */
+/** The runs that this client submitted to one shard between two broker restarts. */
 export interface RunRange {
-  /** The id of the topic taskd.jobs in their data folder. */
+  /** The id of the `taskd.jobs` topic in the data folder that holds these runs. */
   readonly jobsTopicId: number;
   readonly startId: number | undefined;
   from: number;
@@ -15,14 +15,15 @@ export interface RunRange {
 }
 
 /**
- * Remembers from which data of the broker runs are. In another folder or an older copy, the same id belongs to another
- * run. The runs that this client submits have ascending numbers in each shard, so the first and the last one are enough.
+ * Tracks which of the broker's data folders each submitted run was stored in. In a different folder, or in a restored
+ * older copy, the same id can refer to a different run. Run numbers increase within a shard, so only the first and last
+ * number of each range are stored.
  */
 export class RunFolders {
-  /** By shard, newest first. */
+  /** Indexed by shard. Each shard's ranges are ordered newest first. */
   readonly #ranges: (RunRange[] | undefined)[] = [];
 
-  /** A run was submitted. */
+  /** Records a submitted run. */
   add({ shard, jobsTopicId, mark }: App, { offset: run, appendTimestampMs }: Stored): void {
     const ranges = (this.#ranges[shard] ??= []);
     const newest = ranges[0];

@@ -87,7 +87,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
         const stored = await this.#log.send(known, taskd.RecordType.RUN_SUBMIT, encoded(record, known));
         return this.#submitted(known, stored);
       } catch (error) {
-        // In both cases the broker has another data folder than before, and has stored nothing.
+        // Both codes mean that the broker's data folder was replaced and nothing was stored. Look the app up again and
+        // retry. Rethrow any other error.
         if (!isTaskdError(error, ErrorCode.NOT_FOUND) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
         this.#schedulers.forget(appName);
       }
@@ -104,10 +105,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * A run with its arguments and result. Rejects with NOT_FOUND if there is no such run, or if it ended too long ago, and
-   * with DATA_REPLACED if this client has submitted the run and the broker has another data folder now, or an older
-   * copy in which the id belongs to another run. If the run comes from the history, it has only the first 8 KiB of its
-   * arguments and of its result.
+   * Returns a run with its arguments and result. For a run loaded from the history, both are truncated to 8 KiB.
+   *
+   * Rejects with NOT_FOUND if the run doesn't exist or ended too long ago. For runs submitted by this client, rejects
+   * with DATA_REPLACED if the broker now uses a different data folder, or if it was restored from an older copy and has
+   * reused the id.
    */
   async get(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
@@ -126,7 +128,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     return found;
   }
 
-  /** Resolves with true if the log has lost the last run of the range, because an older copy was put back. */
+  /** Resolves with true if the range's last run is missing from the log because an older copy was restored. */
   async #isReplaced(shard: number, { jobsTopicId, to, toMs }: RunRange): Promise<boolean> {
     const marks = [{ topicId: jobsTopicId, partition: shard, offset: to, appendMs: toMs }];
     return (await this.#schedulers.ask(shard, checkShardMarks, { marks })).replaced;
@@ -137,7 +139,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     return historyRuns(this.#brokers, filter);
   }
 
-  /** As `history`, but a single page, for programs that keep their position themselves. */
+  /** Like `history`, but returns a single page, for callers that handle pagination themselves. */
   historyPage(options: HistoryPageOptions = {}): Promise<HistoryPage> {
     return historyPage(this.#brokers, options);
   }
@@ -178,7 +180,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const { atLeast, jobsTopicId } = await this.#schedulers.current(async () => {
       const { app: appName, state } = await this.get(id);
       if (finalStates.has(state)) {
-        const message = `run ${id} is ${state} already: only a run that isn't over can be cancelled`;
+        const message = `run ${id} is ${state} already: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
       }
       const app = await this.#schedulers.app(appName, false);
@@ -190,10 +192,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. Rejects with DEADLINE after
-   * `timeoutMs`; by default it waits without a limit, also while the broker has another data folder. For an id that does
-   * not come from `submit`, name the processor to get a typed value: `result<'greet'>(id)`. Rejects with
-   * DATA_REPLACED if an older copy of the folder has given the id to another run.
+   * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. To get a typed value for an id that did
+   * not come from `submit`, pass the processor name as a type argument: `result<'greet'>(id)`.
+   *
+   * Rejects with DEADLINE after `timeoutMs` (default: no timeout). Keeps waiting while the broker runs on a different
+   * data folder, but rejects with DATA_REPLACED if the broker was restored from an older copy and has reused the id.
    */
   async result<P extends ProcessorName<T> = never>(
     id: RunId<P>,
@@ -221,7 +224,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
           return { ...view, value: resultValue(view.result) } as SucceededRun<ValueOf<T, P>> | UnsuccessfulRun;
         }
       } catch (error) {
-        // Continue if the long poll has timed out, or if the scheduler or the run's data folder is temporarily away.
+        // Retry if the long poll timed out, or if the scheduler or the run's data folder is temporarily unavailable.
         if (!mayRepeat(error) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
         if (error.code !== ErrorCode.DEADLINE) await this.#pause(Math.min(leftMs, callDeadlineMs / 30));
       }
@@ -230,14 +233,14 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * The lines that the run's processor has logged, oldest first. With `follow`, also those that it will log until the run
-   * has ended. Throws NOT_FOUND if there is no such run, or if it ended too long ago.
+   * Yields the lines logged by the run's processor, oldest first. With `follow`, keeps yielding new lines until the run
+   * ends. Throws NOT_FOUND if the run doesn't exist or ended too long ago.
    */
   logs(id: string, options: RunLogOptions = {}): AsyncIterable<RunLogLine> {
     return logLines(this.#schedulers, this.#clock, id, options);
   }
 
-  /** As `logs`, but a single page, for programs that keep their position themselves. */
+  /** Like `logs`, but returns a single page, for callers that handle pagination themselves. */
   logPage(id: string, options: RunLogPageOptions = {}): Promise<RunLogPage> {
     return logPage(this.#schedulers, this.#clock, id, options);
   }
@@ -247,14 +250,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 }
 
-/** True if the run was created after the range that has its id. Then its id was reused, or the broker's clock was set back. */
+/**
+ * True if the run was created later than the last run in `range`. This means that either its id was reused or the
+ * broker's clock was set back.
+ */
 function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
   return range?.startId !== undefined && createdMs > range.toMs;
 }
 
 const fields = new FieldWriter();
 
-/** Encodes a RunSubmit. The generated codec needs several times as long. */
+/** Encodes a RunSubmit by hand, because the generated codec is several times slower. */
 function encoded(record: taskd.RunSubmit.$Properties, { appId }: App): Uint8Array {
   const processor = record.processor ?? '';
   const traceparent = record.traceparent ?? '';

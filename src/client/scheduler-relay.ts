@@ -2,8 +2,8 @@
  * Lets a producer store its batches through the schedulers instead of the broker. Clients with a token need this,
  * because only a scheduler can check whether the token permits access to the apps in a batch.
  *
- * The schedulers forward the batches unchanged, with the producer's sequences. So a repeated batch is stored once, even
- * if two schedulers received it.
+ * The schedulers forward the batches unchanged, including the producer's sequence numbers, so a retried batch is stored
+ * only once even if two schedulers received it.
  */
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../rpc/caller.js';
 import type { Address } from '../runtime/net.js';
@@ -13,7 +13,7 @@ import type { SchedulerNetwork } from './schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from './topic-directory.js';
 
 const retryMs = 200;
-/** Schedulers find the leaders of this topic themselves. */
+/** Placeholder metadata. It lists no leaders, because the schedulers look them up themselves. */
 const jobsTopic: TopicMetadata = {
   topicId: 0,
   name: 'taskd.jobs',
@@ -23,7 +23,7 @@ const jobsTopic: TopicMetadata = {
   leaders: [],
 };
 
-/** A producer with this directory and caller source stores its batches through a scheduler. */
+/** Acts as a producer's `LeaderDirectory` and `CallerSource`, and routes its batches through a scheduler. */
 export class SchedulerRelay implements LeaderDirectory, CallerSource {
   readonly #network: SchedulerNetwork;
   readonly #topics: TopicDirectory;
@@ -47,7 +47,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   forget(): void {}
 
-  /** The scheduler could not store a batch, so look for another one. */
+  /** Called when the current scheduler failed to store a batch. Looks up a scheduler again. */
   stale(): void {
     this.#scheduler = undefined;
     void this.#findScheduler();
@@ -77,7 +77,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   }
 }
 
-/** Turns calls of `broker.produce` and `broker.checkMarks` into calls of the same methods of a scheduler. */
+/** Translates `broker.produce` and `broker.checkMarks` calls into the equivalent scheduler calls. */
 class RelayCaller implements Caller {
   readonly #caller: Caller;
 

@@ -13,13 +13,13 @@ export interface App {
   readonly name: string;
   readonly appId: number;
   readonly shard: number;
-  /** Identifies the broker's data folder, because each folder has other topic ids. */
+  /** Also identifies the broker's data folder, because topic ids differ between folders. */
   readonly jobsTopicId: number;
-  /** The record that created the app. Undefined: a scheduler of the first release. */
+  /** Marks the record that created the app. Undefined if the scheduler runs taskd's first release. */
   readonly mark: LogMark | undefined;
   /**
-   * Version of the shard's replay rules when the app was looked up. It never decreases. 0: a scheduler of the first
-   * release.
+   * Version of the shard's replay rules when the app was looked up, or 0 if the scheduler runs taskd's first release. A
+   * shard's version never decreases.
    */
   readonly rules: number;
 }
@@ -35,7 +35,7 @@ export interface SchedulerNetwork {
 }
 
 export const callDeadlineMs = 10_000;
-/** A request without an answer is repeated after this time. */
+/** Default timeout of one attempt. When it expires, the request is retried. */
 const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
@@ -45,7 +45,7 @@ const anyShard = -1;
 
 /**
  * Sends requests to the scheduler that owns a shard. It follows NOT_OWNER hints, tries other schedulers when one is
- * unavailable, and repeats the request until the deadline. All requests are idempotent.
+ * unavailable, and retries until the deadline. All requests are idempotent.
  */
 export class Schedulers {
   readonly #network: SchedulerNetwork;
@@ -67,12 +67,12 @@ export class Schedulers {
     return this.#apps.get(name);
   }
 
-  /** Looks the app up again before its next use. */
+  /** Evicts the app from the cache, so that its next use looks it up again. */
   forget(name: string): void {
     this.#apps.delete(name);
   }
 
-  /** Calls `use` with the app's location, as `current` does. `create` and `verb` are as for `app`. */
+  /** Calls `use` with the app's location, retrying like `current`. See `app` for `create` and `verb`. */
   using<T>(name: string, create: boolean, verb: Verb | undefined, use: (app: App) => Promise<T>): Promise<T> {
     return this.current(() => {
       const known = this.#apps.get(name);
@@ -81,9 +81,9 @@ export class Schedulers {
   }
 
   /**
-   * Calls `use`. If it rejects with DATA_REPLACED, the broker has another data folder than when an app was looked up. Then
-   * forgets all apps and calls `use` again. So once `use` has stored something that must not be stored twice, it must not
-   * reject with this error.
+   * Calls `use`. If it rejects with DATA_REPLACED, clears the app cache and retries for up to `callDeadlineMs`. That
+   * error means that the broker's data folder was replaced after an app was looked up. Because of the retry, `use` must
+   * not reject with DATA_REPLACED after a non-idempotent write.
    */
   async current<T>(use: () => Promise<T>): Promise<T> {
     let endMs: number | undefined;
@@ -96,7 +96,7 @@ export class Schedulers {
         endMs ??= clock.monotonicMs() + callDeadlineMs;
         if (clock.monotonicMs() >= endMs) throw error;
         this.#apps.clear();
-        // The schedulers may not have noticed the other folder yet.
+        // Give the schedulers time to notice that the folder was replaced.
         await new Promise<void>((resolve) => clock.timer(replacedPauseMs, resolve));
       }
     }
@@ -104,8 +104,8 @@ export class Schedulers {
 
   /**
    * Returns the app's location, from the cache if possible. A missing app is created if `create` is true; otherwise the
-   * call rejects with NOT_FOUND. `verb` is the kind of right that the caller needs for its next request. Without it, the
-   * caller needs to see the app.
+   * call rejects with NOT_FOUND. `verb` is the permission that the caller needs for its next request. If `verb` is
+   * omitted, permission to view the app is enough.
    */
   async app(name: string, create: boolean, verb?: Verb): Promise<App> {
     checkName(name, 'the app');
@@ -113,21 +113,18 @@ export class Schedulers {
   }
 
   /**
-   * Rejects with NOT_READY if the replay rules of the app's shard are older than `rules`. A scheduler with older rules
-   * would misinterpret the record. `what` names the feature in the message.
+   * Rejects with NOT_READY if the replay rules of the app's shard are older than `rules`, because the scheduler would
+   * misinterpret the caller's record. `what` is the feature name to use in the error message.
    */
   async requireRules(app: App, rules: number, what: string): Promise<void> {
     if (app.rules >= rules || (await this.locate(app.name, false)).app.rules >= rules) return;
     throw new TaskdError(
       ErrorCode.NOT_READY,
-      `${what} needs newer schedulers, but one of an older release is still running: update it first`,
+      `${what} needs newer schedulers, but a scheduler from an older release is still running: update it first`,
     );
   }
 
-  /**
-   * As `app`, but without the cache. Also returns the address of the scheduler that owns the shard, if there is one at
-   * present.
-   */
+  /** Like `app`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
   async locate(
     name: string,
     create: boolean,
@@ -152,7 +149,7 @@ export class Schedulers {
     return { app, owner };
   }
 
-  /** Call this if a scheduler doesn't answer. Until it does, all others are asked first. */
+  /** Marks a scheduler as unresponsive. Until it answers again, all other schedulers are tried first. */
   avoid(scheduler: Address): void {
     const address = formatAddress(scheduler);
     for (const [shard, owner] of this.#owners) if (formatAddress(owner) === address) this.#owners.delete(shard);
@@ -160,9 +157,9 @@ export class Schedulers {
   }
 
   /**
-   * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Repeats it if there is no
-   * answer within `tryMs`, because the scheduler may be paused and have lost the shard. At the deadline it rejects with
-   * the last error.
+   * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Retries if there is no answer
+   * within `tryMs`, because the scheduler may have stalled and lost the shard. Rejects with the last error once the
+   * deadline has passed.
    */
   async ask<Q, A, QIn, AIn>(
     shard: number | undefined,
@@ -186,7 +183,7 @@ export class Schedulers {
       }
       for (const address of candidates) {
         let next: Address | undefined = address;
-        // Follow NOT_OWNER hints, but not endlessly: they may form a circle.
+        // Follow NOT_OWNER hints, with a hop limit in case they form a cycle.
         for (let hops = 0; next !== undefined && hops < 3; hops++) {
           const leftMs = endMs - clock.monotonicMs();
           if (leftMs <= 0) throw problem ?? noneAnswered(deadlineMs);
@@ -230,7 +227,7 @@ export class Schedulers {
   }
 }
 
-/** The fields with which a request names an app. */
+/** Returns the fields that identify an app in a request. */
 export function appFields({
   shard,
   appId,

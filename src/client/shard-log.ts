@@ -10,7 +10,7 @@ export interface Stored {
   readonly appendTimestampMs: number;
 }
 
-/** The part of a producer that clients of jobs use. A record is on disk when `send` resolves. */
+/** The subset of `Producer` that the job client needs. A record is on disk when `send` resolves. */
 export interface RecordSender {
   send(
     topicId: number,
@@ -30,7 +30,7 @@ export class ShardLog {
     this.#sender = sender;
   }
 
-  /** As `append`, but rejects with NOT_FOUND. Faster, because it creates no promise of its own. */
+  /** Like `append`, but doesn't convert NOT_FOUND to DATA_REPLACED. Faster, because it avoids an extra promise. */
   send({ jobsTopicId, shard, mark }: App, type: number, value: Uint8Array): Promise<Stored> {
     return this.#sender.send(jobsTopicId, shard, { type, value }, BatchClass.CLIENT, undefined, mark);
   }

@@ -3,12 +3,12 @@ import { canCancel, isDead, type Job, type Run } from './model.js';
 import { attempt, notify } from './notices.js';
 import { type TextKey, text } from './texts.js';
 
-/** Something that can be done with one row of a list, or with several. */
+/** An operation on one or more rows of a list. */
 export interface Action<T> {
   readonly name: TextKey;
   applies(row: T): boolean;
   perform(row: T): Promise<unknown>;
-  /** A question to be answered first. `what` names the rows. */
+  /** Confirmation prompt shown before the action. Its `{0}` is replaced by the row's name or the number of rows. */
   readonly question?: TextKey;
 }
 
@@ -26,7 +26,7 @@ export const resumeJob: Action<Job> = {
   perform: (job) => send('PATCH', jobPath(job), { paused: false }),
 };
 
-/** Runs a job with its own arguments. */
+/** Runs a job with its stored arguments. */
 export const runJob: Action<Job> = {
   name: 'runNow',
   applies: () => true,
@@ -52,10 +52,10 @@ export const replayRun: Action<Run> = {
   perform: ({ id }) => send<{ id: string }>('POST', pathOf(['runs', id, 'replay'])),
 };
 
-/** Requests that are sent at the same time. Browsers open at most six connections to a server. */
+/** Maximum number of concurrent requests. Stays below the browser's limit of six connections per server. */
 const parallelMax = 4;
 
-/** Performs an action with all rows to which it applies, and shows what came of it. False if the user said no. */
+/** Performs an action on every applicable row and shows the outcome. Resolves with false if the user declines. */
 export async function performAll<T>(
   action: Action<T>,
   rows: readonly T[],

@@ -92,7 +92,7 @@ export function Alarms(): VNode {
   );
 }
 
-/** The newest alarms, for the overview. Empty if there are none, or if the token may not see them. */
+/** The newest alarms, for the overview. Hidden if there are no alarms or the token lacks permission to view them. */
 export function NewestAlarms(): VNode | null {
   const { value, reload } = useAlarms();
   if (value === undefined) return null;
@@ -155,7 +155,7 @@ function AlarmRows({ alarms, actions, onChanged }: AlarmRowsProps): VNode {
 
 const nameOf = ({ kind, app, job, processor, run }: Alarm): string => [kind, app, job, processor, run].join(' ');
 
-/** The page that explains an alarm. */
+/** Returns a link to the run, job or queue that caused the alarm. */
 function causeLink({ kind, app, job, run }: Alarm): string {
   if (run !== null) return linkTo(['runs', run]);
   if (job !== null) return linkTo(['apps', app, 'jobs', job]);

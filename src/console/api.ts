@@ -1,10 +1,10 @@
 import { jsonText, parseJson } from './json.js';
 
 const tokenKey = 'taskd-token';
-/** The server answers a request that waits for nothing within seconds. */
+/** Request timeout. Except for long polls, the server normally answers within seconds. */
 const timeoutMs = 30_000;
 
-/** A request that was refused, or that got no answer. The message says what to do. */
+/** Thrown when a request is refused or gets no answer. The message tells the user what to do. */
 export class ApiError extends Error {
   /** The HTTP status; 0 if there was no answer. */
   readonly status: number;
@@ -20,7 +20,7 @@ export class ApiError extends Error {
   }
 }
 
-/** Called when the server demands a token, or refuses the present one. */
+/** Called when the server requires a token or rejects the current token. */
 let onSignIn: (reason: string) => void = () => {};
 
 export function whenSignInNeeded(listener: (reason: string) => void): void {
@@ -29,10 +29,12 @@ export function whenSignInNeeded(listener: (reason: string) => void): void {
 
 export const hasToken = (): boolean => sessionStorage.getItem(tokenKey) !== null;
 
-/** Accepts a token, or any text with a connection string `taskd://TOKEN@host:port`. */
+/**
+ * Stores the token. `given` is a bare token, or any text containing a connection string (`taskd://TOKEN@host:port`).
+ */
 export function signIn(given: string): void {
   const [, token = given] = /taskd:\/\/([^@]+)@/.exec(given) ?? [];
-  // A header can't contain other characters, and no token does.
+  // Keep only visible ASCII. Other characters never occur in tokens and could make the HTTP header invalid.
   sessionStorage.setItem(tokenKey, token.replace(/[^!-~]/g, ''));
 }
 
@@ -40,7 +42,7 @@ export function signOut(): void {
   sessionStorage.removeItem(tokenKey);
 }
 
-/** `/apps/a%20b/jobs` from `['apps', 'a b', 'jobs']`, with the query's defined values. */
+/** Builds a URL path, such as `/apps/a%20b/jobs` from `['apps', 'a b', 'jobs']`. Empty query values are omitted. */
 export function pathOf(parts: readonly string[], query: Readonly<Record<string, string | undefined>> = {}): string {
   const defined = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
   const search = defined.length === 0 ? '' : `?${new URLSearchParams(defined)}`;
@@ -51,7 +53,7 @@ export function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   return request('GET', path, undefined, signal);
 }
 
-/** Sends a change. Without `body`, an empty object is sent. */
+/** Sends a write request. `body` defaults to an empty object. */
 export function send<T>(method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown): Promise<T> {
   return request(method, path, body ?? {});
 }
@@ -70,7 +72,7 @@ async function request<T>(method: string, path: string, body?: unknown, signal?:
     signal: signal === undefined ? limit : AbortSignal.any([signal, limit]),
   }).catch((error: unknown) => {
     if (signal?.aborted) throw error;
-    throw new ApiError(0, limit.aborted ? `no answer within ${timeoutMs / 1_000} s` : 'taskd can not be reached');
+    throw new ApiError(0, limit.aborted ? `no answer within ${timeoutMs / 1_000} s` : 'taskd cannot be reached');
   });
   const text = await response.text();
   if (response.ok) return (text === '' ? undefined : parseJson(text)) as T;
@@ -79,7 +81,7 @@ async function request<T>(method: string, path: string, body?: unknown, signal?:
   throw new ApiError(response.status, message);
 }
 
-/** The message of `{ "error": { "message" } }`, or the text itself. */
+/** Extracts `error.message` from a JSON response body, falling back to the raw text. */
 function messageOf(text: string): string | undefined {
   try {
     return (parseJson(text) as { error: { message: string } }).error.message;

@@ -11,7 +11,7 @@ import { linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';
 
 const refreshMs = 5_000;
-/** Each app needs a request of its own, so only this many are shown. The filter finds the others. */
+/** Maximum number of apps shown, because each app costs one request. Users can filter to find the remaining apps. */
 const shownMax = 30;
 
 interface Row {
@@ -82,7 +82,7 @@ export function AllWorkers(): VNode {
   );
 }
 
-/** Sums over the apps that are shown. */
+/** Worker and run totals for the displayed apps. */
 function Totals({ of: { rows, found } }: { of: FoundApps }): VNode {
   const tile = (title: TextKey, of: (stats: AppStats) => number): VNode => {
     const sum = rows.reduce((sum, { stats }) => sum + of(stats), 0);
@@ -163,7 +163,7 @@ export function Overview(): VNode {
 
 const waiting = ({ scheduled, ready, retryWait }: AppStats): number => scheduled + ready + retryWait;
 
-/** A number that leads to what it counts. */
+/** A count that links to the list of the counted runs or workers. */
 function Count({ app, page = 'runs', state, is }: { app: string; page?: string; state?: string; is: number }): VNode {
   if (is === 0) return <span class="quiet">0</span>;
   return (

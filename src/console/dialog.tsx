@@ -7,7 +7,7 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** A modal window. The browser keeps the focus inside, and closes it with Escape. */
+/** A modal dialog. The browser traps the focus and closes the dialog when the user presses Escape. */
 export function Dialog({ title, onClose, children }: DialogProps): VNode {
   const element = useRef<HTMLDialogElement>(null);
   useEffect(() => element.current?.showModal(), []);

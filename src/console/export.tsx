@@ -7,8 +7,9 @@ import { type TextKey, text } from './texts.js';
 type Cell = string | number | null;
 
 /**
- * Places where a spreadsheet could see a formula. With another separator than the comma, it ignores the quotes, and
- * begins a cell after each semicolon, tab or line break.
+ * Matches the positions where a spreadsheet could see the start of a formula, so that `csvCell` can escape them. A
+ * spreadsheet whose separator is not the comma ignores our quotes and may start a new cell after any semicolon, tab or
+ * line break.
  */
 const formulas = /(^|[;\t\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 
@@ -27,7 +28,7 @@ function save(file: string, content: string): void {
   link.href = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
   link.download = file;
   link.click();
-  // The browser reads the content after the click.
+  // Delay revoking the URL, because the browser reads the blob asynchronously.
   setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
 }
 
@@ -37,7 +38,7 @@ interface ExportProps {
   readonly load: (signal: AbortSignal) => Promise<string>;
 }
 
-/** Loads a text and saves it as a file. Stops loading if the user leaves the page. */
+/** A button that saves the result of `load` as a file. Aborts loading if the user leaves the page. */
 export function ExportButton({ title, file, load }: ExportProps): VNode {
   const [loading, setLoading] = useState<AbortController>();
   useEffect(() => () => loading?.abort(), [loading]);

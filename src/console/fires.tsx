@@ -4,10 +4,10 @@ import { get, pathOf } from './api.js';
 import { text } from './texts.js';
 import { Ago, wallTime } from './times.js';
 
-/** Time without typing before the server is asked. */
+/** Debounce delay between the last keystroke and the request to the server. */
 const quietMs = 250;
 
-/** Shows when a cron expression fires next, in its time zone, or why it is refused. */
+/** Shows a cron expression's next fire times in `zone`, or the error if the server rejects the expression. */
 export function Fires({ cron, zone, dialect }: { cron: string; zone: string; dialect: string }): VNode {
   const [answer, setAnswer] = useState<{ fires?: readonly string[]; zone?: string; problem?: string }>({});
   useEffect(() => {

@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';
 
-/** The name of a page below a list, with a link to the list. */
+/** The heading of a detail page, with a link back to its parent list. */
 export function Heading({ list, name }: { list: TextKey; name: string }): VNode {
   return (
     <>

@@ -7,8 +7,8 @@ export type HistoryQuery = Readonly<Record<string, string | undefined>>;
 const pageMax = 1_000;
 
 /**
- * Finds up to `count` ended runs. A request searches for a limited time, so its page may be short or empty although
- * more runs follow. `onFound` gets the runs found so far, before each further request.
+ * Finds up to `count` ended runs. The server limits the search time per request, so a page may be short or empty even
+ * when more runs follow. Before each follow-up request, `onFound` is called with the runs found so far.
  */
 export async function searchHistory(
   query: HistoryQuery,

@@ -26,7 +26,7 @@ const periodsMs = new Map<TextKey, number>([
 
 export const recentFailuresLink: string = linkTo(['history'], { state: 'failed', period: 'lastDay' });
 
-/** Converts the filters in the page's address for the API. `since` and `until` are in the browser's time zone. */
+/** Converts the URL's filters to API parameters. In the URL, `since` and `until` are in the browser's time zone. */
 function queryOf({ query }: Place): HistoryQuery {
   const { app, job, worker, text, state, period, since, until } = query;
   const periodMs = periodsMs.get(period as TextKey);

@@ -11,7 +11,7 @@ import { go, linkTo } from './router.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, parseDuration } from './times.js';
 
-/** What the user has typed. An empty text means the default. */
+/** The form's raw input. An empty string selects the default. */
 interface Fields {
   readonly app: string;
   readonly name: string;
@@ -75,7 +75,7 @@ function settingsOf(fields: Fields, before: Fields): Record<string, unknown> {
   return Object.assign({}, ...changed.map((name) => all[name]!()));
 }
 
-/** Loads a job once, so that the form keeps what the user types. */
+/** The form for editing a job. Loads the job only once, so that a refresh can't overwrite the user's input. */
 export function EditJob({ app, name }: { app: string; name: string }): VNode {
   const path = pathOf(['apps', app, 'jobs', name]);
   const loaded = useLoaded(
@@ -97,7 +97,7 @@ export function JobForm({ app, job }: { app: string; job?: Job }): VNode {
     const path = pathOf(['apps', fields.app, 'jobs', fields.name]);
     const saved = await attempt(() => {
       const settings = settingsOf(fields, before);
-      // The versions let the server refuse to overwrite what someone else has saved in the meantime.
+      // `expectedVersion` makes the server reject the write if someone else has saved the job in the meantime.
       if (job !== undefined) return send<Job>('PATCH', path, { ...settings, expectedVersion: job.version });
       return send<Job>('PUT', path, { ...settings, paused: isPaused, expectedVersion: 0 }).catch((error: unknown) => {
         throw error instanceof ApiError && error.status === 409 ? new Error(text('exists', fields.name)) : error;

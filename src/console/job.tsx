@@ -32,7 +32,7 @@ export function JobPage({ app, name, place }: { app: string; name: string; place
   );
 }
 
-/** Opens the latest run of a job. Prefers one that has started, because only that has a log. */
+/** Opens a job's latest run. Prefers runs that have started, because a run has no log before it starts. */
 export function LatestRun({ app, job }: { app: string; job: string }): VNode {
   const open = async (signal: AbortSignal): Promise<boolean> => {
     const { runs } = await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '10' }), signal);

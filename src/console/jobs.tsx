@@ -18,7 +18,7 @@ interface JobPage {
   readonly next: string | null;
 }
 
-/** Loads the jobs whose names begin with `prefix`. Jobs are sorted by name, so they follow each other. */
+/** Loads the jobs whose names begin with `prefix`. Jobs are sorted by name, so the matches are contiguous. */
 async function loadJobs(app: string, prefix: string, from: string | undefined, signal: AbortSignal): Promise<JobPage> {
   const path = pathOf(['apps', app, 'jobs'], { after: from ?? prefix, limit: rowsMax });
   const [page, same] = await Promise.all([

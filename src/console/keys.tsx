@@ -22,7 +22,7 @@ function moveBy(step: 1 | -1): void {
   rows[now === -1 ? 0 : now + step]?.focus();
 }
 
-/** Performs the action of a key. False if the key has none. */
+/** Runs the shortcut bound to `key`. Returns false if the key is unbound. */
 function press(key: string): boolean {
   if (key === 'j') moveBy(1);
   else if (key === 'k') moveBy(-1);
@@ -33,14 +33,14 @@ function press(key: string): boolean {
   return true;
 }
 
-/** Lets the user work with the keyboard alone, and lists the keys. */
+/** Installs the keyboard shortcuts and renders the help dialog that lists them. */
 export function Keys(): VNode {
   const [isOpen, setOpen] = useState(false);
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector('dialog[open]')) return;
       if (event.key === 'Escape' && event.target instanceof HTMLInputElement && event.target.type === 'search') {
-        // By default, the browser would empty the field.
+        // Stop the browser from clearing the field on Escape.
         event.preventDefault();
         event.target.blur();
       }

@@ -18,13 +18,13 @@ interface ListProps<T> {
   readonly columns: readonly Column<T>[];
   /** Shown if there are no rows. */
   readonly empty: TextKey;
-  /** Actions for all selected rows. Without any, rows can't be selected. */
+  /** Bulk actions for the selected rows. Row selection is disabled if there are no actions. */
   readonly actions?: readonly Action<T>[];
   readonly buttons?: (row: T) => ComponentChildren;
   readonly onChanged?: () => void;
 }
 
-/** A table. Rows can be selected, to do the same with all of them. On narrow screens each row is a card. */
+/** A table whose rows can be selected for bulk actions. On narrow screens, each row is shown as a card. */
 export function List<T>({ rows, nameOf, columns, empty, actions = [], buttons, onChanged }: ListProps<T>): VNode {
   const [names, setNames] = useState<ReadonlySet<string>>(new Set());
   if (rows.length === 0) return <p class="empty">{text(empty)}</p>;
@@ -110,7 +110,7 @@ export function List<T>({ rows, nameOf, columns, empty, actions = [], buttons, o
   );
 }
 
-/** Shows the latest answer, and a line above it if it couldn't be loaded again. */
+/** Shows the most recently loaded value, with an error message above it if the last request failed. */
 export function Answer<T>({ of, show }: { of: Loaded<T>; show: (value: T) => ComponentChildren }): VNode {
   const isFinal = of.error instanceof ApiError && of.error.isFinal;
   return (
@@ -121,7 +121,7 @@ export function Answer<T>({ of, show }: { of: Loaded<T>; show: (value: T) => Com
   );
 }
 
-/** Links to the first and the next page. The browser's Back leads to the previous one. */
+/** Links to the first and the next page. For the previous page, users press the browser's Back button. */
 export function Pages({ place, next }: { place: Place; next: string | null }): VNode | null {
   const { parts, query } = place;
   if (next === null && !query['from']) return null;

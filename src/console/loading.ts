@@ -2,17 +2,17 @@ import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from './api.js';
 
 export interface Loaded<T> {
-  /** The latest answer. It stays while the next one is loaded, or can't be loaded. */
+  /** The most recently loaded value. It is kept while a reload is in flight and after a reload fails. */
   readonly value: T | undefined;
   /** Why the latest request failed. */
   readonly error: Error | undefined;
-  /** Loads again now. */
+  /** Reloads immediately. */
   reload(): void;
 }
 
 /**
- * Loads now, when `key` changes, and `everyMs` after each answer. Loads nothing while the tab is hidden, and nothing
- * more after an answer for which `isLast` is true, or after a refusal that would be repeated.
+ * Polls `load`. Calls it on mount, whenever `key` changes, and `everyMs` after each response. Polling pauses while the
+ * tab is hidden. It stops when `isLast` returns true or after a non-retriable error.
  */
 export function useLoaded<T>(
   key: string,
@@ -25,7 +25,8 @@ export function useLoaded<T>(
   const latest = useRef({ load, isLast });
   latest.current = { load, isLast };
 
-  // `key` stands for everything that `load` uses. `reload` changes `round`.
+  // `load` is not a dependency, so `key` must change whenever the inputs of `load` do. `reload` reruns the effect by
+  // incrementing `round`.
   useEffect(() => {
     const controller = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;

@@ -22,7 +22,7 @@ import { TopicPage, Topics } from './topics.js';
 function Console(): VNode {
   const place = usePlace();
   const [, setLanguages] = useState(0);
-  /** Why the user must sign in; undefined if no token is needed, or the present one is good. */
+  /** Why the user must sign in. Undefined if no token is needed or the current token is valid. */
   const [reason, setReason] = useState<string>();
   useEffect(() => whenSignInNeeded(setReason), []);
   const [first = 'overview'] = place.parts;
@@ -76,7 +76,7 @@ function Console(): VNode {
   );
 }
 
-/** The tabs of each section. The first one gives the section its name. */
+/** The tabs of each section. A section is named after its first tab. */
 const sections = [
   ['overview'],
   ['history'],

@@ -1,4 +1,4 @@
-/** The answers of the HTTP API. The fields are described in its OpenAPI description. */
+/** Response types of the HTTP API. The fields are documented in the OpenAPI description. */
 
 export const waitingStates = ['SCHEDULED', 'READY', 'RETRY_WAIT'] as const;
 export const activeStates = ['RUNNING', 'CANCELLING'] as const;
@@ -27,7 +27,7 @@ export interface Run {
   readonly error: string | null;
   readonly waitsFor: string | null;
   readonly replayOf: string | null;
-  /** The full sizes, if the history has only the beginning. */
+  /** Original sizes of the arguments and the result. Set only if the history has truncated them. */
   readonly argumentsBytes?: number;
   readonly resultBytes?: number;
 }

@@ -24,7 +24,7 @@ interface NameServerList {
   readonly differences: readonly { readonly owner: string; readonly what: string; readonly values: object }[];
 }
 
-/** The state of each name server. Missing answers and differences between them are shown above the list. */
+/** Lists the state of each name server. Failed requests and disagreements between servers appear above the list. */
 export function NameServers(): VNode {
   const loaded = useLoaded('', refreshMs, (signal) => get<NameServerList>('/name-servers', signal));
   return (

@@ -10,12 +10,12 @@ interface Notice {
 const shownMs = 6_000;
 let show: (notice: Notice | undefined) => void = () => {};
 
-/** Shows a message at the edge of the page. An error stays until it is closed. */
+/** Shows a message at the edge of the page. Errors stay visible until the user dismisses them. */
 export function notify(message: string, isError = false): void {
   show({ message, isError });
 }
 
-/** Carries out an action of the user, and shows why it failed. Resolves with undefined if it did. */
+/** Runs a user action. If it fails, shows the error and resolves with undefined. */
 export async function attempt<T>(action: () => Promise<T>): Promise<T | undefined> {
   try {
     return await action();

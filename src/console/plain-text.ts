@@ -1,14 +1,14 @@
-/** Colors and other escape sequences of terminals. */
+/** ANSI escape sequences, such as color codes. */
 const escapes = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
-/** Control characters except tabs and line breaks, and characters that change the direction of text. */
+/** Text-direction characters, and all control characters other than tab and newline. */
 const controls = /(?![\t\n])[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;
 
-/** Returns a user's text without anything that a terminal would execute. */
+/** Sanitizes user-supplied text by removing escape sequences and replacing control characters with U+FFFD. */
 export function plainText(given: string): string {
   return given.replaceAll('\r\n', '\n').replace(escapes, '').replace(controls, '\ufffd');
 }
 
-/** The message of an error without its stack, short enough for a list. */
+/** Returns an error's first line (the message without the stack trace), truncated to fit in a list. */
 export function firstLine(given: string): string {
   return plainText(given.slice(0, 300)).split('\n', 1)[0]!;
 }

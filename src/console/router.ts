@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { pathOf } from './api.js';
 
-/** The page that the address names: `#/apps/mail/runs?state=DEAD` has the parts `apps`, `mail` and `runs`. */
+/** A parsed URL fragment. For `#/apps/mail/runs?state=DEAD`, `parts` is `['apps', 'mail', 'runs']`. */
 export interface Place {
   readonly parts: readonly string[];
   readonly query: Readonly<Record<string, string>>;
@@ -31,7 +31,7 @@ export function linkTo(parts: readonly string[], query?: Readonly<Record<string,
   return `#${pathOf(parts, query)}`;
 }
 
-/** Like `go`, but the browser's Back skips the address before. For filters, which change with each letter. */
+/** Like `go`, but replaces the current browser history entry. Used for filters, which change on every keystroke. */
 export function refine(parts: readonly string[], query: Readonly<Record<string, string | undefined>>): void {
   location.replace(linkTo(parts, query));
 }

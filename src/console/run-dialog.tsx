@@ -20,11 +20,11 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
   const [isStarting, setStarting] = useState(false);
   const start = async (event: Event): Promise<void> => {
     event.preventDefault();
-    // If the field is omitted, a job uses its own arguments.
+    // For a job, send empty input as null. Omitting `arguments` would make the job use its stored arguments.
     const none = of.job === null ? undefined : null;
     let changed: { arguments?: unknown } = {};
     try {
-      // A job's own arguments need not be sent, and may be bytes that are not JSON.
+      // Don't send a job's arguments if they are unchanged. The server already has them, and they may not be JSON.
       if (given !== before || of.job === null) changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {
       setProblem(text('badJson', (error as Error).message));

@@ -16,7 +16,7 @@ interface Line {
 
 interface LogPage {
   readonly lines: readonly Line[];
-  /** Null if the run can log no more. */
+  /** Cursor for the next page, or null if the log is complete. */
   readonly next: string | null;
 }
 
@@ -28,7 +28,7 @@ interface Shown {
   readonly problem?: string | undefined;
 }
 
-/** The page shows only the latest lines, because browsers get slow with too many. */
+/** Maximum number of lines shown. Older lines are dropped to keep the browser responsive. */
 const linesMax = 2_000;
 const waitMs = '20000';
 const pauseMs = 3_000;
@@ -40,7 +40,7 @@ function withPage({ lines, removed, done }: Shown, page: LogPage): Shown {
   return { lines: all.slice(surplus), removed: removed + surplus, done: progress };
 }
 
-/** All lines that the run has logged so far, as the text of a file. */
+/** Fetches everything the run has logged so far and formats it for download. */
 async function wholeLog(id: string, signal: AbortSignal): Promise<string> {
   let content = '';
   for (let after: string | undefined; ; ) {
@@ -51,7 +51,7 @@ async function wholeLog(id: string, signal: AbortSignal): Promise<string> {
   }
 }
 
-/** What a run has logged. New lines appear while it runs. */
+/** Shows a run's log and appends new lines as they arrive. */
 export function RunLog({ id }: { id: string }): VNode {
   const [shown, setShown] = useState<Shown>({ lines: [], removed: 0, done: undefined });
   const box = useRef<HTMLPreElement>(null);
