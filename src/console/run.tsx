@@ -18,7 +18,7 @@ import { Instant } from './times.js';
 
 const refreshMs = 1_000;
 
-/** One run. It is loaded again each second until it is over. */
+/** The page for one run. Polls every second until the run ends. */
 export function RunPage({ id }: { id: string }): VNode {
   const path = pathOf(['runs', id]);
   const loaded = useLoaded(path, refreshMs, (signal) => get<Run>(path, signal), isOver);
@@ -107,11 +107,11 @@ interface BlockProps {
   readonly title: string;
   readonly value: unknown;
   readonly isError?: boolean;
-  /** The size of the whole value, if `value` is only its beginning. */
+  /** The full size in bytes, if `value` is truncated. */
   readonly fullBytes?: number | undefined;
 }
 
-/** A value of the user, as text. */
+/** Shows user data, such as arguments or a result, as text under a heading. */
 export function Block({ title, value, isError, fullBytes }: BlockProps): VNode {
   return (
     <section class={isError ? 'block bad' : 'block'}>

@@ -10,14 +10,14 @@ import { Ago, shownDuration } from './times.js';
 
 const refreshMs = 3_000;
 
-/** Several states under one name, for the filter and for links. */
+/** Named groups of states, used in the filter and in links. */
 const groups: Readonly<Partial<Record<TextKey, readonly string[]>>> = {
   waiting: waitingStates,
   running: activeStates,
   dead: deadStates,
 };
 
-/** The runs of an app, newest first, or those of one job. */
+/** Lists the runs of an app, newest first. If `job` is given, lists only that job's runs. */
 export function Runs({ app, place, job }: { app: string; place: Place; job?: string }): VNode {
   const { state = '', from } = place.query;
   const ofJob = job ?? place.query['job'];
@@ -118,7 +118,7 @@ export function State({ of: { state } }: { of: Run }): VNode {
   return <span class={`state ${colours[state] ?? ''}`}>{text(state)}</span>;
 }
 
-/** Time from the start of the latest attempt to its end, or until now. */
+/** Shows the duration of the latest attempt, or the time elapsed so far if the run hasn't ended. */
 export function Took({ of: { started, ended } }: { of: Run }): VNode {
   if (started === null) return <span class="quiet">–</span>;
   const ms = (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started);

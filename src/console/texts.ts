@@ -12,7 +12,7 @@ export function languageTag(): string {
   return isChinese ? 'zh-CN' : 'en';
 }
 
-/** The caller renders the whole page again. */
+/** Toggles between English and Chinese. The caller must then re-render the page. */
 export function switchLanguage(): void {
   isChinese = !isChinese;
   localStorage.setItem(languageKey, languageTag());

@@ -4,7 +4,7 @@ import { languageTag, text } from './texts.js';
 const units = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 type Unit = keyof typeof units;
 
-/** `1.4 s`, `2 min 5 s`, `3 h 10 min`. */
+/** Formats a duration for display, for example `1.4 s`, `2 min 5 s` or `3 h 10 min`. */
 export function shownDuration(ms: number): string {
   if (ms < 1_000) return `${ms} ms`;
   if (ms < units.m) return `${Number((ms / 1_000).toFixed(1))} s`;
@@ -13,14 +13,14 @@ export function shownDuration(ms: number): string {
   return parts.map((part, i) => `${Math.floor(part)} ${names[i]}`).join(' ');
 }
 
-/** Reads `10s` and the like. Throws with a remedy. */
+/** Parses a duration such as `10s` into milliseconds. On invalid input, throws an error that explains the format. */
 export function parseDuration(given: string): number {
   const [, digits, unit] = /^(\d+) *(ms|s|m|h|d)$/.exec(given.trim()) ?? [];
   if (digits === undefined) throw new Error(text('badDuration', given.trim()));
   return Number(digits) * units[unit as Unit];
 }
 
-/** The text that `parseDuration` reads: `90s` from 90,000. */
+/** The inverse of `parseDuration`. For example, 90,000 becomes `90s`. */
 export function durationText(ms: number): string {
   const unit = (['d', 'h', 'm', 's'] as const).find((unit) => ms % units[unit] === 0 && ms > 0) ?? 'ms';
   return `${ms / units[unit]}${unit}`;
@@ -43,7 +43,10 @@ function distance(ms: number): string {
 
 const formats = new Map<string, Intl.DateTimeFormat>();
 
-/** Keeps the formats, because creating one takes much longer than using it, and a log has thousands of times. */
+/**
+ * Formats a timestamp. Formatters are cached because they are slow to create, and a log can show thousands of
+ * timestamps.
+ */
 function formatted(at: string, options: Intl.DateTimeFormatOptions): string {
   const key = JSON.stringify([languageTag(), options]);
   if (!formats.has(key)) formats.set(key, new Intl.DateTimeFormat(languageTag(), options));
@@ -61,13 +64,13 @@ export function clockTime(at: string): string {
   return formatted(at, { ...timeOfDay, fractionalSecondDigits: 3 });
 }
 
-/** The date and time that clocks show in a time zone, with the day of the week. */
+/** The weekday, date and time in the time zone `zone`. */
 export function wallTime(at: string, zone: string): string {
   const day = { weekday: 'short', year: 'numeric', month: 'short', day: 'numeric' } as const;
   return formatted(at, { ...day, ...timeOfDay, timeZone: zone });
 }
 
-/** An instant as a distance from now, with the full time as a tooltip. */
+/** Shows a relative time, such as "5 min. ago", with the full date and time as a tooltip. */
 export function Ago({ at }: { at: string | null }): VNode {
   if (at === null) return <span class="quiet">–</span>;
   return (
@@ -77,7 +80,7 @@ export function Ago({ at }: { at: string | null }): VNode {
   );
 }
 
-/** An instant in full, and its distance from now. */
+/** Shows the full date and time, followed by the relative time. */
 export function Instant({ at }: { at: string }): VNode {
   return (
     <time dateTime={at} title={at}>
@@ -86,7 +89,7 @@ export function Instant({ at }: { at: string }): VNode {
   );
 }
 
-/** An instant without its year. */
+/** Shows the date and time without the year. */
 export function ShortTime({ at }: { at: string }): VNode {
   return (
     <time dateTime={at} title={at}>

@@ -27,7 +27,7 @@ const revoke: Action<Token> = {
   perform: ({ id }) => send('DELETE', pathOf(['tokens', id])),
 };
 
-/** The tokens of the cluster. */
+/** The page for listing, issuing and revoking the cluster's access tokens. */
 export function Tokens(): VNode {
   const [isAsking, setAsking] = useState(false);
   const loaded = useLoaded('tokens', refreshMs, (signal) => get<{ tokens: Token[] }>('/tokens', signal));
@@ -68,7 +68,7 @@ export function Tokens(): VNode {
   );
 }
 
-/** Asks for the rights, then shows the connection string, which can't be read again later. */
+/** The dialog for issuing a token. Shows the new connection string, which can't be retrieved later. */
 function NewToken({ onClose }: { onClose: () => void }): VNode {
   const [name, setName] = useState('');
   const [rights, setRights] = useState('');

@@ -5,8 +5,8 @@
  * write(records) ── append ──▶ log ── committed, in log order ──▶ Shard.replay(record) = verdict ──▶ write resolves
  * ```
  *
- * Only `replay` changes the state. A `write` resolves only when its records have been read back and replayed. So all
- * earlier records have been replayed too. It resolves with one verdict per record, the return value of `replay`.
+ * Only `replay` changes the state. A `write` resolves once its records, and therefore all earlier records, have been
+ * read back and replayed. The result is one verdict (the return value of `replay`) per record.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { BatchClass } from '../batch/header.js';
@@ -19,9 +19,9 @@ import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from './task
  */
 export interface Shard<V> {
   /**
-   * Applies one record. This is the only method that changes the state. It must be deterministic, so it can use the
-   * record and its batch's class, offset and append time, but no clock, random number or other topic. It must not
-   * throw, whatever the record contains.
+   * Applies one record. This is the only method that changes the state. It must be deterministic. It may depend on the
+   * record and on the batch's class, offset and append time, but not on clocks, random numbers or other topics. It must
+   * not throw, whatever the record contains.
    */
   replay(record: StoredRecord, batch: CommittedBatch): V;
   /** Called after the last record of a batch. Perform side effects here. */
@@ -53,11 +53,11 @@ const stopped = (): TaskdError =>
   });
 
 /**
- * Replays `log` into `shard`, and appends records for it. Create one object per shard. Call `start` once and `close`
- * once.
+ * Replays `log` into `shard`, and appends the shard's records to `log`. Create one object per shard. Call `start` once
+ * and `close` once.
  *
  * A `write` appends all of its records, in order, or none of them. If it rejects with OUTCOME_UNKNOWN, or because the
- * runtime was closed, some or all of them may be in the log anyway.
+ * runtime was closed, some or all of the records may be in the log anyway.
  */
 export class ShardRuntime<V> {
   readonly #log: TaskLog;
@@ -66,9 +66,9 @@ export class ShardRuntime<V> {
   #nextOffset = 0;
   #isCaughtUp = false;
   #isClosed = false;
-  /** Writes that wait for their verdicts, in the order of their appends. */
+  /** Writes waiting for their verdicts, in append order. */
   #writes: Write<V>[] = [];
-  /** Verdicts that a pending write may still need, by the offset of the record. */
+  /** Verdicts that a pending write may still need, keyed by record offset. */
   readonly #verdicts: Map<number, V> = new Map<number, V>();
   #waiters: Waiter[] = [];
 
@@ -124,7 +124,7 @@ export class ShardRuntime<V> {
     return new Promise((resolve, reject) => this.#waiters.push({ nextOffset, resolve, reject }));
   }
 
-  /** Requests a new check of the log's end. `caughtUp` is called when it is complete. */
+  /** Asks the reader to check for new records. `caughtUp` is called once the reader has reached the end of the log. */
   poke(): void {
     this.#subscription?.poke();
   }
@@ -179,8 +179,8 @@ export class ShardRuntime<V> {
   }
 
   /**
-   * Resolves writes whose records have all been replayed. The log contains the records in the order of the calls, so
-   * the oldest write is always complete first.
+   * Resolves writes whose records have all been replayed. Records are appended in call order, so the oldest write
+   * always completes first.
    */
   #settleWrites(): void {
     for (;;) {

@@ -23,19 +23,22 @@ const tailCacheBytesMax = 128 * 1024 * 1024;
 /** Maximum number of segment files open for reading. Each log also has its last segment open for writing. */
 const readHandlesMax = 256;
 /**
- * Store recovery points this long after a sync. After a crash, the next start reads and rewrites only batches above
- * them.
+ * Delay between a sync and persisting the recovery points. Crash recovery reads and rewrites only the batches after
+ * each log's recovery point.
  */
 const recoveryPointMs = 1_000;
 
 export interface LogStoreOptions {
-  /** Refuse a folder that belongs to another cluster. Default: accept every folder, and give a new one a random id. */
+  /**
+   * If set, a folder with a different cluster id is rejected. By default, any folder is accepted, and a new folder gets
+   * a random cluster id.
+   */
   readonly clusterId?: string;
   /** Maximum size of a segment file. Default `segmentBytesMax`. */
   readonly segmentBytes?: number;
   /** If set, the store watches the free disk space and keeps a reserve. */
   readonly space?: SpaceOptions;
-  /** Bytes of recently appended batches kept in memory, over all partitions. Default 128 MiB. */
+  /** Bytes of recently appended batches kept in memory, across all partitions. Default 128 MiB. */
   readonly tailCacheBytesMax?: number;
 }
 
@@ -54,9 +57,7 @@ export class LogStore {
   /** Chosen at random each time the folder is opened. Never 0. */
   readonly startId: number;
   readonly space: DiskSpace;
-  /**
-   * Called once when the state journal can't be written. After that no log accepts appends, and the process should end.
-   */
+  /** Called once when the state journal can't be written. All appends then fail, and the process should exit. */
   onFailed: (error: TaskdError) => void = () => {};
   /** Schedules the syncs of all logs. */
   readonly device: Device = new Device();
@@ -100,7 +101,7 @@ export class LogStore {
     this.space = space;
     const ages = new AgeClock(runtime.clock, (aheadMs) => {
       const fields = { aheadMs, heldMs: heldAfterJumpMs };
-      runtime.logger.warn(fields, 'the clock has jumped ahead: is it right? No record is deleted by age for a day');
+      runtime.logger.warn(fields, 'the clock has jumped ahead: check it. Time-based retention is paused for a day');
     });
     this.#trash = new Trash(runtime, folder, ages);
     this.#host = {
@@ -121,12 +122,12 @@ export class LogStore {
   }
 
   /**
-   * Opens a data folder, or creates it when it is missing. Checks or writes `meta`, reads the state journal, and writes
-   * and syncs a new generation of it. If that fails, an existing folder is unchanged, and the promise rejects with a
-   * `TaskdError` that says what is wrong and what to do:
+   * Opens a data folder, or creates it if it is missing. Checks or writes `meta`, reads the state journal, and writes
+   * and syncs a new generation of the journal. If that fails, an existing folder is unchanged, and the promise rejects
+   * with a `TaskdError` that says what is wrong and what to do:
    * - CONFLICT: the folder is in use or belongs to another cluster.
    * - INVALID: it is not a data folder.
-   * - UNSUPPORTED_VERSION: it has another format.
+   * - UNSUPPORTED_VERSION: its format version is not supported.
    * - STORAGE_FAILED: it can't be read or written, or its journal is damaged.
    */
   static async open(runtime: Runtime, folder: string, options: LogStoreOptions = {}): Promise<LogStore> {
@@ -152,21 +153,21 @@ export class LogStore {
   }
 
   /**
-   * Creates an empty log. It is durable when the promise resolves. Rejects with ALREADY_EXISTS if this partition has a
-   * replica here.
+   * Creates an empty log. It is durable when the promise resolves. Rejects with ALREADY_EXISTS if the store already has
+   * a replica of this partition.
    */
   create(topicId: number, partition: number): Promise<PartitionLog> {
     const name = `${topicId}/${partition}`;
     if (this.#logs.has(name) || this.#find(topicId, partition) !== undefined) {
-      const message = `partition ${partition} of topic ${topicId} has a replica in ${this.#folder} already`;
+      const message = `partition ${partition} of topic ${topicId} already has a replica in ${this.#folder}`;
       return Promise.reject(new TaskdError(ErrorCode.ALREADY_EXISTS, message));
     }
     return this.#remember(name, () => this.#create(topicId, partition));
   }
 
   /**
-   * Opens and recovers a log. A damaged log is opened, too, but it is read-only, and its `problem` is set. Rejects with
-   * NOT_FOUND if there is no such replica. A second call returns the same object.
+   * Opens and recovers a log. A damaged log is opened read-only, with `problem` set. Rejects with NOT_FOUND if there is
+   * no such replica. A second call returns the same object.
    */
   open(topicId: number, partition: number): Promise<PartitionLog> {
     const name = `${topicId}/${partition}`;
@@ -182,7 +183,7 @@ export class LogStore {
 
   /**
    * Removes all logs of a topic: closes them and moves the topic's folder to `trash/`, where it is deleted after a day.
-   * The removal is durable when the promise resolves. Does nothing when the topic has no replica here.
+   * The removal is durable when the promise resolves. Does nothing if the store has no replica of the topic.
    */
   async remove(topicId: number): Promise<void> {
     const states = [...this.#replicas.values()].filter((state) => state.topicId === topicId);
@@ -211,13 +212,13 @@ export class LogStore {
     return this.#trash.removed;
   }
 
-  /** Call this periodically: it empties the trash and creates the reserve of disk space. */
+  /** Empties the trash and allocates the disk space reserve. Call this periodically. */
   async maintain(): Promise<void> {
     this.space.maintainReserve();
     await this.#trash.empty(this.space.isLow);
   }
 
-  /** Syncs and closes every log, stores their clean ends in the journal, and releases the folder. */
+  /** Syncs and closes every log, records in the journal where each log ends, and unlocks the folder. */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -231,7 +232,7 @@ export class LogStore {
     } catch (error) {
       if (!isTaskdError(error) || shortageOf(error.cause) === undefined) throw error;
       const fields = { folder: this.#folder, error: error.message };
-      this.#runtime.logger.warn(fields, 'the disk is full: the next start checks the logs as after a crash');
+      this.#runtime.logger.warn(fields, 'the disk is full: crash recovery will run at the next start');
     } finally {
       await this.#journal.close();
       await this.#lock.release();
@@ -239,8 +240,8 @@ export class LogStore {
   }
 
   /**
-   * Writes a warning for each folder of an unknown topic. These folders are kept, because a person or a crash may have
-   * left them there.
+   * Logs a warning for each folder in `data/` that belongs to no known topic. Such folders are not deleted, because
+   * they may have been put there by an operator or left behind by a crash.
    */
   async #reportUnknown(): Promise<void> {
     const { files, logger } = this.#runtime;
@@ -257,7 +258,10 @@ export class LogStore {
     return this.#replicas.get(`${topicId}/${partition}`);
   }
 
-  /** Concurrent callers get the same log. After a failure, the next call tries again. */
+  /**
+   * Caches the promise from `make`, so that concurrent callers share one log. A rejected promise is evicted, so the
+   * next call retries.
+   */
   #remember(name: string, make: () => Promise<PartitionLog>): Promise<PartitionLog> {
     if (this.#isClosed) return Promise.reject(new TaskdError(ErrorCode.DRAINING, `${this.#folder} is closed`));
     const made = make();
@@ -270,15 +274,15 @@ export class LogStore {
   }
 
   /**
-   * Creates and syncs the files and folders first, and then adds the replica to the journal. So the journal never names
-   * a replica without files.
+   * Creates and syncs the files and folders before adding the replica to the journal, so that the journal never refers
+   * to missing files.
    */
   async #create(topicId: number, partition: number): Promise<PartitionLog> {
     const { files, random } = this.#runtime;
     const state = await this.#newState(topicId, partition, random.u32());
     const path = `${this.#folder}/${replicaFolder(state)}`;
     if (!(await files.exists(this.#folder))) {
-      // Creating it again would hide the records from the next start, which will use the moved folder.
+      // Don't recreate the folder. After a restart, taskd would use the moved folder and miss any records written here.
       throw storageFailed(`${this.#folder} was moved or deleted`, 'put it back, and restart taskd');
     }
     try {
@@ -300,8 +304,8 @@ export class LogStore {
   }
 
   /**
-   * Returns the state of a new replica. Skips ids that a folder already has in its name, because a crash may have left
-   * such a folder.
+   * Returns the state of a new replica. Skips any replica id whose folder already exists, which can happen after a
+   * crash.
    */
   async #newState(topicId: number, partition: number, salt: number): Promise<ReplicaState> {
     for (;;) {
@@ -346,7 +350,7 @@ export class LogStore {
     });
   }
 
-  /** Moves the recovery points of all logs, with one flush of the journal. */
+  /** Advances the recovery points of all logs, with one flush of the journal. */
   #storeRecoveryPoints(): void {
     if (this.#isClosed) return;
     let moved = false;

@@ -6,19 +6,16 @@ import { ShardRuntime } from '../coordinator/shard-runtime.js';
 import type { TaskLog } from '../coordinator/task-log.js';
 import { AppTable, appBind, appsMax, type BoundApp, isAppName } from './app-table.js';
 
-/** Reads the topic taskd.apps, which assigns each app to a shard, and adds new apps to it. */
+/** Looks up and creates apps in the topic taskd.apps, which assigns each app to a shard. */
 export class AppDirectory {
-  /** Called if an older copy of the topic was put back. */
+  /** Called if the topic was restored from an older copy. */
   onReplaced: () => void = () => {};
   readonly #table: AppTable;
   readonly #runtime: ShardRuntime<BoundApp | undefined>;
   readonly #shards: number;
-  /** By id of an app: the append time of its `AppBind`. */
+  /** The append time of each app's `AppBind` record, by app id. */
   readonly #createdMs = new Map<number, number>();
-  /**
-   * New apps whose `AppBind` is being written, by name. Other calls of `resolve` for the same name wait for the same
-   * promise.
-   */
+  /** `AppBind` writes in flight, by app name. Concurrent `resolve` calls for the same name share one promise. */
   readonly #binding: Map<string, Promise<BoundApp>> = new Map<string, Promise<BoundApp>>();
 
   constructor(log: TaskLog, shards: number) {
@@ -53,7 +50,10 @@ export class AppDirectory {
     return this.#table.nameOf(appId) ?? '';
   }
 
-  /** When the app was created, or 0 if it is unknown. Throws NOT_READY if it may be in the unread part of the topic. */
+  /**
+   * Returns the app's creation time. For an unknown app, throws NOT_READY while the topic is still being read, and
+   * returns 0 after that.
+   */
   createdMs(appId: number): number {
     if (!this.#createdMs.has(appId)) this.#assertReady();
     return this.#createdMs.get(appId) ?? 0;
@@ -66,8 +66,8 @@ export class AppDirectory {
   }
 
   /**
-   * Returns the app with this name. If the app doesn't exist, creates it if `create` is true, and rejects with
-   * NOT_FOUND if `create` is false.
+   * Returns the app with this name. A missing app is created if `create` is true; otherwise the call rejects with
+   * NOT_FOUND.
    */
   async resolve(name: string, create: boolean): Promise<BoundApp> {
     const known = this.#table.app(name);
@@ -92,7 +92,7 @@ export class AppDirectory {
     try {
       const [app] = await this.#runtime.write([appBind(name, this.#shards)], BatchClass.OWNER);
       if (app !== undefined) return app;
-      throw new TaskdError(ErrorCode.QUOTA, `there are ${appsMax} apps already: no other can be created`);
+      throw new TaskdError(ErrorCode.QUOTA, `cannot create the app: the limit of ${appsMax} apps has been reached`);
     } finally {
       this.#binding.delete(name);
     }
@@ -100,7 +100,7 @@ export class AppDirectory {
 
   #assertReady(): void {
     if (this.#runtime.isCaughtUp) return;
-    throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler is starting and still reads the list of apps', {
+    throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler is starting and is still reading the list of apps', {
       retry: Retry.AFTER,
       retryAfterMs: 100,
     });

@@ -1,7 +1,7 @@
 /**
  * Stores commands for clients that don't write to the log themselves. `append` accepts whole batches of records, and
- * `command` accepts a single command. Both first check what the client's token allows. Then they store the records as
- * if the client had written them.
+ * `command` accepts a single command. Both check the client's permissions, then store the records as if the client had
+ * written them.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { runArgumentsBytesMax } from '../base/limits.js';
@@ -22,7 +22,7 @@ const requestIdLengthMax = 64;
 
 type CommandCall = ServerCall<taskd.CommandResponse.$Properties>;
 
-/** A command, encoded as a record for its shard. `job`: name of the job that the command changes. */
+/** A command, encoded as a record for its shard. `job` is set if the command changes a job. */
 interface Prepared {
   readonly shard: number;
   readonly record: NewRecord;
@@ -79,7 +79,7 @@ export class CommandService {
       applied.fail = reject;
       this.#queries.whenApplied(driver, offset, applied, resolve);
     });
-    // If the client sent this command twice, only the first record took effect.
+    // If the client sent this command twice, only the first record took effect, so use that record's offset.
     const first = (requestId === '' ? undefined : driver.core.requestOffset(requestId)) ?? offset;
     if (job === undefined) {
       const run = request.command === 'cancelRun' ? parseRunId(request.cancelRun ?? '').run : first;
@@ -107,7 +107,7 @@ export class CommandService {
     switch (request.command) {
       case 'submit': {
         const submit = request.submit!;
-        if (submit.processor === '') throw invalid('the processor is missing: name the processor that does the work');
+        if (submit.processor === '') throw invalid('the processor is missing: specify which processor to run');
         if ((submit.arguments?.length ?? 0) > runArgumentsBytesMax) {
           const limit = `at most ${runArgumentsBytesMax} bytes of arguments are allowed: store the data elsewhere`;
           throw new TaskdError(ErrorCode.TOO_LARGE, limit);
@@ -135,7 +135,7 @@ export class CommandService {
       case 'replayRun':
         return forRun(request.replayRun!, RecordType.RUN_REPLAY, (run) => taskd.RunReplay.encode({ run }).finish());
       default:
-        throw invalid('the request has no command: give submit, put_job, cancel_run or another one');
+        throw invalid('the request has no command: set a field such as submit, put_job or cancel_run');
     }
   }
 
@@ -180,8 +180,7 @@ function checkRequestId(requestId: string, driver: ShardDriver): void {
     throw invalid(`request_id has ${requestId.length} characters; at most ${requestIdLengthMax} are allowed`);
   }
   if (driver.core.rules >= replayRulesRequests) return;
-  const message =
-    'request ids need newer schedulers, but a scheduler of an older release is still running: update it first';
+  const message = 'request ids are unavailable while a scheduler of an older release is still running: update it first';
   throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
 }
 

@@ -14,7 +14,7 @@ import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 const pauseMs = 500;
 
-/** The logs for a scheduler that runs in another process than its brokers. */
+/** Accesses the logs over the network, for a scheduler that doesn't share a process with the broker. */
 export class RemoteLogs implements SchedulerDeps {
   readonly #runtime: Runtime;
   readonly #clients: LogClients;
@@ -25,15 +25,15 @@ export class RemoteLogs implements SchedulerDeps {
     this.#clients = clients;
   }
 
-  /** Tries again and again until a broker answers or `close` is called. */
+  /** Retries until a broker answers or `close` is called. */
   async ensureTopic(name: string, partitions: number, config?: TopicConfig): Promise<TopicMetadata> {
     for (;;) {
       try {
         return await this.#clients.topics.create(name, partitions, true, config);
       } catch (error) {
-        // The topic exists with another number of partitions. An existing cluster keeps its number.
+        // The topic already exists with a different partition count. Use it as it is.
         if (isTaskdError(error, ErrorCode.ALREADY_EXISTS)) {
-          // The cached topic may be from another data folder.
+          // Evict the cached metadata, which may come from a different data folder.
           this.#clients.topics.forgetNamed(name);
           return this.#clients.topics.named(name);
         }
@@ -66,7 +66,7 @@ export class RemoteLogs implements SchedulerDeps {
     const leader = topics.leader(topicId, partition);
     if (leader === undefined) {
       const options = { retry: Retry.AFTER, retryAfterMs: pauseMs };
-      call.fail(new TaskdError(ErrorCode.NOT_READY, `shard ${partition} has no broker now: try again`, options));
+      call.fail(new TaskdError(ErrorCode.NOT_READY, `shard ${partition} has no broker right now: try again`, options));
       return;
     }
     const payload = [new Uint8Array(call.payload)];
@@ -86,7 +86,7 @@ export class RemoteLogs implements SchedulerDeps {
     const { topics, callers } = this.#clients;
     const leader = topics.leader(jobsTopicId, 0);
     if (leader === undefined) {
-      throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler has no broker now: try again', {
+      throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler has no broker right now: try again', {
         retry: Retry.AFTER,
         retryAfterMs: pauseMs,
       });

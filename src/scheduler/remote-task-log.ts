@@ -12,7 +12,7 @@ import { fetch, listOffsets } from '../wire/methods.js';
 
 const answerMs = 10_000;
 const pauseMs = 50;
-/** Requested size of a broker's answer. The answer contains at least one batch, even if that batch is larger. */
+/** Fetch size for `recordAt`. The broker returns at least one batch, even if that batch is larger. */
 const recordAtBytes = 64 * 1_024;
 
 /** The clients that all remote logs of a process share. */
@@ -28,7 +28,10 @@ export class RemoteTaskLog implements TaskLog {
   readonly #clients: LogClients;
   readonly #topicId: number;
   readonly #partition: number;
-  /** The latest reader, until it is closed. Appends depend on what it has read, so they fail if that was replaced. */
+  /**
+   * The most recent reader, or undefined once it is closed. Appends carry this reader's mark, so that they fail if the
+   * records it has read have since been replaced.
+   */
   #reader: Fetcher | undefined;
 
   constructor(runtime: Runtime, clients: LogClients, topicId: number, partition: number) {
@@ -45,7 +48,7 @@ export class RemoteTaskLog implements TaskLog {
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.DATA_REPLACED)) throw error;
       const message =
-        'the broker does not know this log, so it may have another data folder now: try again in a moment';
+        'the broker does not know this log, perhaps because its data folder has changed: try again in a moment';
       throw new TaskdError(ErrorCode.DATA_REPLACED, message, { retry: Retry.AFTER, retryAfterMs: 200, cause: error });
     }
   }
@@ -101,7 +104,7 @@ export class RemoteTaskLog implements TaskLog {
     return this.#ask(async (leader) => (await callers.to(leader).call(listOffsets, request)).message.offset);
   }
 
-  /** Asks the partition's leader. If that fails, asks again, for at most `answerMs`. */
+  /** Sends `request` to the partition's leader. Retries after temporary errors for up to `answerMs`. */
   async #ask<T>(request: (leader: Address) => Promise<T>): Promise<T> {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + answerMs;

@@ -5,16 +5,16 @@ import type { ShardAssignment } from './shard-assignment.js';
 export interface SchedulerProcess {
   readonly nodeId: string;
   readonly address: () => Address;
-  /** The newest replay rules that every running scheduler knows. Never rejects. */
+  /** The newest replay rules that every running scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly assignment: ShardAssignment;
   /** Returns a higher number with each call. */
   readonly nextSessionId: () => number;
-  /** Call this if a log no longer has records that were read already, because its older copy was put back. */
+  /** Call this if a log was restored from an older copy and has lost records that were already read. */
   readonly logReplaced: () => void;
   /**
-   * Call this if the broker doesn't know the log of a shard. `isSameFolder` is called if the broker has the same data
-   * folder as before.
+   * Call this if the broker can't find a shard's log. The callback `isSameFolder` runs if the broker's data folder
+   * turns out to be unchanged.
    */
   readonly logMissing: (isSameFolder: () => void) => void;
 }

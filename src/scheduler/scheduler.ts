@@ -49,9 +49,9 @@ import { ShardDriver } from './shard-driver.js';
 export const appsTopicName = 'taskd.apps';
 export const jobsTopicName = 'taskd.jobs';
 
-const noAlarms = 'this scheduler has no receivers of alarms: start it with --alarms FILE';
+const noAlarms = 'this scheduler has no alarm receivers: start it with --alarms FILE';
 
-/** The kinds of rights for apps. */
+/** The rights that can be granted on an app. */
 const appVerbs = ['submit', 'manage', 'work'] as const;
 
 /** A topic that the broker has created or found. */
@@ -65,12 +65,12 @@ export interface TopicInfo {
 /** What a scheduler needs from the brokers. */
 export interface SchedulerDeps {
   /**
-   * Creates the topic if it doesn't exist. Tries until it succeeds. An existing topic keeps its number of partitions,
-   * even if `partitions` is another number, and its settings.
+   * Creates the topic if it doesn't exist. Retries until it succeeds. An existing topic keeps its partition count and
+   * settings, regardless of `partitions` and `config`.
    */
   ensureTopic(name: string, partitions: number, config?: TopicConfig): Promise<TopicInfo>;
   taskLog(topicId: number, partition: number): TaskLog;
-  /** The last run of each shard that the history has. It may have a few more in the meantime. */
+  /** Returns, for each shard, the last run stored in the history. The result may be slightly stale. */
   historyEnds(): Promise<readonly taskd.HistoryEnd[]>;
   /** Returns a run from the history, or undefined if the history doesn't have it. */
   pastRun(id: string): Promise<Run | undefined>;
@@ -80,7 +80,7 @@ export interface SchedulerDeps {
    * returns.
    */
   produce(request: ShardBatches, call: ProduceCall): void;
-  /** Passes the request to the broker that has the topic taskd.jobs. */
+  /** Forwards the request to the broker that hosts the topic taskd.jobs. */
   checkMarks(request: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse>;
 }
 
@@ -93,19 +93,19 @@ export interface ShardBatches {
   readonly startId: number;
 }
 
-/** A call with the payload and the answer of `broker.produce`. */
+/** A call whose payload and response have the same format as in `broker.produce`. */
 export type ProduceCall = ServerCall<taskd.ProduceResponse.$Properties>;
 
 export interface SchedulerOptions {
-  /** Number of shards for a new cluster. An existing cluster keeps its number. */
+  /** Number of shards for a new cluster. Ignored for an existing cluster. */
   readonly shards: number;
-  /** The newest replay rules that every running scheduler knows. Never rejects. */
+  /** The newest replay rules that every running scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
-  /** Undefined: no alarms. */
+  /** If undefined, alarms are disabled. */
   readonly alarms?: AlarmOptions | undefined;
 }
 
-/** A request for a shard. The other fields are absent or 0 if the caller didn't say where it has its ids from. */
+/** A request for a shard. The optional fields let `#driver` detect stale ids; callers may omit them or pass 0. */
 interface ShardRequest {
   readonly shard: number;
   readonly jobsTopicId?: number;
@@ -118,7 +118,7 @@ interface Topics {
   readonly jobs: TopicInfo;
 }
 
-/** Everything that was read from the logs of one data folder. */
+/** All the state built from the logs of one data folder. */
 interface Parts {
   readonly topics: Topics;
   readonly apps: AppDirectory;
@@ -132,11 +132,11 @@ interface Parts {
 }
 
 /**
- * The scheduler of a process. It follows the logs of all shards and owns those that are assigned to it. It answers
- * queries and holds the sessions of workers.
+ * The scheduler of a process. It follows the logs of all shards and owns the shards assigned to it. It answers queries
+ * and holds the sessions of workers.
  *
- * It stores nothing itself. If the broker is started with another data folder, or with an older copy, the scheduler
- * drops its state and reads the logs that are there.
+ * It stores nothing itself. If the broker restarts with a different data folder or an older copy of its data, the
+ * scheduler discards its state and rebuilds it from the broker's current logs.
  */
 export class Scheduler {
   readonly #runtime: Runtime;
@@ -225,7 +225,7 @@ export class Scheduler {
     );
     metrics.counter(
       'scheduler_reports_total',
-      'Reports received on sessions of workers',
+      'Reports received on worker sessions',
       sum((driver) => driver.sessions.reportsTotal),
     );
     metrics.counter(
@@ -235,17 +235,17 @@ export class Scheduler {
     );
     metrics.counter(
       'scheduler_forbidden_records_total',
-      'Records without effect, because their writer must not write their type, since the start of the log',
+      'Records ignored since the start of the log because the writer was not allowed to write that record type',
       sum((driver) => driver.core.voided.forbidden),
     );
     metrics.gauge(
       'scheduler_sessions',
-      'Sessions of workers',
+      'Open worker sessions',
       sum((driver) => driver.sessions.size),
     );
     metrics.gauge(
       'scheduler_questions_waiting',
-      'Calls that wait for a shard',
+      'Calls waiting for a shard',
       sum((driver) => driver.waiters.count),
     );
     const owned = (): readonly ShardDriver[] => this.#drivers().filter((driver) => driver.state === 'active');
@@ -277,7 +277,7 @@ export class Scheduler {
       nextSessionId: () => ++this.#sessionId,
       logReplaced: () => {
         if (this.#isStopped || this.#drivers() !== drivers) return;
-        this.#runtime.logger.error({}, 'the broker has an older copy of its data than before: all logs are read again');
+        this.#runtime.logger.error({}, 'the broker was restored from an older copy of its data: rereading all logs');
         this.#reopen(topics);
       },
       logMissing: (isSameFolder) => void this.#lookAgain(isSameFolder),
@@ -304,7 +304,7 @@ export class Scheduler {
     });
   }
 
-  /** Drops all state, and ends the sessions of workers. Then begins again with these topics. */
+  /** Discards all state, ends the worker sessions, and starts over with `topics`. */
   #reopen(topics: Topics): void {
     const { drivers, apps, alarms, history, assignment } = this.#needParts();
     history.stop();
@@ -316,8 +316,8 @@ export class Scheduler {
   }
 
   /**
-   * The broker doesn't know the log of a shard. If it has another data folder than before, follows it. Otherwise calls
-   * `isSameFolder`.
+   * Called when the broker can't find a shard's log. If the broker's data folder has changed, rebuilds the state from
+   * the new folder. Otherwise calls `isSameFolder`.
    */
   async #lookAgain(isSameFolder: () => void): Promise<void> {
     if (this.#isLooking) return;
@@ -330,13 +330,13 @@ export class Scheduler {
       else {
         const text =
           'the broker has another data folder than before: this scheduler now uses the jobs and runs in that folder. ' +
-          'If it is the wrong one, for example because a disk is not mounted, start the broker with the right one: ' +
-          'its jobs and runs then continue';
+          'If this is a mistake (for example, a disk is not mounted), restart the broker with the original folder ' +
+          'to resume the original jobs and runs';
         this.#runtime.logger.error({ cluster: topics.jobs.clusterId, clusterBefore: jobs.clusterId }, text);
         this.#reopen(topics);
       }
     } catch (error) {
-      if (!this.#isStopped) this.#runtime.logger.warn({ error }, 'the topics of the scheduler can not be looked up');
+      if (!this.#isStopped) this.#runtime.logger.warn({ error }, 'the scheduler could not look up its topics');
     } finally {
       this.#isLooking = false;
     }
@@ -458,7 +458,7 @@ export class Scheduler {
 
   /**
    * Returns the driver of a shard. Throws NOT_READY until the topics exist, and NOT_FOUND if there is no such shard.
-   * Throws DATA_REPLACED if the caller has its ids from another data folder, or from records that were replaced.
+   * Throws DATA_REPLACED if the caller's ids come from a different data folder, or from records that were replaced.
    */
   #driver({ shard, jobsTopicId = 0, appId = 0, appCreatedMs = 0 }: ShardRequest): ShardDriver {
     const { apps, drivers, topics } = this.#needParts();
@@ -472,7 +472,7 @@ export class Scheduler {
 
   #needParts(): Parts {
     if (this.#parts !== undefined) return this.#parts;
-    const message = 'the scheduler is starting and waits for a broker: try again in a moment';
+    const message = 'the scheduler is starting and is waiting for a broker: try again in a moment';
     throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 200 });
   }
 }

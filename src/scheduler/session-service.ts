@@ -10,7 +10,7 @@ import type { ShardCore } from './core/shard-core.js';
 import { type LastRead, SessionStream } from './session-stream.js';
 
 const sessionsMax = 10_000;
-/** In each period of this length, at most `stallsMax` blocked event loops of workers are logged. */
+/** Warnings about a worker's blocked event loop are limited to `stallsMax` per window of this length. */
 const stallWindowMs = 10_000;
 const stallsMax = 10;
 
@@ -20,9 +20,9 @@ export interface SessionServiceDeps {
   /** The error for a call on a connection without a session. */
   noSession(): TaskdError;
   notOwner(): TaskdError;
-  /** The core has new input, so the driver must plan a turn. */
+  /** The core has new input, so the driver must schedule a turn. */
   changed(): void;
-  /** Requests a new check of the log's end. The core answers pings and claims only after such a check. */
+  /** Triggers a check for new records in the log. The core answers pings and claims only after such a check. */
   checkLog(): void;
   append(records: readonly NewRecord[]): void;
 }
@@ -91,7 +91,7 @@ export class SessionService {
       stream.end(new TaskdError(ErrorCode.INVALID, problem));
       return;
     }
-    // 48 random bits fit into a number exactly, and can't be guessed.
+    // Use 48 random bits, which are too many to guess and still fit in a safe integer.
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
     const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead);
     const isAccepted = this.#core.attach({
@@ -184,7 +184,7 @@ export class SessionService {
     this.#deps.changed();
   }
 
-  /** The event loop of a worker is blocked. This message was sent by another thread of the worker's process. */
+  /** Handles the message that a worker's watchdog thread sends when the worker's event loop is blocked. */
   stalled({ shard, sessionKey, starts, unstarted, blocking }: taskd.StalledWorker): void {
     const session = this.#byKey.get(sessionKey);
     if (session === undefined) return;
@@ -197,7 +197,8 @@ export class SessionService {
       this.#stallsLogged = 0;
     }
     if (this.#stallsLogged++ >= stallsMax) return;
-    const message = 'a processor blocks the event loop of its worker, so no other runs start: run it in a thread';
+    const message =
+      'a processor blocks the event loop of its worker, so no other runs start: run the processor in a thread';
     this.#runtime.logger.warn({ worker, run: offset === undefined ? undefined : formatRunId(shard, offset) }, message);
   }
 
@@ -220,9 +221,9 @@ export class SessionService {
   }
 
   /**
-   * Returns the session with this key. Without a key, returns the session of this connection. Keys are used while a
-   * worker's event loop is blocked: another thread of the worker's process then sends the pings, on a connection of its
-   * own. The worker's own connection is silent during this time, and `vouch` keeps it open.
+   * Returns the session with this key. If `key` is absent, returns the session of `peer`. While a worker's event loop
+   * is blocked, its watchdog thread pings over a separate connection and identifies the session by key. `vouch` keeps
+   * the worker's idle main connection open in the meantime.
    */
   #sessionOf(peer: Peer, key: number | null | undefined): SessionStream | undefined {
     if (key == null) return this.#byPeer.get(peer.id);

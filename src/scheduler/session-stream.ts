@@ -5,14 +5,14 @@ import type { taskd } from '../wire/generated/messages.js';
 type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
 
-/** Maximum size of the arguments in one push, well below the size limit of a frame's meta. */
+/** Maximum size of the arguments in one push, well below the size limit of a frame's meta section. */
 const pushBytesMax = 256 * 1_024;
 const pushCountMax = 4_096;
 /** Estimated size of a dispatch without its arguments and names. */
 const dispatchBytes = 64;
 const pingsMax = 16;
 
-/** The last batch that was read from the shard's log. Workers keep it as the mark of their leases. */
+/** The last batch read from the shard's log. Workers store this mark with their leases to detect a replaced log. */
 export interface LastRead {
   offset: number;
   appendMs: number;
@@ -24,13 +24,13 @@ interface WaitingPing {
 }
 
 /**
- * Sends the messages of one session to its worker. Collects them until the end of a turn. Keeps them longer if they
- * can't be sent yet, because the stream has no credit or the socket is full. Also holds the session's pings and claim
- * until the core answers them.
+ * Sends the messages of one session to its worker. Messages are buffered until the end of the turn, or longer if the
+ * stream has no credit or the socket buffer is full. Also holds the session's pings and claim until the core answers
+ * them.
  */
 export class SessionStream {
   readonly id: number;
-  /** A secret that identifies the session on other connections of the worker's process. */
+  /** A secret that identifies the session when the worker's process uses a separate connection. */
   readonly key: number;
   readonly #stream: Stream;
   readonly #lastRead: LastRead;
@@ -74,12 +74,12 @@ export class SessionStream {
   }
 
   /**
-   * Keeps the call until `pong` answers it. If too many pings are waiting already, fails the call and returns false.
+   * Keeps the call until `pong` answers it. If too many pings are already pending, fails the call and returns false.
    */
   awaitPong(sentMs: number, call: ServerCall<taskd.SessionPingResponse.$Properties>): boolean {
     if (this.#pings.length >= pingsMax) {
       call.fail(
-        new TaskdError(ErrorCode.BUSY, `${pingsMax} pings of this session are waiting already`, {
+        new TaskdError(ErrorCode.BUSY, `this session already has ${pingsMax} pending pings`, {
           retry: Retry.AFTER,
           retryAfterMs: 1_000,
         }),
@@ -122,7 +122,7 @@ export class SessionStream {
       const isLast = taken === this.#dispatches.length;
       const push = {
         dispatches: isLast ? this.#dispatches : this.#dispatches.slice(0, taken),
-        // Send all dispatches before the cancels, because a worker ignores the cancel of a lease that it doesn't have.
+        // Send all dispatches before the cancels, because a worker ignores cancels for unknown leases.
         cancels: isLast ? this.#cancels : [],
         acknowledged: this.#acknowledged,
         acknowledgedOffset: this.#acknowledgedOffset,
@@ -167,7 +167,7 @@ export class SessionStream {
     this.#stream.end();
   }
 
-  /** The stream is closed, which ends the session. The connection may stay open. */
+  /** Ends the session after its stream has closed. The connection may stay open. */
   closed(): void {
     this.#isOver = true;
     this.#failCalls(new TaskdError(ErrorCode.CANCELLED, 'the session has ended'));

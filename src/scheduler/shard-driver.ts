@@ -2,12 +2,12 @@
  * Drives one shard: replays its log in the core, acquires the shard, performs the core's effects, and writes the core's
  * decisions to the log.
  *
- * States: `READING ── caught up ──► FOLLOWING ── assigned ──► ACQUIRING ── read back ──► ACTIVE`. Another process's
- * Acquire leads from ACTIVE back to FOLLOWING, and a failed append back to READING. `stop` leads to STOPPED, and a log
- * that can't be read any further leads to LOST.
+ * States: `READING ── caught up ──► FOLLOWING ── assigned ──► ACQUIRING ── read back ──► ACTIVE`. An ACTIVE driver
+ * returns to FOLLOWING if another process acquires the shard, and to READING if an append fails. The driver enters
+ * STOPPED when `stop` is called, and LOST if the log can't be read any further.
  *
- * Input goes to the core when it arrives: batches of the log, checks of the log's end, and messages of workers. Each
- * input plans a turn, which has these steps:
+ * Inputs (log batches, `caughtUp` notifications and worker messages) go to the core as they arrive. Each input
+ * schedules a turn, which has these steps:
  * 1. Perform the effects that the input caused. Messages to workers are collected by session.
  * 2. Append the workers' reports and the core's decisions to the log, in one append.
  * 3. Perform the effects that the decisions caused.
@@ -35,16 +35,13 @@ import { beingTakenOver, needsRepair, notOwnedHere, outOfService } from './shard
 import { ShardWarnings } from './shard-warnings.js';
 import { Waiters } from './waiters.js';
 
-/**
- * Maximum number of appends in progress. When there are this many, later decisions wait, and are then appended
- * together.
- */
+/** Maximum number of appends in flight. At the limit, further decisions wait and are batched into one append. */
 const appendsMax = 4;
 const reacquireMs = 500;
-/** How often to check whether all schedulers now know newer replay rules. */
+/** How often to check whether all schedulers now support newer replay rules. */
 const rulesCheckMs = 10_000;
 
-/** If the end of the log can't be checked for this long, this process no longer knows the state of the shard. */
+/** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
 /** A shard without an owner is acquired after this time even if the assignment of shards is unknown. */
 const unassignedMs = 10_000;
@@ -65,7 +62,7 @@ export class ShardDriver {
   #subscription: LogSubscription | undefined;
   #state: DriverState = 'reading';
   #reports: NewRecord[] = [];
-  /** The error that an operator must repair in the log before this process can acquire the shard, or undefined. */
+  /** Set if the log is damaged. An operator must repair the log before this process can acquire the shard. */
   #damage: TaskdError | undefined;
   #appendsInFlight = 0;
   #isTurnPlanned = false;
@@ -75,7 +72,7 @@ export class ShardDriver {
   #rulesCheckedMs: number = Number.NEGATIVE_INFINITY;
   /** When the end of the log was last checked. */
   #logReadMs = 0;
-  /** The last Acquire or Release that this process has seen, and when. */
+  /** The epoch of the latest Acquire or Release. `#seenMs` is when this process first saw that epoch. */
   #seenEpoch = -1;
   #seenMs: number;
   /** Counters for metrics. */
@@ -131,14 +128,14 @@ export class ShardDriver {
     if (this.#state === 'following') this.#subscription?.poke();
   }
 
-  /** Like `stop`, but writes nothing, because the log isn't the one that this process has read. */
+  /** Like `stop`, but writes nothing. Used when the log has been replaced since this process read it. */
   discard(): void {
     this.core.abandon();
     this.#reports = [];
     void this.stop();
   }
 
-  /** Releases the shard and ends its sessions. Resolves once the Release is on disk, or could not be written. */
+  /** Releases the shard and ends its sessions. Resolves once the Release is on disk or the write has failed. */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
     const release = this.core.release();
@@ -160,8 +157,8 @@ export class ShardDriver {
   }
 
   /**
-   * Returns the error that says why this process can't handle calls for the shard now. If another owner is known, its
-   * address is the hint.
+   * Returns the error that says why this process can't handle calls for the shard now. If another scheduler is known to
+   * own the shard, the error includes its address as a hint.
    */
   notOwner(): TaskdError {
     const isElsewhere = this.#state === 'following' || this.#state === 'stopped';
@@ -171,9 +168,7 @@ export class ShardDriver {
     return notOwnedHere(this.shard, owner?.owner === this.#scheduler.nodeId ? undefined : owner);
   }
 
-  /**
-   * Plans a turn and a new check of the log. Call this after you have requested an effect, for example with `watchRun`.
-   */
+  /** Schedules a turn and a check for new records. Call this after requesting an effect, e.g. with `watchRun`. */
   planEffects(): void {
     this.#subscription?.poke();
     this.#planTurn();
@@ -214,14 +209,14 @@ export class ShardDriver {
           return;
         }
         this.#damage = error;
-        // Stop deciding: the decisions could not be read back any more.
+        // Stop making decisions, because they can no longer be read back.
         this.core.abandon();
         this.#loseShard('lost');
       },
     };
   }
 
-  /** True if this process should own the shard. Call this only after a check of the log's end. */
+  /** True if this process should own the shard. Call this only after catching up with the log. */
   #mayAcquire(): boolean {
     const { epoch, owner } = this.core;
     const now = this.#runtime.clock.monotonicMs();
@@ -229,17 +224,14 @@ export class ShardDriver {
       this.#seenEpoch = epoch;
       this.#seenMs = now;
     }
-    // The owner was the previous process of this node, which has ended.
+    // Reclaim a shard that is still held by this node's previous process, which has exited.
     if (owner?.owner === this.#scheduler.nodeId) return true;
     const isMine = this.#scheduler.assignment.isMine(this.shard, owner === undefined ? 0 : this.#seenMs, owner);
     if (isMine !== undefined) return isMine;
     return epoch < 0 || (owner === undefined && now - this.#seenMs >= unassignedMs);
   }
 
-  /**
-   * When all running schedulers know newer replay rules, acquires the shard again, with an Acquire that names these
-   * rules.
-   */
+  /** Upgrades the shard to newer replay rules, by writing a new Acquire, once all running schedulers support them. */
   async #renewRules(): Promise<void> {
     const now = this.#runtime.clock.monotonicMs();
     if (now - this.#rulesCheckedMs < rulesCheckMs) return;
@@ -267,8 +259,8 @@ export class ShardDriver {
   }
 
   /**
-   * It is unknown whether our last decisions were written. So this process acquires the shard again, and the core then
-   * decides anew.
+   * After a failed append, our last decisions may or may not be in the log. Reacquires the shard, so that the core
+   * starts over from what was actually written.
    */
   #appendFailed(error: unknown): void {
     if (this.#state !== 'active' && this.#state !== 'acquiring') return;
@@ -384,7 +376,7 @@ export class ShardDriver {
         this.#runtime.logger.debug({ shard: this.shard, epoch: effect.epoch }, 'shard acquired');
         break;
       case 'notAcquired':
-        // If the valid Acquire is from this node's previous process, try again with the next generation.
+        // If the winning Acquire is from this node's previous process, try again with the next generation.
         if (this.core.owner?.owner === this.#scheduler.nodeId) void this.#acquire();
         else this.#deposed();
         break;
@@ -435,7 +427,7 @@ export class ShardDriver {
           return;
         }
         session.dispatch({ ...effect, arguments: argumentsOf(record) });
-        // The worker has ignored an earlier cancel, because it didn't have this lease yet. So send the cancel again.
+        // Resend the cancel. The worker ignored the first one because it didn't have the lease yet.
         if (lease === 'cancelling') session.cancel(effect.token);
         session.flush();
       },
@@ -447,10 +439,7 @@ export class ShardDriver {
     );
   }
 
-  /**
-   * The run can't start without its arguments. Reports it as failed, without a retry, because it would otherwise stay
-   * leased for ever.
-   */
+  /** Fails a run whose arguments can't be read, without retrying it. The run would otherwise stay leased forever. */
   #argumentsLost(session: SessionStream, effect: DispatchEffect, why: string): void {
     const report = {
       run: effect.run,

@@ -1,6 +1,6 @@
 /**
  * The table of all methods. The client, the server, the decoder and the metrics all use these rows. The id of a method
- * is `service << 8 | number`. It is never reused for another method.
+ * is `service << 8 | number`. Ids are never reused.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
@@ -90,7 +90,7 @@ export const listOverrides: MethodOf<typeof taskd.ListOverridesRequest, typeof t
   { role: 'observer', idempotent: true, size: 'data' },
 );
 
-/** Between name servers. A oneway has no answer, so the answer type is never used. */
+/** Sent between name servers. The method is one-way, so its response type is unused. */
 export const registryPeer: MethodOf<typeof taskd.PeerFrame, typeof taskd.Empty> = method(
   0x0110,
   'registry.peer',
@@ -105,7 +105,7 @@ export const createTopic: MethodOf<typeof taskd.CreateTopicRequest, typeof taskd
   'broker.createTopic',
   taskd.CreateTopicRequest,
   taskd.CreateTopicResponse,
-  // Consumers create the retry topics of their groups. The broker refuses other topics without the right `admin`.
+  // `observer` lets consumers create their groups' retry topics. For any other topic, the broker requires `admin`.
   { role: 'observer' },
 );
 export const describeTopics: MethodOf<typeof taskd.DescribeTopicsRequest, typeof taskd.DescribeTopicsResponse> = method(
@@ -403,7 +403,7 @@ export const storeRunLogs: MethodOf<typeof taskd.StoreRunLogsRequest, typeof tas
   { role: 'worker' },
 );
 
-// 6: security, at the server that created the cluster
+// 6: security, served by the server that created the cluster
 export const joinCluster: MethodOf<typeof taskd.JoinRequest, typeof taskd.JoinResponse> = method(
   0x0601,
   'security.join',
@@ -440,7 +440,7 @@ export const listRevocations: MethodOf<typeof taskd.RevocationsRequest, typeof t
   { role: 'node', idempotent: true, size: 'data' },
 );
 
-// 7: alarms, at any scheduler
+// 7: alarms, served by any scheduler
 export const listAlarms: MethodOf<typeof taskd.ListAlarmsRequest, typeof taskd.ListAlarmsResponse> = method(
   0x0701,
   'alarms.list',
@@ -456,7 +456,7 @@ export const testReceiver: MethodOf<typeof taskd.TestReceiverRequest, typeof tas
   { role: 'admin', deadlineMs: 60_000 },
 );
 
-// 8: the history, at the broker
+// 8: the history, served by the broker
 export const historyEnds: MethodOf<typeof taskd.HistoryEndsRequest, typeof taskd.HistoryEndsResponse> = method(
   0x0801,
   'history.ends',

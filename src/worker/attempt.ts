@@ -23,9 +23,9 @@ export class Attempt extends HeldLease implements RunContext {
   readonly job: string;
   readonly dueMs: number;
   readonly traceparent: string;
-  /** The number with which the worker announces the start, or 0 if the scheduler doesn't need announcements. */
+  /** The dispatch number, which the worker sends back to announce the start. 0 if no announcement is needed. */
   readonly number: number;
-  /** 0: no limit. */
+  /** 0 means no timeout. */
   readonly timeoutMs: number;
   readonly processorName: string;
   readonly processor: Processor | undefined;
@@ -40,12 +40,12 @@ export class Attempt extends HeldLease implements RunContext {
   timeout: number | undefined;
   report: Report | undefined;
   readonly #sink: LogSink | undefined;
-  /** Lines that wait to be sent. Undefined if the attempt has logged nothing. */
+  /** Log lines waiting to be sent. Undefined if the attempt has logged nothing. */
   lines: AttemptLog | undefined;
 
   /**
-   * Copies the arguments, because in `dispatch` they may be views of a receive buffer that is reused. Without `sink`, log
-   * lines are dropped.
+   * Copies `dispatch.arguments`, which may point into a reused receive buffer. If `sink` is omitted, log lines are
+   * dropped.
    */
   constructor(dispatch: taskd.Dispatch, shard: number, processor: Processor | undefined, sink?: LogSink) {
     super(
@@ -87,7 +87,7 @@ export class Attempt extends HeldLease implements RunContext {
     return this.#controller.signal;
   }
 
-  /** Getters, so that processors can take the functions out of the context. */
+  /** `log` and `progress` return bound functions, so that processors can destructure the context. */
   get log(): RunContext['log'] {
     return (text) => this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: textOf(text) });
   }
@@ -99,7 +99,7 @@ export class Attempt extends HeldLease implements RunContext {
     };
   }
 
-  /** Adds a text of one or more lines to the run's log. Never throws. */
+  /** Appends one or more lines of text to the run's log. Never throws. */
   write(line: LogLine): void {
     this.#sink?.write(this, line);
   }
@@ -117,8 +117,8 @@ export class Attempt extends HeldLease implements RunContext {
   }
 
   /**
-   * Calls the processor, and lets its errors through. Throws INVALID if the processor expects JSON and the arguments
-   * are not JSON. `span`: the attempt's span as a traceparent, if another thread or process has started it.
+   * Calls the processor, and propagates its errors. Throws INVALID if the processor expects JSON and the arguments are
+   * not JSON. If another thread or process has already started the attempt's span, pass its traceparent as `span`.
    */
   call(span = ''): unknown {
     if (span !== '') return inRemoteSpan(span, () => this.#call());
@@ -135,7 +135,7 @@ export class Attempt extends HeldLease implements RunContext {
   }
 }
 
-/** Processors may log any value, for example an error. */
+/** Converts a logged value to text. Processors may log any value, such as an error. */
 function textOf(value: unknown): string {
   return typeof value === 'string' ? value : describeThrown(value, logLineBytesMax);
 }

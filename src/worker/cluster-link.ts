@@ -12,7 +12,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { watchLoop } from '../watch/watch-loop.js';
 import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js';
 
-/** If a worker's event loop hasn't run for this long, the runs that the worker hasn't started go to other workers. */
+/** If a worker's event loop is blocked for this long, its unstarted runs are reassigned to other workers. */
 const stallMs = 1_000;
 
 /**
@@ -28,7 +28,7 @@ export class ClusterLink implements OwnerLink {
   /** The schedulers that were registered when the app was last located. */
   #known: readonly Address[] = [];
 
-  /** `discoveryCache`: see `WorkerOptions`. */
+  /** See `WorkerOptions` for `discoveryCache`. */
   constructor(
     runtime: Runtime,
     { servers, credentials }: ClusterEntry,

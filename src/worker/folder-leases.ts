@@ -1,8 +1,8 @@
 import type { LogMark } from '../client/log-mark.js';
 
 /**
- * A worker's leases from one data folder of the broker. Their numbers are offsets in the logs of this folder, so they mean
- * nothing in another folder.
+ * The leases that a worker received while the broker was using one particular data folder. Run ids and lease tokens are
+ * log offsets, so they are meaningless in any other folder.
  */
 export class FolderLeases<L> {
   readonly byToken: Map<number, L> = new Map<number, L>();
@@ -12,7 +12,7 @@ export class FolderLeases<L> {
   unreportedCount = 0;
   acknowledgedOffset: number | undefined;
   epochMax = -1;
-  /** The newest record of the shard's log that a scheduler has named to this worker. */
+  /** The latest position in the shard's log that a scheduler has reported to this worker. */
   mark: LogMark | undefined;
   /** True if the log no longer has these leases. Their reports and log lines are never sent. */
   isReplaced = false;

@@ -27,19 +27,19 @@
  * - A report is kept until the owner has acknowledged that it is on disk. Until then, it is sent again on each new
  *   session. If it isn't acknowledged within a second, the worker appends it to the log itself.
  * - The lease of a run with a single attempt is guarded: the worker calls the processor only after the owner has
- *   confirmed that the start is on disk. While the lease waits for this, it occupies a slot.
+ *   confirmed that the start is on disk. The lease occupies a slot while it waits.
  * - When a report is acknowledged, the worker forgets the lease. The acknowledgement contains the report's offset in
  *   the log. The worker sends the highest such offset with its next claim, and the owner reads the log up to this
  *   offset before it handles the claim. So the owner knows that these attempts have ended.
- * - If the broker is started with another data folder, the worker continues its attempts, and keeps their reports until
- *   the folder is back. Meanwhile it accepts leases from the other folder. See `follow`.
+ * - If the broker restarts with a different data folder, the worker lets its attempts finish, and keeps their reports
+ *   until the original folder is back. Meanwhile it accepts leases from the new folder. See `follow`.
  */
 
 import { assert } from '../base/errors.js';
 import type { LogMark } from '../client/log-mark.js';
 import { FolderLeases } from './folder-leases.js';
 
-/** A session can start runs until this long after the worker sent its last answered ping. */
+/** How long a session may start runs, measured from when the last answered ping was sent. */
 export const sessionValidMs = 6_000;
 /** Drop a session after this long without a ping reply. */
 export const sessionSilentMs = 4_000;
@@ -62,17 +62,15 @@ export class HeldLease {
   phase: LeasePhase = LeasePhase.QUEUED;
   /** True if the processor may be called only when the owner has confirmed the start. */
   readonly isGuarded: boolean;
-  /**
-   * The queue in which the lease waits for a slot of its processor, or undefined if it only needs a slot of the worker.
-   */
+  /** The processor's queue, if the processor has its own slot limit. Undefined if only the worker's limit applies. */
   readonly slotQueue: SlotQueue | undefined;
   /** The data folder that this lease is from. */
   folder: FolderLeases<HeldLease> | undefined;
-  /** The mark of its folder when it arrived. */
+  /** The value of `folder.mark` when the lease arrived. */
   mark: LogMark | undefined;
   /** When the worker last asked for a confirmation of the start. Monotonic clock. */
   requestedMs: number | undefined;
-  /** When its report was created. Monotonic clock. */
+  /** When the lease's report was created. Monotonic clock. */
   finishedMs = 0;
   /** True while the worker itself appends the report to the log. */
   isAppending = false;
@@ -85,7 +83,7 @@ export class HeldLease {
   }
 }
 
-/** A queue of leases that wait for the same slots, first come, first served. */
+/** A FIFO queue of leases waiting for the same set of slots. */
 export class SlotQueue {
   readonly slots: number;
   runningCount = 0;
@@ -133,12 +131,12 @@ export type DispatchAction = 'start' | 'repeat' | 'return';
 
 export class LeaseCore<L extends HeldLease> {
   readonly #slots: number;
-  /** By id of the topic taskd.jobs, which is different in each data folder. */
+  /** Keyed by the topic id of taskd.jobs, which differs between data folders. */
   readonly #folders = new Map<number, FolderLeases<L>>();
   #here = new FolderLeases<L>();
   /**
-   * The first queue is for leases that only need a slot of the worker. Each processor with its own slots has another
-   * queue.
+   * The first queue holds leases subject only to the worker's slot limit. It is followed by one queue for each
+   * processor with its own limit.
    */
   readonly #slotQueues: SlotQueue[] = [new SlotQueue(Number.POSITIVE_INFINITY)];
   #nextQueue = 0;
@@ -188,7 +186,7 @@ export class LeaseCore<L extends HeldLease> {
     return this.#isDraining;
   }
 
-  /** The leases from the broker's present data folder. */
+  /** The leases from the broker's current data folder. */
   get folder(): FolderLeases<L> {
     return this.#here;
   }
@@ -202,7 +200,7 @@ export class LeaseCore<L extends HeldLease> {
     return this.#here.byToken.get(token);
   }
 
-  /** Call this before each session. `jobsTopicId` identifies the broker's data folder. */
+  /** Switches to the leases of the data folder identified by `jobsTopicId`. Call this before each session. */
   follow(jobsTopicId: number): void {
     const here = this.#folders.get(jobsTopicId) ?? new FolderLeases<L>();
     if (here === this.#here) return;
@@ -213,7 +211,7 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * A new connection to the owner is open, and the previous one has ended. Returns the lists for the claim.
+   * Call this when a new connection to the owner replaces the previous one. Returns the lease tokens to claim.
    * Unacknowledged reports will be sent again. Forgets leases that haven't started, because the owner will dispatch
    * them again.
    */
@@ -247,8 +245,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * The owner has answered the claim of this session. `kept`: the tokens of the leases that the worker keeps. Returns
-   * the running leases that the worker has lost. Stop their attempts.
+   * Handles the owner's reply to this session's claim. `kept` lists the tokens of the leases that remain valid. Returns
+   * the running leases that were lost; the caller must stop their attempts.
    */
   claimed(epoch: number, kept: readonly number[]): L[] {
     if (!this.#isOpen || this.#isClaimed) return [];
@@ -260,7 +258,7 @@ export class LeaseCore<L extends HeldLease> {
     return gone;
   }
 
-  /** The ping that was sent at `sentMs` on this session was answered. */
+  /** Records the reply to the ping that this session sent at `sentMs`. */
   pingAnswered(sentMs: number, nowMs: number): void {
     if (!this.#isOpen) return;
     if (sentMs > this.#answeredPingMs) this.#answeredPingMs = sentMs;
@@ -272,12 +270,12 @@ export class LeaseCore<L extends HeldLease> {
     return this.#isOpen && nowMs <= this.#answeredPingMs + sessionValidMs;
   }
 
-  /** True if the last ping reply is so old that the worker should open another session. */
+  /** True if the last ping reply is so old that the worker should open a new session. */
   isSilent(nowMs: number): boolean {
     return this.#isOpen && nowMs - Math.max(this.#openedMs, this.#answeredPingMs) > sessionSilentMs;
   }
 
-  /** A dispatch has arrived on the current session. `lease` is kept only if the result is `start`. */
+  /** Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. */
   dispatched(lease: L, epoch: number, nowMs: number): DispatchAction {
     if (this.#here.byToken.has(lease.token)) return 'repeat';
     if (this.#isDraining || epoch < this.#here.epochMax || !this.isValid(nowMs)) return 'return';
@@ -334,8 +332,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * The owner has confirmed the start of a guarded lease. Returns true if it can start now. Otherwise the worker will
-   * ask for the confirmation again.
+   * Call this when the owner confirms the start of a guarded lease. Returns true if the attempt can start now.
+   * Otherwise the worker will ask for the confirmation again.
    */
   begun(lease: L, nowMs: number): boolean {
     if (lease.phase !== LeasePhase.BEGINNING || !this.#isClaimed || !this.isValid(nowMs)) return false;
@@ -343,13 +341,13 @@ export class LeaseCore<L extends HeldLease> {
     return true;
   }
 
-  /** Forgets a lease that `next` or `begun` allowed to start, but that didn't start because its session ended. */
+  /** Forgets a lease if the session ended after `next` or `begun` approved it but before its attempt started. */
   drop(lease: L): void {
     if (lease.phase === LeasePhase.RUNNING) this.#forgetUnstarted(lease);
   }
 
   /**
-   * The attempt has ended, or was cancelled before it started, so its report must be sent. Returns false if the attempt
+   * Queues the report of an attempt that has ended or was cancelled before it started. Returns false if the attempt
    * already had a report.
    */
   finish(lease: L, nowMs: number): boolean {
@@ -399,12 +397,12 @@ export class LeaseCore<L extends HeldLease> {
     return taken;
   }
 
-  /** The append of these reports has failed, or its outcome is unknown. `takeOverdue` will return them again. */
+  /** Call this if appending these reports failed or may have failed. `takeOverdue` will return them again. */
   appendFailed(leases: readonly L[]): void {
     for (const lease of leases) lease.isAppending = false;
   }
 
-  /** The reports of these tokens are on disk, the last of them at `offset`. */
+  /** Forgets the leases in `tokens`, whose reports are now on disk. `offset` is the offset of the last report. */
   acknowledged(tokens: readonly number[], offset: number): void {
     const here = this.#here;
     for (const token of tokens) {
@@ -422,8 +420,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * If the worker must append a heartbeat to the log now, returns the tokens for it. The next heartbeat is due
-   * `logHeartbeatMs` later.
+   * Returns the lease tokens to include in a log heartbeat, or undefined if no heartbeat is due. The next heartbeat is
+   * due `logHeartbeatMs` later.
    */
   takeLogHeartbeat(nowMs: number): number[] | undefined {
     if (nowMs - this.#ownerHeardMs < logHeartbeatMs || nowMs - this.#logHeartbeatSentMs < logHeartbeatMs)
@@ -436,19 +434,13 @@ export class LeaseCore<L extends HeldLease> {
     return running;
   }
 
-  /**
-   * Accepts no more leases from now on. Forgets and returns the leases that wait for a slot. The caller must return
-   * them to the owner.
-   */
+  /** Stops accepting leases. Removes and returns the queued leases, which the caller must hand back to the owner. */
   drain(): L[] {
     this.#isDraining = true;
     return this.#forgetAll(LeasePhase.QUEUED);
   }
 
-  /**
-   * Starts no more runs from now on. Forgets and returns all leases that haven't started. The caller must return them
-   * to the owner.
-   */
+  /** Starts no more runs. Removes and returns all unstarted leases, which the caller must hand back to the owner. */
   stop(): L[] {
     return [...this.drain(), ...this.#forgetAll(LeasePhase.BEGINNING)];
   }

@@ -6,12 +6,12 @@ import type { Method } from '../wire/methods.js';
 
 /** A connection to a scheduler. The session ends when the connection closes. */
 export interface SessionConnection extends Caller {
-  /** Calls `callback` once, when the scheduler asks the worker to disconnect because it is shutting down. */
+  /** Calls `callback` once, when the scheduler is shutting down and asks the worker to disconnect. */
   onDrain(callback: () => void): void;
   onClose(callback: (error: Error | undefined) => void): void;
   /**
-   * Like `send`, but passes the request to the operating system immediately. So the request arrives even if this
-   * process ends now.
+   * Like `send`, but passes the request to the operating system immediately, so that it arrives even if this process
+   * exits right afterwards.
    */
   sendNow<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): void;
   /** Sends the messages of this turn now, not at the end of the turn. */
@@ -34,18 +34,19 @@ export interface AppLocation {
 export interface OwnerLink {
   /**
    * Finds the app's shard and the scheduler that owns it. Creates the app if it doesn't exist. Rejects if no server can
-   * answer. The scheduler `silent` doesn't answer, so it is asked last.
+   * answer. `silent` is the address of an unresponsive scheduler, which is tried last.
    */
   locate(silent?: Address): Promise<AppLocation>;
   dial(owner: Address): Promise<SessionConnection>;
   /**
-   * Appends records of class WORKER to the shard, unless the record of `mark` was replaced. Resolves with the offset of
-   * the last record when all are durable.
+   * Appends records of class WORKER to the shard. Rejects if the log no longer contains the record at `mark`. Resolves
+   * with the offset of the last record when all are durable.
    */
   append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number>;
   /**
-   * From now on, another thread keeps the session alive while this thread's event loop is blocked. If another scheduler
-   * takes over meanwhile, that thread tells it that the worker is alive. Returns a function that ends the watch.
+   * Has a watchdog thread keep the session alive whenever this thread's event loop is blocked. If the shard changes
+   * owner during that time, the watchdog tells the new owner that the worker is alive. Returns a function that stops
+   * watching.
    */
   watch(
     location: AppLocation,

@@ -1,13 +1,12 @@
 /**
- * Opens a worker's session with the scheduler that owns the app's shard, and a new session whenever the previous one
- * ends.
+ * Opens a worker's session with the scheduler that owns the app's shard, and reconnects whenever the session ends.
  *
- * `SEEKING ── dialled ──► OPEN ── cut, silent or not the owner ──► SEEKING`, with a back-off between two sessions.
- * After `close`, no new session is opened. If the cluster refuses the worker's token, `refused` is called instead of a
- * second try, unless the worker had a session before.
+ * `SEEKING ── dialled ──► OPEN ── disconnect, timeout or new owner ──► SEEKING`, with backoff between sessions. After
+ * `close`, no new session is opened. If the cluster rejects the token of a worker that has never had a session,
+ * `refused` is called and the worker doesn't retry.
  *
- * A new session sends, in this order on one connection: attach, ping, claim, and then the worker's other messages.
- * Before that, a worker that had a session asks whether the log still has its leases.
+ * A new session sends, in this order on one connection: attach, ping, claim, and then the worker's other messages. A
+ * reconnecting worker first checks that the log still contains its leases.
  */
 
 import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';
@@ -27,17 +26,14 @@ import { removeReplaced } from './replaced-leases.js';
 import type { LogTarget } from './run-logs.js';
 
 const pingMs = 1_000;
-/** While a ping is unanswered for this long, the worker asks again and again who owns the app. */
+/** Once a ping has gone unanswered for this long, the worker starts polling for a new owner. */
 const answerLateMs = 500;
 const lookAgainMs = 200;
 const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
-/** Longest pause after the cluster has refused the worker, because only an operator can change that. */
+/** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
 const refusedMs = 60_000;
-/**
- * Number of pushes that the owner may send without new credit. The worker gives new credit whenever it has received
- * half as many.
- */
+/** Number of pushes that the owner may send without new credit. The worker replenishes the credit when half is used. */
 const pushCredit = 128;
 
 /** What the owner must know about a worker. Sent with `attach`. */
@@ -46,7 +42,7 @@ export interface WorkerProfile {
   /** A number that grows each time the worker's process starts. */
   readonly incarnation: number;
   readonly processors: readonly string[];
-  /** The number of slots that each of `processors` has for itself, or 0 if only `slots` limits the processor. */
+  /** The slot limit of each entry in `processors`, or 0 if only the worker-wide `slots` limit applies. */
   readonly processorSlots: readonly number[];
   readonly slots: number;
   readonly prefetch: number;
@@ -55,18 +51,18 @@ export interface WorkerProfile {
 export interface SessionEvents {
   pushed(push: taskd.SessionPush, location: AppLocation): void;
   /**
-   * The owner has answered the claim, so the session can get runs. `gone`: running attempts whose leases this worker
-   * has lost.
+   * The owner has answered the claim, so the session can get runs. `gone` lists the running attempts whose leases this
+   * worker has lost.
    */
   claimed(gone: readonly Attempt[]): void;
-  /** An older copy of the broker's data folder was put back, which doesn't have the leases of these attempts. */
+  /** The broker was restored from an older copy of its data, and the leases of `attempts` no longer exist. */
   replaced(attempts: readonly Attempt[]): void;
   /** The worker may now be able to start runs or send messages. */
   changed(): void;
   /** The session has ended. Messages that weren't sent yet must not be sent on the next session. */
   ended(): void;
   trouble(error: unknown, message: string, fields: object): void;
-  /** The worker's first session was refused, because its token is invalid or lacks a right. There is no other try. */
+  /** The worker's first session was refused, because its token is invalid or lacks a right. It is not retried. */
   refused(error: Error): void;
 }
 
@@ -129,14 +125,14 @@ export class OwnerSession {
   }
 
   /**
-   * Shared with the thread that watches the event loop. Each start of a run must be noted in these signals. Undefined
-   * if there is no session.
+   * Shared with the thread that watches the event loop. The driver must record every run start here. Undefined if there
+   * is no session.
    */
   get signals(): LoopSignals | undefined {
     return this.#session?.signals;
   }
 
-  /** Opens a session, if there is none. Tries until it succeeds. */
+  /** Opens a session, if there is none. Retries until it succeeds. */
   connect(): void {
     if (this.#isConnecting || this.#session !== undefined || this.#isClosed) return;
     this.#isConnecting = true;
@@ -157,7 +153,7 @@ export class OwnerSession {
     if (session !== undefined) session.connection.send(draining, { shard: session.location.shard });
   }
 
-  /** Must be called every few hundred milliseconds. Sends pings, and ends the session if it is silent. */
+  /** Must be called every few hundred milliseconds. Sends pings, and ends the session if the replies stop. */
   tick(now: number): void {
     const session = this.#session;
     if (session === undefined) return;
@@ -171,7 +167,7 @@ export class OwnerSession {
     }
   }
 
-  /** The owner may be paused or cut off. Ends the session if another scheduler owns the app. */
+  /** Ends the session if the app has a new owner, as happens when the old owner is paused or unreachable. */
   async #findNewOwner(session: OpenSession): Promise<void> {
     const { owner } = await this.#link.locate(session.location.owner).catch(() => session.location);
     if (formatAddress(owner) === formatAddress(session.location.owner)) return;
@@ -179,8 +175,8 @@ export class OwnerSession {
   }
 
   /**
-   * Opens a new session after the event loop was blocked. The scheduler has put the runs that this worker had not
-   * started back into their queue.
+   * Opens a new session after the event loop was blocked. The scheduler has already requeued this worker's unstarted
+   * runs.
    */
   renew(): void {
     if (this.#session !== undefined) this.#lost(this.#session, new Error('the event loop was blocked'));
@@ -282,13 +278,13 @@ export class OwnerSession {
     try {
       message = (await answered).message;
     } catch (error) {
-      // Without an answer to its claim, this session gets no runs. So try another one.
+      // A session gets no runs until its claim is answered, so reconnect.
       this.#lost(session, error instanceof Error ? error : new Error(String(error)));
       return;
     }
     if (this.#session !== session) return;
     if (this.#failures > 1) {
-      // A warning, like the outage itself, so that a log with only warnings shows the end too.
+      // Log the recovery at the same level as the outage, so that a log filtered to warnings shows both.
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
       this.#runtime.logger.warn(fields, 'connected to a scheduler again');
     }
@@ -305,7 +301,7 @@ export class OwnerSession {
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept));
   }
 
-  /** Closes the connection if it rejects. */
+  /** Removes the leases that are no longer in the log. If the check fails, closes `connection` and rethrows. */
   async #checkLeases(connection: SessionConnection): Promise<void> {
     try {
       const removed = await removeReplaced(this.#core.folder, (mark) =>
@@ -325,7 +321,7 @@ export class OwnerSession {
     if (appendMs > 0) this.#core.folder.mark = { topicId, partition, offset, appendMs, startId: undefined };
   }
 
-  /** A method, so that the compiler expects `#isClosed` to change while `#open` waits. */
+  /** Reads `#isClosed` through a method, because TypeScript would keep it narrowed to false across an `await`. */
   #hasClosed(): boolean {
     return this.#isClosed;
   }
@@ -364,7 +360,7 @@ export class OwnerSession {
         this.#events.changed();
       },
       (error: unknown) => {
-        // A missing answer is no problem until the session counts as silent. Any other error means that this scheduler
+        // Ignore timeouts, because `tick` ends a session that stays silent. Any other error means that this scheduler
         // isn't the owner.
         if (isTaskdError(error, ErrorCode.DEADLINE)) return;
         this.#lost(session, error instanceof Error ? error : new Error(String(error)));

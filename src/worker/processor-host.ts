@@ -1,6 +1,6 @@
 /**
- * Runs the processor of one file in its own thread or process, one run at a time. The parent is a `ProcessorPool`,
- * which kills this thread or process if a run doesn't stop in time.
+ * Entry point of a processor's thread or process. Loads the processor from its file and executes one run at a time. The
+ * parent is a `ProcessorPool`, which kills this thread or process if a run doesn't stop in time.
  */
 import { NodeClock } from '../runtime/node/node-clock.js';
 import { watchOutput } from '../runtime/node/own-output.js';

@@ -1,7 +1,7 @@
 /**
  * Runs one processor in threads or processes. Each thread or process handles one run at a time. It is started when it
- * is first needed, and kept for later runs. When a run must stop, its signal is aborted. If it is still running
- * `killGraceMs` later, its thread or process is killed.
+ * is first needed, and kept for later runs. When a run must stop, its signal is aborted. If the processor is still
+ * running `killGraceMs` later, its thread or process is killed.
  *
  * ```
  *   started ──► BUSY ── report ──► IDLE ── run ──► BUSY
@@ -33,8 +33,8 @@ export interface HostRun {
 }
 
 /**
- * The answer of a thread or process. `kind` distinguishes this answer from messages that the processor itself sends to
- * the parent, which are ignored.
+ * A run's report, sent by its thread or process. The processor can send its own messages to the parent, so the pool
+ * uses `kind` to recognise reports.
  */
 export interface HostReport {
   readonly kind: 'taskd report';
@@ -57,7 +57,7 @@ export type HostMessage = HostRun | { readonly kind: 'stop'; readonly cause: Sto
  */
 interface Host {
   readonly script: SideScript;
-  /** The lease's token of the current run. */
+  /** The lease token of the current run. */
   leaseToken: number;
   reported: (report: Report) => void;
   logged: (lines: readonly LogLine[]) => void;
@@ -69,7 +69,7 @@ interface Host {
 
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly bytes = true;
-  /** Runs wait here until a thread or process is free. While they wait, they occupy no slot of the worker. */
+  /** Runs wait here until a thread or process is free. While they wait, they don't occupy a worker slot. */
   readonly slotQueue: SlotQueue;
   readonly #clock: Clock;
   readonly #name: string;
@@ -93,7 +93,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#idle.delete(host);
     host.script.isBusy = true;
     const { attempt, leaseToken, job, runId, dueMs, deadline, signal, traceparent = '' } = context;
-    // If the worker uses OpenTelemetry without a tracer, the submitter's span is still the active one.
+    // If OpenTelemetry is set up without a tracer, the active span is still the submitter's. Don't pass it on as the
+    // attempt's span.
     const active = activeTraceparent();
     const span = active === traceparent ? '' : active;
     let kill: Timer | undefined;
@@ -167,7 +168,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     if (killedFor !== undefined) {
       return `${what} was killed: the processor did not stop within ${killGraceMs} ms after its signal (${killedFor})`;
     }
-    const earlier = runsTotal > 1 ? '; code that earlier runs have left running there may be the cause' : '';
+    const earlier = runsTotal > 1 ? '; the cause may be code left running by earlier runs' : '';
     return `${what} ${how}${earlier}`;
   }
 }

@@ -3,16 +3,16 @@ import { FolderLeases } from './folder-leases.js';
 import { type HeldLease, LeasePhase } from './lease-core.js';
 
 /**
- * Call this before each session. If an older copy of the data folder was put back, removes the started leases that the
- * copy doesn't have, because their tokens are given out again. Resolves with them, or with undefined if the log has lost
- * nothing. Leases that haven't started are dropped when the session opens.
+ * Removes the started leases that were lost when the broker was restored from an older copy, because their tokens will
+ * be reused. Resolves with the removed leases, or with undefined if the log is intact. Call this before each session.
+ * Leases that haven't started are dropped when the session opens.
  */
 export async function removeReplaced<L extends HeldLease>(
   folder: FolderLeases<L>,
   isInLog: (mark: LogMark) => Promise<boolean>,
 ): Promise<L[] | undefined> {
   if (folder.mark === undefined || (await isInLog(folder.mark))) return undefined;
-  // The leases are in the order of their arrival, so a binary search finds the first one that was replaced.
+  // The leases are in arrival order, so a binary search finds the first one that was replaced.
   const leases = [...folder.byToken.values()];
   let kept = 0;
   for (let end = leases.length; kept < end; ) {

@@ -13,13 +13,13 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 /** Where to send log lines. */
 export interface LogTarget {
   readonly shard: number;
-  /** Takes only lines of attempts from this data folder. */
+  /** The target accepts an attempt's lines only if its lease comes from this data folder. */
   readonly folder?: object;
-  /** Rejects if the lines may not have been stored. */
+  /** Stores the lines. Rejects if the write failed or its outcome is unknown. */
   readonly store: (request: taskd.StoreRunLogsRequest.$Properties) => Promise<unknown>;
 }
 
-/** Takes the log lines of attempts. */
+/** Receives the log lines of attempts. */
 export interface LogSink {
   write(attempt: Attempt, line: LogLine): void;
 }
@@ -27,19 +27,19 @@ export interface LogSink {
 interface Sent {
   readonly log: AttemptLog;
   readonly lines: LogLine[];
-  /** More lines of this log wait. */
+  /** True if `log` has more lines waiting to be sent. */
   readonly more: boolean;
 }
 
 /**
- * Sends the log lines of a worker's runs to the scheduler: every `logSendMs`, and before the report of an attempt that
- * has ended. So the lines of an attempt are stored before those of the next attempt, which may run elsewhere.
+ * Sends the log lines of a worker's runs to the scheduler every `logSendMs`, and also just before an attempt's report.
+ * This way, an attempt's lines are stored before those of the next attempt, which may run on a different worker.
  */
 export class RunLogs implements LogSink {
   readonly #clock: Clock;
   readonly #target: () => LogTarget | 'none' | undefined;
   readonly #emptied: () => void;
-  /** Logs with lines to send, in the order in which they got them. */
+  /** Logs with unsent lines, longest-waiting first. */
   readonly #waiting = new Set<AttemptLog>();
   #waitingBytes = 0;
   #unconfirmedBytes = 0;
@@ -50,8 +50,8 @@ export class RunLogs implements LogSink {
   #isClosed = false;
 
   /**
-   * `target` returns undefined while there is no session, and 'none' if the scheduler doesn't store log lines. `emptied`
-   * is called when all lines were sent.
+   * `target` returns undefined while there is no session, and 'none' if the scheduler doesn't store log lines.
+   * `emptied` is called once all lines have been sent.
    */
   constructor(clock: Clock, target: () => LogTarget | 'none' | undefined, emptied: () => void) {
     this.#clock = clock;
@@ -59,12 +59,12 @@ export class RunLogs implements LogSink {
     this.#emptied = emptied;
   }
 
-  /** True if no lines wait to be sent. */
+  /** True if no lines are waiting to be sent. */
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
   }
 
-  /** Adds a text of one or more lines. Without `timeMs`, they were written now. */
+  /** Queues one or more lines of text. `line.timeMs` defaults to the current time. */
   write(attempt: Attempt, line: LogLine): void {
     if (attempt.report !== undefined || this.#isClosed || this.#target() === 'none') return;
     if (attempt.folder?.isReplaced) return;
@@ -85,12 +85,12 @@ export class RunLogs implements LogSink {
     this.#hasEnded = true;
   }
 
-  /** Sends the lines of attempts that have ended, and all others that wait. Call this before reports are sent. */
+  /** Flushes all logs if an attempt has ended since the last flush. Call this before sending reports. */
   flushEnded(): void {
     if (this.#hasEnded) this.#flush();
   }
 
-  /** Drops all lines that wait to be sent. */
+  /** Drops all unsent lines. */
   discard(): void {
     for (const log of this.#waiting) log.take(Number.POSITIVE_INFINITY);
     this.#waiting.clear();
@@ -102,7 +102,7 @@ export class RunLogs implements LogSink {
     this.#timer?.cancel();
   }
 
-  /** `before`: the size of the log's waiting lines before the change. */
+  /** Updates the byte count and schedules a flush after `log` has changed. `before` is its previous `waitingBytes`. */
   #changed(log: AttemptLog, before: number): void {
     if (log.waitingBytes === before) return;
     this.#waitingBytes += log.waitingBytes - before;

@@ -7,8 +7,7 @@
  *
  * Messages that arrive in a turn go to the core first. At the end of the turn, the driver sends returned leases and
  * finished reports. Then it starts runs, and sends the reports of runs that have already ended. After `pumpMs`, it
- * pauses, so that the event loop can do its other work. Otherwise processors with long computations would delay pings,
- * reports and timeouts.
+ * yields to the event loop. Otherwise processors with long computations would delay pings, reports and timeouts.
  */
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
@@ -30,11 +29,11 @@ import { RunLogs } from './run-logs.js';
 import { WorkerEmitter } from './worker-emitter.js';
 
 const tickMs = 250;
-/** After runs have been started for this long, the event loop does its other work first. */
+/** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
 /** If processors return a result or a promise faster than this, several starts are announced together. */
 const quickMs = 0.1;
-/** Maximum number of reports in one frame, or in one append by the worker itself. */
+/** Maximum number of reports in one frame, or in one direct append to the log. */
 const reportsCountMax = 1_024;
 /** Maximum size of the reports in one frame. */
 const reportsBytesMax = 512 * 1_024;
@@ -43,8 +42,8 @@ const reportsBytesMax = 512 * 1_024;
  */
 const serverGraceMs = 5_000;
 /**
- * If a processor calls `drain` of its own worker and is still running after this time, assume that it waits for `drain`
- * to resolve.
+ * If a processor calls `drain` on its own worker and is still running after this long, assume that it is awaiting the
+ * result.
  */
 const callerGraceMs = 500;
 
@@ -54,7 +53,10 @@ export interface WorkerDriverOptions {
   readonly processors: ReadonlyMap<string, Processor>;
   readonly slots: number;
   readonly prefetch: number;
-  /** While it returns false, dispatched runs wait and can go to other workers. Call `wake` when it changes. */
+  /**
+   * While `mayStart` returns false, dispatched runs stay queued and may be reassigned to other workers. Call `wake`
+   * when its result changes.
+   */
   readonly mayStart?: () => boolean;
 }
 
@@ -80,8 +82,8 @@ export class WorkerDriver {
   #tick: Timer | undefined;
   #isPumpPlanned = false;
   /**
-   * Number of starts that are announced together. It is 1 if processors compute for long, because the other announced
-   * runs would have to wait for the first one.
+   * Number of starts that are announced together. Drops to 1 when processors are slow to return, because the other
+   * announced runs would have to wait for the first one.
    */
   #burst = 1;
   /** Guarded attempts whose start the owner has confirmed, so they can start now. */
@@ -126,7 +128,7 @@ export class WorkerDriver {
       },
       replaced: (attempts) => {
         const text =
-          'the broker has an older copy of its data than before: attempts that began after the copy are dropped';
+          'the broker was restored from an older copy of its data: dropping attempts that are newer than the copy';
         runtime.logger.warn({ worker: options.workerId, attempts: attempts.length }, text);
         this.#logs.discard();
         for (const attempt of attempts) if (isRunning(attempt)) this.#runner.stop(attempt, 'lease-lost');
@@ -156,9 +158,9 @@ export class WorkerDriver {
   }
 
   /**
-   * Connects to the scheduler that owns the app's shard, and tries until it succeeds. Resolves when this scheduler can
-   * dispatch runs to the worker, or when the worker is stopped. If the cluster refuses the worker's token, stops the
-   * worker and rejects.
+   * Connects to the scheduler that owns the app's shard, and retries until it succeeds. Resolves when this scheduler
+   * can dispatch runs to the worker, or when the worker is stopped. If the cluster refuses the worker's token, stops
+   * the worker and rejects.
    */
   start(): Promise<void> {
     if (this.#state !== 'idle') {
@@ -172,9 +174,8 @@ export class WorkerDriver {
 
   /**
    * Accepts no more runs, and waits until all running attempts have ended and their reports are on disk. Then stops the
-   * worker. Waits at most `serverGraceMs` for the last reports. If one of the worker's own processors calls this
-   * method, the promise resolves before this processor has ended, so that the two don't wait for each other. The worker
-   * stops later.
+   * worker. Waits at most `serverGraceMs` for the last reports. When called from one of the worker's own processors,
+   * resolves without waiting for that processor, to avoid a deadlock. The worker then stops after the processor ends.
    */
   async drain(): Promise<void> {
     const caller = callingHandler();
@@ -188,7 +189,7 @@ export class WorkerDriver {
     if (!(caller instanceof Attempt) || caller.folder?.byToken.get(caller.token) !== caller) return this.#drained;
     const isRest = (): boolean => this.#core.runningCount === 0 || (this.#core.runningCount === 1 && isRunning(caller));
     await this.#until(isRest);
-    // Most processors don't wait for `drain`, and end within this time.
+    // Give the calling processor time to finish. Most don't await `drain`, and end within `callerGraceMs`.
     await this.#until(() => false, callerGraceMs);
   }
 
@@ -196,13 +197,13 @@ export class WorkerDriver {
     const core = this.#core;
     do {
       await this.#until(() => core.runningCount === core.beginningCount);
-      // The remaining leases are guarded, and wait for a confirmation of their start. Don't wait for it longer than
-      // this.
+      // Only guarded leases remain. Wait up to `serverGraceMs` for the owner to confirm their starts.
       await this.#until(() => core.beginningCount === 0, serverGraceMs);
     } while (core.runningCount > core.beginningCount);
     await this.#until(() => core.isIdle && this.#logs.isEmpty, serverGraceMs);
     if (core.unreportedCount > 0) {
-      const message = 'the worker stops, but no server has acknowledged its last reports: these runs will be repeated';
+      const message =
+        'the worker is stopping, but no server has acknowledged its last reports: these runs will be repeated';
       this.#runtime.logger.warn({ runs: core.unreportedCount }, message);
     }
     await this.stop();
@@ -210,7 +211,7 @@ export class WorkerDriver {
 
   /**
    * Resolves when `isOver` returns true, when the worker has stopped, or after `limitMs`. `isOver` is called again
-   * whenever a report was created or acknowledged.
+   * whenever a report is created or acknowledged.
    */
   #until(isOver: () => boolean, limitMs?: number): Promise<void> {
     if (this.#state === 'stopped' || isOver()) return Promise.resolve();
@@ -341,8 +342,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Calls the processors. Returns false if the event loop was blocked for too long, so that the session must be
-   * replaced. The runs that didn't start then go back to the scheduler.
+   * Calls the processors. Returns false if the event loop was blocked for so long that the session must be replaced.
+   * The runs that didn't start then go back to the scheduler.
    */
   #start(attempts: readonly Attempt[]): boolean {
     const { signals } = this.#session;
@@ -353,7 +354,7 @@ export class WorkerDriver {
     let isOpen = this.#announce(attempts, signals);
     for (const attempt of attempts) {
       isOpen &&= signals.call();
-      // Several processors are started together only if they are quick, so all can have the same start time.
+      // Several processors are started together only if they are quick, so they can share one start time.
       if (isOpen) this.#runner.start(attempt, beganMs);
       else this.#core.drop(attempt);
     }
@@ -372,9 +373,8 @@ export class WorkerDriver {
     if (!signals.announce(attempts)) return false;
     // Schedulers of the first release don't number their dispatches.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // Don't use `send` and `flush` here. `send` would plan the connection's next write before the processors are
-    // called. So the processors' reports would be sent before the runs that they submit, and those runs would start
-    // later.
+    // Don't use `send` and `flush` here. `send` would schedule the connection's next write before the processors run.
+    // Their reports would then be sent ahead of any runs they submit, which would delay those runs.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }
@@ -420,7 +420,7 @@ export class WorkerDriver {
     this.#checkWaits();
   }
 
-  /** If the session doesn't work, appends overdue reports and heartbeats for running attempts to the log. */
+  /** Appends overdue reports and lease heartbeats directly to the log, as a fallback when the owner doesn't respond. */
   #useLog(now: number): void {
     const { location } = this.#session;
     if (location === undefined) return;
@@ -433,7 +433,7 @@ export class WorkerDriver {
       }));
       this.#link.append(location, records, folder.mark).then(
         (offset) => {
-          // In another data folder, these tokens belong to other leases.
+          // If the data folder has changed, don't acknowledge these tokens. They now refer to different leases.
           if (this.#core.folder !== folder) this.#core.appendFailed(overdue);
           else
             this.#acknowledged(
@@ -454,7 +454,7 @@ export class WorkerDriver {
     this.#link
       .append(location, [{ type: taskd.RecordType.WORKER_ALIVE, value }], folder.mark)
       .catch((error: unknown) => {
-        this.events.trouble(error, 'the heartbeat through the log failed');
+        this.events.trouble(error, 'the heartbeat could not be appended to the log');
       });
   }
 }

@@ -1,11 +1,14 @@
 /**
- * Connects runs with traces of OpenTelemetry, if the program has registered a tracer. The submitter's span is the parent
- * of the spans of its run's attempts.
+ * Traces runs with OpenTelemetry, if the program has registered a tracer. Each attempt gets a span, whose parent is the
+ * span that submitted the run.
  */
 import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';
 
-/** @opentelemetry/api sets this global symbol when something is registered. Before that, it isn't even loaded. */
+/**
+ * @opentelemetry/api sets this global symbol when the program registers a component such as a tracer provider. We load
+ * the package only once the symbol is set.
+ */
 const registered = Symbol.for('opentelemetry.js.api.1');
 const format = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 let loaded: typeof OpenTelemetry | undefined;
@@ -26,7 +29,7 @@ export function activeTraceparent(): string {
   return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
 }
 
-/** A context whose active span is `traceparent`. It has no span if that is empty. */
+/** Returns a context whose active span is `traceparent`, or the root context if `traceparent` is empty. */
 function contextOf({ trace, ROOT_CONTEXT }: typeof OpenTelemetry, traceparent: string): OpenTelemetry.Context {
   const [, traceId, spanId, flags] = format.exec(traceparent) ?? [];
   if (traceId === undefined) return ROOT_CONTEXT;
@@ -34,15 +37,15 @@ function contextOf({ trace, ROOT_CONTEXT }: typeof OpenTelemetry, traceparent: s
   return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId: spanId!, traceFlags, isRemote: true });
 }
 
-/** Calls `call` in a span that another thread or process has started. */
+/** Runs `call` in a span started by another thread or process. */
 export function inRemoteSpan(traceparent: string, call: () => unknown): unknown {
   const api = openTelemetry();
   return api === undefined ? call() : api.context.with(contextOf(api, traceparent), call);
 }
 
 /**
- * Calls `call` in a new span that ends when its result is there. `traceparent`: the parent, or an empty string for a new
- * trace. Without a tracer, only calls `call`.
+ * Runs `call` in a new span, which ends when `call` returns or its promise settles. `traceparent` identifies the parent
+ * span; an empty string starts a new trace. If no tracer is registered, `call` runs without a span.
  */
 export function inSpan(
   name: string,

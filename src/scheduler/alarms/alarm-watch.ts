@@ -7,20 +7,23 @@ import type { AlarmTable } from './alarm-table.js';
 type Change = taskd.AlarmRecord.$Properties;
 type NewAlarm = taskd.Alarm.$Properties;
 
-/** Dead runs with an alarm of their own. Further ones are only counted. */
+/** Maximum number of dead runs per shard that get an individual alarm. The rest are only counted. */
 const deadMax = 500;
-/** Alarms of a shard that last at the same time. While there are this many, no others begin. */
+/** Once a shard has this many active alarms, new alarms are raised only for dead runs. */
 const lastingMax = 1_000;
-/** Alarms about workers and queues are over only after this time, so that they don't begin again and again. */
+/** To prevent flapping, a worker or queue alarm ends only after its condition has been false for this long. */
 const calmMs = 30_000;
-/** Jobs that one check looks at. Tens of thousands of jobs miss a fire during a downtime, and would take 0.2 s. */
+/**
+ * Maximum number of jobs examined per check. Tens of thousands of jobs can miss their scheduled time during an outage,
+ * and examining them all at once would take 0.2 s.
+ */
 const jobsMax = 5_000;
-/** The list of apps may be behind by this much. */
+/** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
 const unknownAppMs = 60_000;
-/** Records that are older than this are written again, because the topic's retention deletes them later. */
+/** Records are rewritten at this age, before the topic's retention can delete them. */
 const refreshMs = 10 * 24 * 3_600_000;
 
-/** A condition that is true now. `isDue`: it has lasted long enough for an alarm. */
+/** A condition that currently holds. `isDue` is true once it has held long enough to raise an alarm. */
 interface Found {
   readonly alarm: NewAlarm;
   readonly isDue: boolean;
@@ -36,20 +39,21 @@ export interface ShardView {
  * Compares the state of one shard with its alarms. The owner of the shard calls `check` regularly, and writes the
  * resulting records to taskd.alarms before it calls `check` again.
  *
- * Which alarms last is in the topic. This object only remembers for how long some conditions have been true or false. A
- * new owner begins to count anew, so alarms about workers and queues may begin or end later, but not twice.
+ * The active alarms are stored in the topic. This object only tracks how long conditions have been true or false. These
+ * durations restart when the shard changes owner, which can delay the start or end of a worker or queue alarm but never
+ * duplicates it.
  */
 export class AlarmWatch {
   readonly #shard: number;
   /** When the scheduler started. Wall clock. */
   readonly #startedMs: number;
-  /** When a queue was first found to have no worker, by key. Monotonic clock. */
+  /** When a queue was first found to have no worker, by alarm key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
-  /** Since when the condition of a lasting alarm is false, by key. Monotonic clock. */
+  /** When the condition of an active alarm became false, by alarm key. Monotonic clock. */
   #calmSinceMs = new Map<string, number>();
-  /** When a run was last found to wait for a slot at its worker, by token. Wall clock. */
+  /** When a run was last seen waiting for a slot on its worker, by lease token. Wall clock. */
   #waitingMs = new Map<number, number>();
-  /** The jobs with missed fires that the next checks look at. */
+  /** Iterates over the jobs that missed a scheduled time. Each check resumes where the previous check stopped. */
   #missed: Iterator<Job> | undefined;
 
   constructor(shard: number, startedMs: number) {
@@ -83,7 +87,7 @@ export class AlarmWatch {
     return changes;
   }
 
-  /** Returns why an alarm about a run or a job is over, or undefined if it lasts. */
+  /** Returns the reason (possibly empty) why a run or job alarm has ended, or undefined if it is still active. */
   #endOf({ kind, run, token, appId, job }: taskd.Alarm, facts: AlarmFacts): string | undefined {
     if (kind === 'skipped') return facts.isMissed(appId, job) ? undefined : '';
     if (kind === 'dead') {
@@ -103,13 +107,14 @@ export class AlarmWatch {
     const shard = this.#shard;
     const read = table.readIn(shard);
     if (read === undefined) {
-      // Dead letters that are older than the first use of alarms cause none. The next check finds the newer ones.
+      // On the shard's first check ever, skip the runs that died before this scheduler started. The next check raises
+      // alarms for the remaining dead runs.
       const first = facts.deadSince(0).find(({ sinceMs }) => sinceMs >= this.#startedMs);
       changes.push({ read: { shard, offset: first?.causeAt ?? nextOffset } });
       return;
     }
     const all = facts.deadSince(read.offset);
-    // Look at a run of an unknown app again later.
+    // Stop at the first run whose app isn't known yet. A later check resumes from that run.
     const end = all.findIndex(({ appId, sinceMs }) => nameOf(appId) === '' && wallMs - sinceMs < unknownAppMs);
     const dead = end === -1 ? all : all.slice(0, end);
     const last = dead.at(-1);
@@ -158,7 +163,7 @@ export class AlarmWatch {
     this.#waitingMs = waiting;
   }
 
-  /** Finds new alarms only. */
+  /** Finds jobs that missed a scheduled time and don't have an active alarm yet. */
   #findMissed(
     { facts, nameOf }: ShardView,
     rules: AlarmRules,

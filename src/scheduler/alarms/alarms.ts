@@ -1,7 +1,7 @@
 /**
- * Finds alarms and sends their messages. The owner of each shard compares the shard's state with the alarms that last,
- * and writes each beginning and end to the topic taskd.alarms. One scheduler sends the messages: the owner of the first
- * shard that works.
+ * Raises alarms and sends notifications. The owner of each shard compares the shard's state with the active alarms, and
+ * writes a record to the topic taskd.alarms whenever an alarm starts or ends. Only the owner of the first undamaged
+ * shard sends the notifications.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { TopicConfig } from '../../base/topic-config.js';
@@ -21,14 +21,14 @@ import { AlarmWatch } from './alarm-watch.js';
 import { errorOf } from './run-error.js';
 
 export const alarmsTopicName = 'taskd.alarms';
-/** Lasting alarms are written again long before their records are that old. */
+/** The records of active alarms are rewritten long before this retention period expires. */
 const config: TopicConfig = { retentionMs: 30 * 24 * 3_600_000 };
-/** How often each shard is checked. An alarm that is over after a shorter time may cause no message. */
+/** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;
 const reopenMs = 1_000;
-/** Dead runs of one check for which the error is read from the log. */
+/** Each check reads the error messages of at most this many dead runs from the log. */
 const errorsMax = 20;
-/** Size of the alarms in one answer. It must fit into the meta part of a frame. */
+/** Maximum total size of the alarms in one response, which must fit in the meta section of a frame. */
 const answerBytesMax = 512 * 1024;
 
 export interface AlarmOptions {
@@ -75,7 +75,7 @@ export class Alarms {
     void this.#open();
   }
 
-  /** First waits until the messages that are being sent are recorded, so that the next scheduler doesn't repeat them. */
+  /** Stops once the notifications in flight have been recorded, so that the next scheduler doesn't resend them. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -103,7 +103,7 @@ export class Alarms {
     call.reply({ alarms, more: all.length - alarms.length, receivers });
   }
 
-  /** Sends a trial message, and answers when it was delivered. */
+  /** Sends a test notification, and replies once it has been delivered. */
   test({ receiver }: taskd.TestReceiverRequest, call: ServerCall<taskd.TestReceiverResponse.$Properties>): void {
     const { settings } = this.#options.outlet;
     if (!settings.receivers.includes(receiver)) {
@@ -148,7 +148,7 @@ export class Alarms {
       this.#log.start(start);
       this.#planCheck();
     } catch (error) {
-      this.#runtime.logger.warn({ error: String(error) }, 'the alarms can not be read; trying again');
+      this.#runtime.logger.warn({ error: String(error) }, 'the alarms could not be read; trying again');
       if (!this.#isStopped) this.#timer = this.#runtime.clock.timer(checkMs, () => void this.#open());
     }
   }
@@ -163,7 +163,7 @@ export class Alarms {
           this.#runtime.logger.warn({ error: String(error) }, 'alarms could not be recorded; trying again');
         })
         .finally(() => {
-          // Otherwise the log was opened again, with a timer of its own.
+          // If the log was reopened in the meantime, `#open` schedules the next check instead.
           if (log === this.#log) this.#planCheck();
         });
     });
@@ -189,7 +189,7 @@ export class Alarms {
     this.#send();
   }
 
-  /** Adds to new alarms why their runs have failed. */
+  /** Adds the run's error message to new `dead` alarms, for at most `errorsMax` runs. */
   async #addErrors(changes: readonly taskd.AlarmRecord.$Properties[]): Promise<void> {
     const dead = changes.flatMap(({ began }) => (began?.kind === 'dead' && began.run != null ? [began] : []));
     await Promise.all(
@@ -207,7 +207,7 @@ export class Alarms {
 
   #send(): void {
     if (this.#isStopped || this.#log?.isCaughtUp !== true) return;
-    // All schedulers know who owns which shard, so that only one of them sends.
+    // Only the owner of the first undamaged shard sends. All schedulers agree on who owns each shard.
     if (this.#drivers.find(({ isDamaged }) => !isDamaged)?.state === 'active') this.#sender.send();
     else this.#sender.pause();
   }
@@ -215,6 +215,6 @@ export class Alarms {
   #assertReady(): void {
     if (this.#log?.isCaughtUp === true) return;
     const options = { retry: Retry.AFTER, retryAfterMs: 200 };
-    throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler is starting and still reads the alarms', options);
+    throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler is starting and is still reading the alarms', options);
   }
 }
