@@ -15,8 +15,9 @@ export const helloDeadlineMs: number = 5_000;
 /** Concurrent connections whose hello is incomplete. If there are more, the oldest of them is closed. */
 export const preHelloConnectionsMax: number = 1_024;
 /**
- * Concurrent connections of a server, including those before their hello. Further connections are reset. Some systems
- * allow a process only 20,000 file descriptors; the rest is for segments, the log and connections to other servers.
+ * Concurrent connections of a server, including those whose hello is incomplete. Further connections are reset. Some
+ * systems allow a process only 20,000 file descriptors; the rest is for segments, the log and connections to other
+ * servers.
  */
 export const connectionsMax: number = 15_000;
 /**
@@ -71,7 +72,7 @@ export const unreadAnswerBytesMax: number = 16 * MIB;
  * has waited longest are closed.
  */
 export const unreadBytesMax: number = 512 * MIB;
-/** Time in which peers must disconnect after a server's GOAWAY. */
+/** How long peers have to disconnect after a server's GOAWAY. */
 export const drainMs: number = 10_000;
 
 /** Largest batch, header included. */
@@ -92,12 +93,12 @@ export const expandedBytesMax: number = 64 * MIB;
 export const producedExpandedBytesMax: number = frameBytesMax;
 /** Largest write group: the bytes that become durable together. */
 export const writeGroupBytesMax: number = 16 * MIB;
-/** When a segment file has this size, a new one is begun. */
+/** Size at which the log rolls to a new segment file. */
 export const segmentBytesMax: number = 64 * MIB;
 
 /**
- * Unacknowledged batches per producer and partition. A broker remembers the same number of batches to recognise
- * repeats.
+ * Unacknowledged batches per producer and partition. A broker remembers the same number of batches to detect
+ * duplicates.
  */
 export const producerWindowBatches: number = 5;
 /** Smallest producer id of a mover. Movers are producers inside brokers that move records between partitions. */
@@ -116,12 +117,13 @@ export const runArgumentsBytesMax: number = 64 * KIB;
 /** Interval of a group member's heartbeats. */
 export const groupBeatMs: number = 1_000;
 /**
- * A group member without a heartbeat for this long is removed. Members may ask for another time within the two limits.
+ * A group member without a heartbeat for this long is removed. Members may request a different timeout between
+ * `groupSessionMsMin` and `groupSessionMsMax`.
  */
 export const groupSessionMs: number = 6_000;
 export const groupSessionMsMin: number = 1_000;
 export const groupSessionMsMax: number = 5 * 60_000;
-/** Time in which a member must release a revoked partition. Members may ask for more time, up to the maximum. */
+/** How long a member has to release a revoked partition. Members may ask for more time, up to the maximum. */
 export const groupReleaseMs: number = 60_000;
 export const groupReleaseMsMax: number = 60 * 60_000;
 /** Maximum number of partitions in one commit, or in one request for offsets. */
@@ -144,9 +146,9 @@ assert(frameBytesMax < peerProduceBytesMax, 'the largest request may be appended
 assert(peerProduceBytesMax < produceBytesMax, 'one connection leaves room for others');
 assert(writeLowWaterBytes < writeHighWaterBytes, 'the low water mark lies below the high one');
 assert(groupBeatMs <= groupSessionMsMin, 'a member beats within the shortest session');
-assert(groupSessionMsMin <= groupSessionMs && groupSessionMs <= groupSessionMsMax, 'the session lies in its bounds');
-assert(groupReleaseMs <= groupReleaseMsMax, 'the release timeout lies in its bounds');
+assert(groupSessionMsMin <= groupSessionMs && groupSessionMs <= groupSessionMsMax, 'the session timeout is in range');
+assert(groupReleaseMs <= groupReleaseMsMax, 'the release timeout is in range');
 assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
 
-/** Marks in one `checkMarks` request. Each may need a read from the disk. */
+/** Maximum number of marks in one `checkMarks` request. Each mark may need a disk read. */
 export const checkedMarksMax = 64;

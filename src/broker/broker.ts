@@ -62,7 +62,7 @@ export interface BrokerOptions {
   readonly segmentBytes?: number;
   /** See `LogStoreOptions`. */
   readonly space?: SpaceOptions;
-  /** Rate at which old segments are read again to find bit rot. If it is absent or 0, they are not read again. */
+  /** Rate at which the scrub rereads old segments to find bit rot. Absent or 0 disables the scrub. */
   readonly scrubBytesPerSecond?: number;
   readonly delay?: DelayLevelsOptions;
   readonly groups?: GroupLogOptions;
@@ -85,7 +85,7 @@ interface Parts {
   readonly history: HistoryService;
 }
 
-/** Limit on the topics that are opened concurrently at the start. */
+/** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
 
 /** The broker of one process: topics and their logs, produce and fetch. */
@@ -116,8 +116,8 @@ export class Broker {
   /**
    * Registers the handlers in `services`, then opens the data folder. Until the returned promise resolves, every call
    * fails with NOT_READY. After that, each partition either serves requests or has a `problem`. Rejects if
-   * `LogStore.open` rejects or if the log of `__cluster` is damaged. `address` returns this broker's address, for
-   * answers that name a leader.
+   * `LogStore.open` rejects or if the log of `__cluster` is damaged. `address` returns this broker's address, which is
+   * reported to clients as the leader's address.
    */
   static async start(
     runtime: Runtime,
@@ -166,7 +166,7 @@ export class Broker {
     return log;
   }
 
-  /** The last run of each shard that the history has. */
+  /** For each shard, the last run stored in the history. */
   historyEnds(): Promise<readonly taskd.HistoryEnd[]> {
     return this.#needParts().history.ends();
   }
@@ -229,7 +229,7 @@ export class Broker {
     );
     metrics.gauge(
       'broker_syncs_waiting',
-      'Logs that wait for other logs to be synced',
+      'Logs waiting for their turn to sync',
       () => this.#parts?.store.device.syncsWaiting ?? 0,
     );
     metrics.gauge(
@@ -241,7 +241,7 @@ export class Broker {
         return count;
       },
     );
-    metrics.gauge('broker_fetches_waiting', 'Fetches that wait for data', () => this.#parts?.fetch.waiting ?? 0);
+    metrics.gauge('broker_fetches_waiting', 'Fetches waiting for data', () => this.#parts?.fetch.waiting ?? 0);
     metrics.gauge(
       'broker_fetch_lent_bytes',
       'Bytes queued for sending that come from the in-memory part of the logs (upper bound)',

@@ -1,7 +1,8 @@
 /**
  * The cluster's metadata: its topics and the producer ids in use. It is a replicated state machine (a `Shard` of the
- * coordinator runtime), and has nothing to do with the shards of the scheduler. Only the replay of the records in the
- * topic `__cluster` changes it. A record that contradicts earlier records changes nothing, and its verdict says why.
+ * coordinator runtime), and has nothing to do with the shards of the scheduler. The state changes only when records
+ * from the topic `__cluster` are replayed. A record that contradicts earlier records changes nothing, and its verdict
+ * says why.
  */
 
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
@@ -17,8 +18,8 @@ import { IdRanges } from './id-ranges.js';
 import { isBrokersName } from './topic-name.js';
 
 /**
- * The topic whose only partition holds these records. Its id is fixed, because the ids of all other topics are stored
- * in it.
+ * The topic whose only partition holds the cluster's metadata. Its id is fixed, because the ids of all other topics are
+ * stored in it.
  */
 export const clusterTopic: TopicInfo = {
   topicId: 0,

@@ -64,7 +64,7 @@ export class Cluster {
   /** The lowest ids that this process gives out. */
   #firstIds = { topic: 0, producer: 0 };
   #last: Promise<unknown> = Promise.resolve();
-  /** The unused ids of the block of producer ids that this process has reserved. */
+  /** Producer ids that this process has reserved but not issued yet. */
   #freeIds = { next: 0, end: 0 };
 
   constructor(log: TaskLog, random: Random) {
@@ -167,7 +167,7 @@ export class Cluster {
     const have = this.shard.partitionCount;
     const most = clusterPartitionsMax + (hasReserve(name) ? reservedPartitions : 0);
     if (isBrokersName(name) || have + more <= most) return;
-    const text = `topic "${name}" needs ${more} more partitions, but the cluster has ${have} already and may have ${most}`;
+    const text = `topic "${name}" needs ${more} more partitions, but the cluster has ${have} already (limit: ${most})`;
     throw new TaskdError(
       ErrorCode.QUOTA,
       `${text}: use fewer partitions, or store several kinds of records in one topic`,

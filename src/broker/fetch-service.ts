@@ -1,6 +1,6 @@
 /**
  * Long-poll fetch. A fetch is answered as soon as there is enough data or an error, and at the latest when its wait
- * time is over.
+ * time expires.
  *
  * Recent data is sent from memory. Such answers are small, so copying them costs less than the system calls for sending
  * a file. For data that is only on disk, the answer refers to regions of files, which the connection sends. The number
@@ -34,20 +34,20 @@ export const fetchBytesMax: number = 8 * 1024 * 1024;
 const fetchBytesDefault: number = 1024 * 1024;
 export const fetchWaitMaxMs = 30_000;
 /**
- * Limits on waiting fetches and on the partitions that they name. Each partition costs some hundred bytes while its
+ * Limits on waiting fetches and on the partitions they request. Each partition costs a few hundred bytes while its
  * fetch waits, and a lookup when the fetch is answered.
  */
 const waitingLimits: PurgatoryLimits = { waitingMax: 100_000, keysMax: 262_144, peerKeysMax: 32_768 };
 /** Limit on the fetches that open or read files at the same time. */
 const coldReadsMax = 8;
 /**
- * Refuse fetches of a peer while more than this many bytes are queued for sending to it. Regions of files need little
+ * Refuse a peer's fetches while more than this many bytes are queued for sending to it. Regions of files need little
  * memory, but each keeps the file of its segment open.
  */
 const peerQueuedBytesMax = 256 * 1024 * 1024;
 /**
- * Limit on the bytes in an answer to a `checked` fetch, which stay in memory until they are sent. A single batch may be
- * larger.
+ * Maximum size of an answer to a `checked` fetch. Such answers stay in memory until they are sent. A single batch may
+ * be larger.
  */
 const checkedBytesMax: number = 1024 * 1024;
 /**
@@ -74,7 +74,7 @@ interface Fetch extends Waiting, MeteredFetch {
   readonly bytesMax: number;
   readonly bytesMin: number;
   readonly isChecked: boolean;
-  /** Bytes available in all partitions of the fetch, when each was last checked. */
+  /** Total bytes available to this fetch, as of the last check of each partition. */
   readyBytes: number;
   timer: number;
 }
@@ -111,12 +111,12 @@ export class FetchService {
     partitions.onCommitted = (partition) => this.#wake(partition);
   }
 
-  /** Fetches that wait for data. */
+  /** Number of fetches waiting for data. */
   get waiting(): number {
     return this.#purgatory.size;
   }
 
-  /** Upper bound of the memory for answers to `checked` fetches, including reads that are running. */
+  /** Upper bound on the memory used by answers to `checked` fetches, including reads in flight. */
   get ownedBytes(): number {
     return this.#owned.bytes;
   }
@@ -231,7 +231,7 @@ export class FetchService {
 
   #serve(fetch: Fetch): void {
     if (fetch.call.isCancelled) {
-      // The client has cancelled the fetch, but the call counts as running until it is answered.
+      // Reply anyway, because a cancelled call counts as running until it is answered.
       this.#quota.settle(fetch, 0);
       fetch.call.reply({});
       return;
@@ -350,7 +350,7 @@ export class FetchService {
   }
 }
 
-/** Returns the error if a fetch at `offset` can't succeed, not even after waiting for data. */
+/** Returns the error if a fetch at `offset` would fail even after waiting for data. */
 function problemOf(partition: Partition, offset: number): TaskdError | undefined {
   if (!partition.isReadable) {
     try {

@@ -1,6 +1,6 @@
 import type { Random } from '../runtime/random.js';
 
-/** How the ids of one kind are drawn. */
+/** Bounds for choosing a random starting id. See `IdRanges.draw`. */
 export interface IdSpace {
   readonly firstMin: number;
   readonly firstMax: number;
@@ -8,16 +8,16 @@ export interface IdSpace {
   readonly idMax: number;
 }
 
-/** A start skips at most this share of the remaining ids, so that frequent starts don't use them up. */
+/** Maximum fraction of the remaining ids to skip at startup, so that frequent restarts don't exhaust them. */
 const skippedShareMax = 1 / 16_384;
 
 /**
- * The ids of one kind that a data folder has given out, in ascending order. A folder begins at a random id, and each
- * start of the broker skips a random number of ids. So neither another folder nor an older copy of this one gives out the
- * ids that clients remember. Folders of the first release begin at 1.
+ * The topic ids or producer ids issued from a data folder, in ascending order. A folder begins at a random id, and each
+ * start of the broker skips a random number of ids. This makes it very unlikely that a different folder, or an older
+ * copy of this one, reissues ids that clients still hold. Folders created by the first release begin at 1.
  */
 export class IdRanges {
-  /** `end` is excluded. */
+  /** `end` is exclusive. */
   readonly #ranges: { readonly first: number; end: number }[] = [];
 
   /** One more than the highest id. */
@@ -25,7 +25,7 @@ export class IdRanges {
     return this.#ranges.at(-1)?.end ?? 1;
   }
 
-  /** Returns the id with which this start of the broker begins. */
+  /** Picks the first id to issue after the broker starts. */
   draw(random: Random, { firstMin, firstMax, skipMax, idMax }: IdSpace): number {
     if (this.#ranges.length === 0) return firstMin + Math.floor(random.unit() * (firstMax - firstMin));
     return this.next + Math.floor(random.unit() * Math.min(skipMax, (idMax + 1 - this.next) * skippedShareMax));

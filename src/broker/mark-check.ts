@@ -18,7 +18,7 @@ export async function answerMarks(
   return { replaced, startId: partitions.startId };
 }
 
-/** A record that was deleted or is damaged doesn't count as replaced. Requests for it fail with errors of their own. */
+/** Deleted or damaged records don't count as replaced, because reading them already fails with a specific error. */
 async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
   const partition = partitions.find(mark.topicId, mark.partition);
   if (partition === undefined || partition.problem !== undefined) return false;

@@ -16,8 +16,8 @@
  * - *active*: appends and reads.
  * - *failed*: committed records can be read. Every append fails with an error that describes the problem. If the log
  *   was already damaged when it was opened, its undamaged records can be read, and reads of a gap fail with DATA_LOSS.
- *   A damaged log of an internal topic can't be read at all, because a process that replays it would mistake the rest
- *   for the whole log.
+ *   A damaged log of an internal topic can't be read at all, because a process that replays it would mistake the
+ *   surviving records for the whole log.
  *
  * Order of effects after a sync: update the committed state of the producers, answer waiting requests in log order,
  * call the readers in this process, wake waiting fetches.
@@ -76,7 +76,7 @@ export class Partition {
   readonly #log: PartitionLog;
   readonly #state: PartitionState;
   readonly #commitWaiters = new CommitWaiters();
-  /** Waiters that need a batch written to the file, but not synced. */
+  /** Waiters that wait only for the write, not for the sync. */
   readonly #writeWaiters = new CommitWaiters();
   readonly #listeners = new Set<CommitListener>();
   /**
@@ -85,8 +85,8 @@ export class Partition {
   #rolledAt = -1;
   #isActive = false;
   /**
-   * The disk was full at the start, so the partition is not active yet. Records committed before this start can be
-   * read.
+   * True while the partition can't become active because the disk was full at startup. Records committed before this
+   * start can be read.
    */
   #isFullAtStart = false;
   #signalFull: () => void = () => {};
@@ -152,14 +152,14 @@ export class Partition {
   }
 
   /**
-   * True once the no-op of this start is committed. Stays true after a failure, because committed records are still
-   * served.
+   * True once the no-op written at startup is committed. Stays true after a failure, because committed records are
+   * still served.
    */
   get isActive(): boolean {
     return this.#isActive && !this.#isStopped;
   }
 
-  /** True when all committed records are served: the partition is active, or the disk was full at the start. */
+  /** True when all committed records are served: the partition is active, or the disk was full at startup. */
   get isServing(): boolean {
     return (this.#isActive || this.#isFullAtStart) && !this.#isStopped;
   }
@@ -195,7 +195,7 @@ export class Partition {
       await this.#state.load();
       await this.#log.raiseTerm();
       const noOp = this.#appendControl(ControlRecord.NO_OP).then(() => this.#begin());
-      // On a full disk the no-op may take long. Don't wait for it: the existing records can be read meanwhile.
+      // On a full disk the no-op may take a long time. Don't wait for it: the existing records can be read meanwhile.
       await Promise.race([noOp, this.#diskFull]);
       noOp.catch((error) => this.#failed(messageOf(error)));
     } catch (error) {
@@ -241,9 +241,9 @@ export class Partition {
   }
 
   /**
-   * For topics with a flush interval: calls the waiter once its batches are written to the file. They survive the end
-   * of this process, but not a power loss. The watermark, the committed state of producers and all readers still wait
-   * for the sync.
+   * For topics with a flush interval: calls the waiter once its batches are written to the file. At that point they
+   * survive a process crash, but not a power loss. The watermark, the committed state of producers and all readers
+   * still wait for the sync.
    */
   whenWritten(waiter: CommitWaiter): void {
     if (this.#failsOnFullDisk(waiter)) return;
@@ -253,7 +253,8 @@ export class Partition {
   /**
    * Deletes the records below `offset`, which must not be above the watermark. Commits a control record with the
    * offset, then saves the state of the producers, then moves the start of the log. Durable when it resolves. If a
-   * crash interrupts it, the next open completes it. Does nothing if the log already starts at `offset` or above.
+   * crash interrupts it, the trim is completed when the log is next opened. Does nothing if the log already starts at
+   * `offset` or above.
    */
   async trimBefore(offset: number): Promise<void> {
     this.assertWritable();
@@ -283,13 +284,13 @@ export class Partition {
     await this.#state.moveLogStart(Math.min(start, this.highWatermark));
   }
 
-  /** Applies the topic's settings immediately, also to existing records. */
+  /** Applies the topic's settings immediately. They affect existing records too. */
   configure({ retentionMs, retentionBytes, flushIntervalMs }: FullTopicConfig): void {
     this.#log.keeper.configure({ retentionMs, retentionBytes });
     this.flushIntervalMs = flushIntervalMs;
   }
 
-  /** The topic was deleted: fails all waiters and stops serving. */
+  /** Called when the topic is deleted. Fails all waiters and stops serving. */
   abandon(): void {
     this.#isStopped = true;
     const error = new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} was deleted meanwhile`);
@@ -311,7 +312,7 @@ export class Partition {
     return this.#log.gaps.filter(({ from }) => !known.has(from));
   }
 
-  /** The records that the disk has lost, as a text for operators; undefined if no loss is known. */
+  /** Describes the lost offset ranges for operators. Undefined if no loss is known. */
   get loss(): string | undefined {
     const { gaps } = this.#log;
     if (gaps.length === 0) return undefined;

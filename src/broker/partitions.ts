@@ -10,13 +10,11 @@ import { Partition } from './partition.js';
 /** Limit on the partitions that are opened or created concurrently. Each needs a few syncs. */
 const openingMax = 16;
 
-/**
- * Approximate limit on the bytes that a start must read, in all logs together, because they are not in a snapshot yet.
- */
+/** Approximate limit on the bytes not yet covered by a snapshot, across all logs. They must be read at startup. */
 const unsavedBytesMax = 512 * 1024 * 1024;
 /**
- * At a clean stop, save no snapshot of a partition with fewer new bytes than this. The next start can read them
- * quickly.
+ * On a clean shutdown, snapshot a partition only if it has more unsaved bytes than this. Smaller amounts are quick to
+ * read at startup.
  */
 const worthSavingBytes = 64 * 1024;
 const snapshotBytesMin = 1024 * 1024;
@@ -103,7 +101,7 @@ export class Partitions {
     await this.#store.remove(topicId);
   }
 
-  /** Ids of the topics that have files here. */
+  /** Ids of the topics that have files in the data folder. */
   storedTopics(): ReadonlySet<number> {
     return new Set(this.#store.replicas().map(({ topicId }) => topicId));
   }

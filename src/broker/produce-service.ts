@@ -138,8 +138,8 @@ function writtenByBrokers(name: string): TaskdError {
 }
 
 /**
- * Ids from another data folder are refused, because another producer may have them here. Invented ids are refused too,
- * because a partition accepts only a limited number of producers per day.
+ * Ids from a different data folder are refused, because they may collide with ids issued from this one. Made-up ids are
+ * refused too, because a partition accepts only a limited number of producers per day.
  */
 function neverGivenOut(producerId: number): TaskdError {
   const message = `producer id ${producerId} was not given out by this cluster; ask a broker for one (initProducer)`;
@@ -153,7 +153,7 @@ function sequenceOverlap(lastSequence: number): TaskdError {
 }
 
 function busy(whose: string, bytes: number, most: number): TaskdError {
-  const message = `${bytes} bytes of records from ${whose} already wait for the disk, and at most ${most} may wait; wait for answers first`;
+  const message = `${bytes} bytes from ${whose} are not on disk yet, and at most ${most} are allowed; wait for answers first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 50 });
 }
 

@@ -14,7 +14,7 @@ import type { SchedulerDeps } from '../scheduler/scheduler.js';
 
 /** How a scheduler reads and writes the logs of its shards. */
 export interface SchedulerLogs extends SchedulerDeps {
-  /** Sends the queued records first. */
+  /** Flushes queued records before closing. */
   close(): Promise<void>;
 }
 
@@ -29,8 +29,8 @@ export function localLogs(runtime: Runtime, connections: Connections, broker: Br
     async ensureTopic(name, partitions, config) {
       const known = broker.topics.find((topic) => topic.name === name);
       const count = known?.partitions ?? partitions;
-      // Call `ensureTopic` even if the topic exists. It creates partitions that are missing, or rejects with the reason
-      // why it can't.
+      // Call `ensureTopic` even if the topic exists. The call creates any missing partitions, and rejects if that
+      // fails.
       return { topicId: await broker.ensureTopic(name, count, config), partitions: count };
     },
     taskLog: (topicId, partition) => broker.taskLog(topicId, partition),

@@ -7,8 +7,8 @@ import type { FlushGroup } from './send-buffer.js';
 /**
  * The records of one call to a producer. They may be spread over several batches.
  *
- * Its members are `private` instead of `#`: every call creates such an object, and V8 creates objects with `#` members
- * more slowly.
+ * This class uses `private` instead of `#` members, because every call allocates an instance and V8 is slower to create
+ * objects with `#` members.
  */
 export class BufferedCall {
   readonly topicId: number;
@@ -17,9 +17,9 @@ export class BufferedCall {
   readonly bytes: number;
   /** When the call was made. */
   readonly sinceMs: number;
-  /** The records may be stored only while this record is in its log. */
+  /** If set, the call's records may be stored only if the record identified by this mark is still in its log. */
   readonly mark: LogMark | undefined;
-  /** Set by `SendBuffer` from the call's arrival until its end; otherwise undefined. */
+  /** Set by `SendBuffer` while the call is pending; otherwise undefined. */
   group: FlushGroup | undefined;
   /** Emptied once the records are in batches. */
   records: readonly NewRecord[];
@@ -62,9 +62,9 @@ export class BufferedCall {
   }
 
   /**
-   * The broker has stored `count` records of this call, beginning with index `from`, at `baseOffset` and the following
-   * offsets. If the call was spread over several batches, their answers may come in any order. Returns true if every
-   * record now has an outcome.
+   * Marks `count` records, starting at index `from`, as stored at consecutive offsets from `baseOffset`. If the call
+   * was spread over several batches, their answers may come in any order. Returns true if every record now has an
+   * outcome.
    */
   stored(from: number, count: number, baseOffset: number, appendTimestampMs: number): boolean {
     for (let i = 0; i < count; i++) this.offsets[from + i] = baseOffset + i;
@@ -73,7 +73,7 @@ export class BufferedCall {
     return this.settle(count);
   }
 
-  /** `count` records failed. Returns true if every record now has an outcome. */
+  /** Marks `count` records as failed. Returns true if every record now has an outcome. */
   failed(count: number, error: TaskdError): boolean {
     this.error ??= error;
     return this.settle(count);

@@ -6,7 +6,7 @@ import { BatchStream, type BatchStreamEvents } from './batch-stream.js';
 
 /** Callbacks for the answer to one fetch, called while it arrives. */
 export interface FetchAnswerEvents extends BatchStreamEvents {
-  /** The answer has begun to arrive. Return false to ignore it: no other callback follows. */
+  /** The answer has begun to arrive. Return false to ignore it and skip the remaining callbacks. */
   begins(found: taskd.IFetchedPartition, startId: number): boolean;
   /** All batches of the answer were delivered. */
   complete(found: taskd.IFetchedPartition): void;

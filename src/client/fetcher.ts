@@ -1,7 +1,7 @@
 /**
  * Reads one partition continuously with long polls. It uses a separate connection (`bulk`), so that a large answer
- * delays no other requests. Batches are delivered while the answer is still arriving. The next fetch is sent as soon as
- * its start offset is known, which is before the current answer is complete.
+ * doesn't delay other requests. Batches are delivered while the answer is still arriving. The next fetch is sent as
+ * soon as its start offset is known, which is before the current answer is complete.
  *
  * Brokers don't check the batches that they read from disk, so the fetcher checks them. It never delivers a damaged
  * batch. Instead, it fetches the same offset again, and asks the broker to check the batch as well. If the batch is
@@ -41,8 +41,8 @@ export interface FetchEvents {
   caughtUp?(nextOffset: number, beganMs: number): void;
   /**
    * Reading can't continue from the current offset; the log now begins at `logStart`. For DATA_LOSS, `error.lost` is
-   * the lost range, if the broker knows it. If an older copy of the log was put back, the error is OFFSET_OUT_OF_RANGE,
-   * and if the copy has all delivered records, reading can continue at `intactEnd`. No callbacks follow.
+   * the lost range, if the broker knows it. If an older copy of the log was restored, the error is OFFSET_OUT_OF_RANGE.
+   * If that copy contains all delivered records, reading can continue at `intactEnd`. No callbacks follow.
    */
   lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
@@ -66,7 +66,7 @@ interface EndCheck {
   readonly beganMs: number;
 }
 
-/** A fetch that was sent. `over` settles with its call. */
+/** A fetch in flight. `over` settles when the call ends. */
 interface SentFetch {
   readonly answer: FetchAnswer;
   readonly over: Promise<unknown>;
@@ -86,7 +86,7 @@ export class Fetcher {
   readonly #bytesMax: number;
   readonly #waitMs: number;
   readonly #marks: ReaderMarks;
-  /** The last answer was ignored, because the broker was restarted. */
+  /** True if the last answer was ignored because the broker has restarted. `#confirm` must then verify the log. */
   #mustConfirm = false;
   #offset: number;
   #logStart = 0;
@@ -101,8 +101,8 @@ export class Fetcher {
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * `caughtUp` is called when reading reaches one of these log ends: the oldest one that a broker has reported, and the
-   * latest one after it.
+   * The oldest and the newest pending log end offsets reported by the broker. `caughtUp` is called as reading reaches
+   * each of them.
    */
   #endCheck: EndCheck | undefined;
   #laterEndCheck: EndCheck | undefined;
@@ -204,7 +204,7 @@ export class Fetcher {
     }
   }
 
-  /** Ends the fetcher if the log is no longer the one that it has read. */
+  /** Checks that the log still contains the records read so far. If not, closes the fetcher and calls `lost`. */
   async #confirm(leader: Address): Promise<void> {
     this.#mustConfirm = false;
     const broker = this.#callers.to(leader, 'bulk');
@@ -212,7 +212,7 @@ export class Fetcher {
     const intactEnd = await this.#marks.intactEnd(broker);
     if (this.#isClosed) return;
     this.#isClosed = true;
-    const message = `the broker has an older copy of the log, without the records that were read before offset ${this.#offset}`;
+    const message = `the broker has an older copy of the log that lacks records read before offset ${this.#offset}`;
     this.#events.lost?.(this.#logStart, new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message), intactEnd);
   }
 
@@ -265,7 +265,7 @@ export class Fetcher {
   /** Handles the error of a fetch. Returns false if the fetcher has ended. */
   async #recover(error: unknown): Promise<boolean> {
     if (!isTaskdError(error)) {
-      // The callback that handles the batches has thrown. Continuing would skip records.
+      // The `batch` callback threw. Stop and rethrow, because continuing would skip records.
       this.#isClosed = true;
       this.#runtime.clock.defer(() => {
         throw error;
@@ -318,7 +318,7 @@ export class Fetcher {
       if (this.#endCheck === undefined) this.#endCheck = check;
       else this.#laterEndCheck = check;
     } catch (error) {
-      // The long poll meets the same error and handles it.
+      // Just log the error. The long poll will hit it too, and handle it.
       this.#runtime.logger.debug({ error }, 'could not ask for the end of a log');
     }
     this.#isCheckingEnd = false;

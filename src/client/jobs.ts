@@ -15,7 +15,7 @@ import type { AnyTasks, ProcessorName, TaskMap } from './tasks.js';
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
-/** The first version of the schedulers' replay rules that supports `jobs.run` and the dialect quartz. */
+/** The first version of the schedulers' replay rules that supports `jobs.run` and the `quartz` dialect. */
 const jobRunRules = 2;
 
 interface ListOptions {
@@ -53,7 +53,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Creates a job or replaces its definition. Omitted settings get their defaults, but a job that was paused by `pause`
    * stays paused. Existing runs keep the definition they were created with. Rejects with the scheduler's reason:
-   * INVALID for a wrong cron expression or time zone, CONFLICT if the job is not at `expectedVersion`.
+   * INVALID for an invalid cron expression or time zone, CONFLICT if the job is not at `expectedVersion`.
    */
   async put<P extends ProcessorName<T>>(
     appName: string,
@@ -174,7 +174,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     }
   }
 
-  /** Stores a record that has only the job's name. Rejects with NOT_FOUND if there is no such job. */
+  /** Appends a pause, resume or delete record for the job. Rejects with NOT_FOUND if there is no such job. */
   async #change(
     appName: string,
     name: string,
@@ -201,7 +201,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Waits until the scheduler has decided on the change at `offset`. Returns the job with the change, or rejects if the
+   * Waits until the scheduler has decided on the change at `offset`. Returns the updated job, or rejects if the
    * scheduler has rejected the change.
    */
   async #decided(name: string, { app, offset }: Stored): Promise<Job> {

@@ -52,7 +52,7 @@ export function addApps(program: Command, withSession: WithSession): void {
     .command('owners')
     .description('show which scheduler handles which apps, or move an app')
     .argument('[APP]', 'the app to show or to move; all apps that share its shard move with it')
-    .option('--to <NODE>', 'the scheduler that gets the app: see `taskctl nodes`')
+    .option('--to <NODE>', 'the scheduler to move the app to; see `taskctl nodes`')
     .addHelpText('after', '\nExamples:\n  taskctl apps owners\n  taskctl apps owners mail --to host2-7420')
     .action((app: string | undefined, { to }: { to?: string }) =>
       withSession(async ({ client, output }) => {
@@ -74,11 +74,11 @@ export function addApps(program: Command, withSession: WithSession): void {
 export interface AppOwner {
   readonly name: string;
   readonly shard: number;
-  /** Node id of the scheduler. Empty if the shard has none now. */
+  /** Node id of the scheduler. Empty if the shard is currently unassigned. */
   readonly scheduler: string;
 }
 
-/** Lists the schedulers of all apps, or only that of `app`. */
+/** Lists each app with its scheduler. If `app` is given, lists only that app. */
 export async function appOwners(client: ControlClient, app?: string): Promise<AppOwner[]> {
   const wanted = (await client.apps.list()).filter(({ name }) => app === undefined || name === app);
   if (app !== undefined && wanted.length === 0) {
@@ -88,7 +88,7 @@ export async function appOwners(client: ControlClient, app?: string): Promise<Ap
   return wanted.map(({ name, shard }) => ({ name, shard, scheduler: owners.get(shard) ?? '' }));
 }
 
-/** Moves the shard of an app to a scheduler. Waits some seconds for the move, and resolves with the owner then. */
+/** Moves the shard of an app to a scheduler. Waits up to about 5 s for the move, then returns the current owner. */
 export async function moveApp(client: ControlClient, app: string, node: string): Promise<AppOwner> {
   const { name, shard } = (await appOwners(client, app))[0]!;
   await move(client, shard, node);
@@ -100,7 +100,7 @@ export async function moveApp(client: ControlClient, app: string, node: string):
   return { name, shard, scheduler: owners.get(shard) ?? '' };
 }
 
-/** By shard: the node id of the scheduler to which the shard is assigned. */
+/** Maps each shard to the node id of its scheduler. */
 async function ownersOf(client: ControlClient): Promise<Map<number, string>> {
   const { partitions } = await client.groups.describe(schedulersGroup);
   return new Map(partitions.map(({ partition, memberId }) => [partition, nodeOf(memberId)]));
@@ -116,7 +116,7 @@ async function move(client: ControlClient, shard: number, node: string): Promise
   await client.groups.move(schedulersGroup, jobsTopicName, shard, member.memberId);
 }
 
-/** The id of a scheduler's member is its node id, a colon, and a random part. */
+/** A scheduler's member id consists of its node id, a colon, and a random part. */
 function nodeOf(memberId: string): string {
   return memberId.slice(0, memberId.lastIndexOf(':'));
 }

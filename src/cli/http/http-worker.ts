@@ -6,7 +6,7 @@ import { type Report, ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
 
-/** A run whose attempt has started, and whose report the server waits for. */
+/** A run that has started but has not been reported yet. */
 export interface HttpRun {
   readonly processor: string;
   readonly arguments: Uint8Array;
@@ -14,7 +14,7 @@ export interface HttpRun {
 }
 
 interface HeldRun extends HttpRun {
-  /** True if the run was in the answer to a poll. */
+  /** True once a poll has returned the run to the worker. */
   isGiven: boolean;
   resolve(result: Uint8Array): void;
   reject(error: unknown): void;
@@ -27,9 +27,9 @@ export interface HttpFailure {
 }
 
 /**
- * A worker that takes runs by HTTP. The server has a real worker for it, whose processors wait for the reports that
- * arrive by HTTP. Runs start only while a poll is open. So a run that was never sent to the HTTP worker can go to
- * another worker, even if it has a single attempt.
+ * A worker that takes runs over HTTP. The server runs a `WorkerDriver` on its behalf. The driver's processors just wait
+ * for the HTTP worker's reports. Runs start only while a poll is open. So a run that was never sent to the HTTP worker
+ * can go to another worker, even if it is limited to one attempt.
  *
  * ```
  *            poll                 answer of the poll             report
@@ -62,9 +62,9 @@ export class HttpWorker {
   }
 
   /**
-   * Resolves with new runs as soon as there are some, or with none after `waitMs`, when `gone` is aborted, or when there
-   * is a newer poll. `running`: the lease tokens of the runs that the worker still has. Any other run that it was given
-   * counts as lost, because the answer did not arrive, or the worker has forgotten the run.
+   * Resolves with new runs as soon as any are available. Resolves with an empty list if `waitMs` elapses, `gone` is
+   * aborted, or a newer poll replaces this one. `running` holds the lease tokens of the worker's runs in progress. Any
+   * other run sent to the worker counts as lost, since the worker either never received it or has forgotten it.
    */
   async take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
     for (const [token, run] of this.#runs) {
@@ -92,7 +92,7 @@ export class HttpWorker {
     return runs;
   }
 
-  /** The lease tokens of runs that the worker should stop: they were cancelled, or their time is over. */
+  /** The lease tokens of runs that the worker should stop because they were cancelled or timed out. */
   stopped(): number[] {
     return [...this.#runs].filter(([, { context }]) => context.signal.aborted).map(([token]) => token);
   }
@@ -120,7 +120,7 @@ export class HttpWorker {
     run.reject(new ReportedFailure(report));
   }
 
-  /** Its runs count as lost. Resolves when this is on disk, or after some seconds. */
+  /** Reports all of the worker's runs as lost. Resolves once the reports are on disk, or after several seconds. */
   async close(why: string): Promise<void> {
     this.#lostWhy = why;
     this.#poll?.end();
@@ -135,7 +135,7 @@ export class HttpWorker {
   #given(token: number): HeldRun {
     const run = this.#runs.get(token);
     if (run !== undefined) return run;
-    const text = `the worker has no run with the lease token ${token}: it was reported or stopped before, or is lost`;
+    const text = `the worker has no run with the lease token ${token}: the run was already reported, stopped or lost`;
     throw new TaskdError(ErrorCode.NOT_FOUND, text);
   }
 
@@ -146,7 +146,7 @@ export class HttpWorker {
       this.#runs.set(token, run);
       if (this.#lostWhy !== undefined) this.#lose(token, run, this.#lostWhy);
       context.signal.addEventListener('abort', () => {
-        if (!run.isGiven) this.#lose(token, run, 'the run was stopped before a worker had it');
+        if (!run.isGiven) this.#lose(token, run, 'the run was stopped before a worker received it');
       });
       this.#poll?.end();
     });

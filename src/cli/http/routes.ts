@@ -31,7 +31,7 @@ export const routes: readonly Route[] = [
   ...tokenRoutes,
 ];
 
-/** Finds the operation for a method and a path. Without one, returns the methods that the path has. */
+/** Finds the operation for a method and a path. If none matches, returns the methods allowed for that path. */
 export class RouteTable {
   readonly #routes: readonly { readonly route: Route; readonly parts: readonly string[] }[];
 
@@ -66,6 +66,6 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    throw new HttpProblem(400, 'INVALID', `the path has wrong percent-encoding: ${part}`);
+    throw new HttpProblem(400, 'INVALID', `the path has invalid percent-encoding: ${part}`);
   }
 }

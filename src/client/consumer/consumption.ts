@@ -1,5 +1,5 @@
 /**
- * Reads partitions into the work queue, and stops reading them. Used by consumers with and without a group.
+ * Starts and stops the partition readers that fill the work queue. Used by consumers with and without a group.
  *
  * ```
  *   open ──► READING ── drain ──► no new records are handled ──► idle ── forget ──► (removed)
@@ -21,7 +21,7 @@ import { offsetOf } from './positions.js';
 import type { PartitionWork, WorkQueue } from './work-queue.js';
 
 export interface ConsumptionEvents {
-  /** Records of the partition are done, or its reader has reached the end. */
+  /** Called when records have been handled, or a reader has reached the end of its partition. */
   progress(): void;
   /** Reading the partition has stopped permanently. */
   stopped(partition: OpenPartition, error: TaskdError): void;
@@ -39,12 +39,12 @@ export class Consumption {
   readonly #leaders: LeaderCaller;
   readonly #queue: WorkQueue<ConsumerRecord>;
   readonly #settings: ConsumerSettings;
-  /** By name of a retry topic: the topic whose records it holds. */
+  /** Maps the name of each retry topic to the name of its original topic. */
   readonly #retryTopics: ReadonlyMap<string, string>;
   readonly #events: ConsumptionEvents;
   readonly #byWork = new Map<PartitionWork<ConsumerRecord>, OpenPartition>();
   readonly partitions: Set<OpenPartition> = new Set<OpenPartition>();
-  /** How often the log had no record at the next offset, so that reading continued at another one. */
+  /** Number of times a reader's offset was reset because it was out of range. */
   resetsTotal = 0;
   #runner!: HandlerRunner;
 
@@ -98,7 +98,7 @@ export class Consumption {
     );
   }
 
-  /** A handler for this partition has ended. */
+  /** Called when a handler for this partition has finished. */
   finished(work: PartitionWork<ConsumerRecord>): void {
     const partition = this.#byWork.get(work);
     if (partition === undefined) return;
@@ -108,8 +108,8 @@ export class Consumption {
   }
 
   /**
-   * Stops reading the partition. Of the records already read, only those below the highest started one are still
-   * handled. Resolves when none of the partition's handlers runs.
+   * Stops reading the partition. A queued record is still handled only if a later record has already started. Resolves
+   * once all of the partition's handlers have finished.
    *
    * After half of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
    */
@@ -133,7 +133,7 @@ export class Consumption {
     abort.cancel();
   }
 
-  /** Removes the partition immediately. The signals of handlers that still run are aborted with `cause`. */
+  /** Removes the partition immediately. The signals of running handlers are aborted with `cause`. */
   forget(partition: OpenPartition, cause: AbortCause): void {
     if (partition.isOver) return;
     partition.isOver = true;
@@ -172,7 +172,7 @@ export class Consumption {
     }
   }
 
-  /** The log has lost its last records and has new ones at the same offsets. Forgets the old records. */
+  /** Discards the queued records and restarts at `offset`. Used when the log has lost its tail and reuses offsets. */
   #reopen(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, offset: number): void {
     this.#byWork.delete(work);
     this.#queue.close(work);
@@ -191,11 +191,11 @@ export class Consumption {
     }
     if (error.code === ErrorCode.MALFORMED) {
       const range = `offsets ${at} to ${to - 1} were written in an unreadable format`;
-      this.#stop(partition, error, `${range}; to skip them return 'skip' from onDataLoss`);
+      this.#stop(partition, error, `${range}; to skip them, return 'skip' from onDataLoss`);
       return;
     }
     if (isGivenUp) {
-      this.#stop(partition, error, "to skip them return 'skip' from onDataLoss");
+      this.#stop(partition, error, "to skip them, return 'skip' from onDataLoss");
       return;
     }
     const range = to > at ? `offsets ${from} to ${to - 1} are gone` : 'the size of the loss is unknown';

@@ -24,7 +24,7 @@ export interface ReaderEvents {
    * if an operator has accepted the loss. With MALFORMED their format is invalid.
    */
   dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
-  /** An older copy of the log was put back, which has all records that were read. New records begin at `offset`. */
+  /** The log was restored from an older copy that contains every record read so far. New records begin at `offset`. */
   rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;
@@ -32,12 +32,12 @@ export interface ReaderEvents {
 }
 
 export interface ReaderOptions {
-  /** Name of the topic. For a retry topic: the topic whose records it holds. */
+  /** Name of the topic. For a retry topic, this is the name of the original topic. */
   readonly topic: string;
-  /** For a retry topic: the group it belongs to. Its records carry the history of their failed attempts. */
+  /** The group that owns the topic, if it is a retry topic. Records in retry topics carry their failure history. */
   readonly retryOf: string | undefined;
   /**
-   * Reading pauses while this many bytes wait in the queue. It is the partition's share of the consumer's memory, so it
+   * Reading pauses while this many bytes are queued. The limit is the partition's share of the consumer's memory, so it
    * depends on the current number of partitions.
    */
   bytesMax(): number;
@@ -72,7 +72,7 @@ export class PartitionReader {
     this.#open(work.fetchedEnd);
   }
 
-  /** Continues reading if few records are waiting. Cheap, so call it whenever records are done. */
+  /** Resumes reading once the queue has drained to half its limits. Cheap enough to call after every record. */
   balance(): void {
     if (!this.#isHeld) return;
     if (this.#work.bytes * 2 > this.#options.bytesMax() || this.#work.tasks.length * 2 > aheadMax) return;

@@ -6,7 +6,7 @@ import { app, appStats, server } from '../shapes.js';
 const owner = z.strictObject({
   name: z.string(),
   shard: z.int(),
-  scheduler: z.string().describe('Node id; empty if the shard has no scheduler now'),
+  scheduler: z.string().describe('Node id; empty if the shard is currently unassigned'),
 });
 
 export const clusterRoutes: readonly Route[] = [
@@ -60,7 +60,7 @@ export const clusterRoutes: readonly Route[] = [
     method: 'GET',
     path: '/events',
     id: 'followApp',
-    summary: "Get an event when an app's workers change, or the number of its runs in any state.",
+    summary: "Get an event when an app's workers or run counts change.",
     query: z.strictObject({ app: z.string() }),
     status: 200,
     event: appStats,

@@ -36,7 +36,7 @@ const dead = z.strictObject({
   ...{ id: text, group: text, topic: text, partition: count, offset: count, attempts: count },
   ...{ firstError: text, lastError: text, firstFailedAt: time, lastFailedAt: time },
   ...{ replayOf: text.nullable(), key: bytes.nullable(), value: bytes.nullable() },
-  isValueLeftOut: z.boolean().describe('True: only the original record has the value'),
+  isValueLeftOut: z.boolean().describe('True if the value is omitted here and stored only in the original record'),
   headers: z.record(text, bytes),
 });
 
@@ -49,7 +49,7 @@ const filter = {
 const selection = {
   ids: z.array(text).min(1).max(deadMax).optional().describe('Only these dead letters'),
   ...filter,
-  dryRun: z.boolean().default(false).describe('True: only answer what would change'),
+  dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
 };
 
 interface Filter {
@@ -101,12 +101,12 @@ export const groupRoutes: readonly Route[] = [
     method: 'POST',
     path: `${groupPath}/reset`,
     id: 'resetGroup',
-    summary: 'Set the offsets at which a group without members continues.',
+    summary: 'Reset the offsets of a group. The group must have no members.',
     body: z.strictObject({
       topic: text,
-      to: position.describe('The first or last record, the first one since a time, or an offset'),
+      to: position.describe('The start or end of the log, the first record at or after a given time, or an offset'),
       partitions: z.array(count).optional().describe('Default: all'),
-      dryRun: z.boolean().default(false).describe('True: only answer what would change'),
+      dryRun: z.boolean().default(false).describe('If true, report what would change without changing it'),
     }),
     status: 200,
     answer: z.strictObject({
@@ -121,7 +121,7 @@ export const groupRoutes: readonly Route[] = [
     method: 'DELETE',
     path: groupPath,
     id: 'deleteGroup',
-    summary: 'Delete a group without members, and its offsets.',
+    summary: 'Delete a group and its offsets. The group must have no members.',
     status: 204,
     handle: async ({ client, path }) => client.groups.remove(path['group']!),
   }),
@@ -152,7 +152,7 @@ export const groupRoutes: readonly Route[] = [
     id: 'replayDeadRecords',
     summary: 'Send dead letters back to their group. Each of them is replayed only once.',
     body: z
-      .strictObject({ ...selection, perSecond: z.int().min(1).default(100).describe('Maximum speed') })
+      .strictObject({ ...selection, perSecond: z.int().min(1).default(100).describe('Maximum records per second') })
       .prefault({}),
     status: 200,
     answer: z.strictObject({

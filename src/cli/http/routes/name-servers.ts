@@ -13,7 +13,7 @@ const answering = z.strictObject({
     .array(
       z.strictObject({ owner: text, state: text, incarnation: count, sequence: count, ageMs: count, instances: count }),
     )
-    .describe('How this name server sees each name server'),
+    .describe('The state of every name server, as seen by this one'),
   peers: z.array(z.strictObject({ address: text, nodeId: text, isConnected: flag })),
 });
 const silent = z.strictObject({ address: text, error: z.strictObject({ code: text, message: text }) });
@@ -21,7 +21,7 @@ const silent = z.strictObject({ address: text, error: z.strictObject({ code: tex
 const difference = z.strictObject({
   owner: text.describe('The name server that the value describes; empty for a total'),
   what: z.enum(['instances', 'overrides', 'state', 'incarnation']),
-  values: z.record(text, z.union([text, count])).describe('By the node id of the name server that reports the value'),
+  values: z.record(text, z.union([text, count])).describe('The value reported by each name server, keyed by node id'),
 });
 
 export const nameServerRoutes: readonly Route[] = [

@@ -4,7 +4,7 @@ import { recordJson } from '../../record-format.js';
 import { HttpProblem } from '../problems.js';
 import { type ApiCall, type Route, route } from '../route.js';
 
-/** A page ends with the record that reaches this size. */
+/** A page ends once its records total at least this many bytes. */
 const pageBytes = 1024 * 1024;
 
 const text = z.string();
@@ -26,7 +26,7 @@ type Range = z.infer<typeof range>;
 
 function beginning({ offset, since }: Range): Position {
   if (since === undefined) return offset === undefined ? 'earliest' : { offset };
-  if (offset !== undefined) throw new HttpProblem(400, 'INVALID', 'the query has offset and since: give one of them');
+  if (offset !== undefined) throw new HttpProblem(400, 'INVALID', 'give "offset" or "since", not both');
   return { timeMs: Date.parse(since) };
 }
 
@@ -36,7 +36,7 @@ async function readPage({ client, path, query, gone }: ApiCall<Range>): Promise<
   // Check that the topic exists, because consuming from a mistyped name could create a topic.
   const { states } = await client.topics.describe(topic);
   if (query.partition >= states.length) {
-    throw new HttpProblem(404, 'NOT_FOUND', `topic ${topic} has only the partitions 0 to ${states.length - 1}`);
+    throw new HttpProblem(404, 'NOT_FOUND', `topic ${topic} only has partitions 0 to ${states.length - 1}`);
   }
   gone.throwIfAborted();
   const consumer = client.consumer({

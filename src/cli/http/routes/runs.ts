@@ -27,7 +27,7 @@ const page = z.strictObject({
   next: z.string().nullable().describe('Value of "before" for the next page; null if this is the last one'),
 });
 
-/** Waits until the run has ended, but at most `waitMs`. */
+/** Waits up to `waitMs` for the run to end, then returns it in its current state. */
 async function ended(client: ControlClient, id: string, waitMs: number): Promise<Run> {
   const found = await client.runs.get(id);
   if (waitMs === 0 || finalStates.has(found.state)) return found;
@@ -76,7 +76,7 @@ export const runRoutes: readonly Route[] = [
     id: 'getRun',
     summary: 'Show a run with its arguments and result.',
     query: z.strictObject({
-      waitMs: waitMs('Answer when the run has ended, or after this time'),
+      waitMs: waitMs('How long to wait for the run to end'),
     }),
     status: 200,
     answer: run,
@@ -114,7 +114,7 @@ export const runRoutes: readonly Route[] = [
         try {
           replayed.push({ run: (await client.dead.replay(id)).id, replayOf: id });
         } catch (error) {
-          // CONFLICT: another client has replayed this run.
+          // Ignore CONFLICT, which means that another client has already replayed this run.
           if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
         }
       }

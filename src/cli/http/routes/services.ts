@@ -7,7 +7,7 @@ import { given, type Route, route } from '../route.js';
 const text = z.string();
 const count = z.int().min(0);
 const mode = z.enum(['enabled', 'draining', 'disabled']);
-const isFrozen = z.boolean().describe('True: the list may be old, because name servers do not reach each other');
+const isFrozen = z.boolean().describe('True if the list may be stale because name servers cannot reach each other');
 
 const scope = {
   namespace: text.default(defaultNamespace),
@@ -16,7 +16,7 @@ const scope = {
 
 const override = z.strictObject({
   ...{ namespace: text, group: text, service: text, instanceId: text, mode },
-  weight: count.nullable().describe('Null: the weight that the instance registers'),
+  weight: count.nullable().describe('Null if the instance keeps its registered weight'),
   ...{ nodeId: text, at: z.iso.datetime().nullable() },
 });
 
@@ -79,7 +79,7 @@ export const serviceRoutes: readonly Route[] = [
           return { instances: items.map(registeredJson(said)), isFrozen };
         } catch (error) {
           if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-          // The stream stays open while the service has no instance.
+          // Keep the stream open even if the service has no instances.
           return { instances: [], isFrozen: (await names.services(query.namespace)).isFrozen };
         }
       }),
@@ -92,7 +92,7 @@ export const serviceRoutes: readonly Route[] = [
     query: z.strictObject(scope),
     body: z.strictObject({
       mode: mode.optional(),
-      weight: z.int().min(1).max(10_000).nullable().optional().describe('Null: the weight that it registers'),
+      weight: z.int().min(1).max(10_000).nullable().optional().describe('Null restores the registered weight'),
     }),
     status: 200,
     answer: override,
@@ -112,7 +112,7 @@ export const serviceRoutes: readonly Route[] = [
     method: 'GET',
     path: '/overrides',
     id: 'listOverrides',
-    summary: 'List the overrides, also those of instances that are not registered now.',
+    summary: 'List the overrides, including those for instances that are not currently registered.',
     query: z.strictObject({ namespace: text.default('').describe('Default: all namespaces') }),
     status: 200,
     answer: z.strictObject({ overrides: z.array(override) }),

@@ -16,9 +16,9 @@ const instant = z.iso.datetime().nullable();
 
 const takenRun = z.strictObject({
   id: z.string(),
-  leaseToken: leaseToken.describe('Names the attempt in its report. Grows with each attempt of a run'),
+  leaseToken: leaseToken.describe('Identifies the attempt in reports. Increases with each attempt of a run'),
   processor: z.string(),
-  arguments: z.unknown().describe('A JSON value. Other text is a string, and other bytes are { "base64": … }'),
+  arguments: z.unknown().describe('A JSON value. Non-JSON text is sent as a string, binary data as { "base64": … }'),
   job: z.string().nullable(),
   attempt: z.int().min(1),
   due: instant,
@@ -45,9 +45,9 @@ interface ReportBody {
 const report: z.ZodType<ReportBody> = z.strictObject({
   leaseToken,
   result: z.unknown().optional().describe('Any JSON value, at most 64 KiB. Omit it if there is no result'),
-  error: z.string().min(1).optional().describe('The attempt has failed for this reason'),
-  final: z.boolean().optional().describe('With an error: true if another attempt would fail too'),
-  retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('With an error: delay until the next attempt'),
+  error: z.string().min(1).optional().describe('Why the attempt failed'),
+  final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
+  retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
 
 export const workerRoutes: readonly Route[] = [
@@ -55,16 +55,16 @@ export const workerRoutes: readonly Route[] = [
     method: 'POST',
     path: '/apps/{app}/workers',
     id: 'openWorker',
-    summary: 'Create a worker that takes runs by HTTP.',
+    summary: 'Create a worker that takes runs over HTTP.',
     body: z.strictObject({
-      processors: z.array(z.string()).min(1).max(processorsMax).describe('The worker gets only runs for these'),
+      processors: z.array(z.string()).min(1).max(processorsMax).describe('Processors that the worker can run'),
       slots: z.int().min(1).max(slotsMax).default(1).describe('Maximum number of runs at the same time'),
-      name: z.string().default('http').describe("Beginning of the worker's id, such as the name of its machine"),
+      name: z.string().default('http').describe("Prefix for the worker's id, such as the name of its machine"),
     }),
     status: 201,
     answer: z.strictObject({
       id: z.string(),
-      silentMsMax: z.int().describe('The worker is lost if it sends no request for this long'),
+      silentMsMax: z.int().describe('The worker is considered lost if it sends no request for this long'),
     }),
     handle: async ({ workers, token, path, body }) => {
       return { id: await workers.open(token, { app: path['app']!, ...body }), silentMsMax };
@@ -81,8 +81,8 @@ export const workerRoutes: readonly Route[] = [
           .array(leaseToken)
           .max(slotsMax)
           .default([])
-          .describe('Lease tokens of the runs that the worker still has. Others that it took count as lost'),
-        waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('Answer without runs after this time'),
+          .describe('Lease tokens of the runs still in progress. Unreported runs not listed here count as lost'),
+        waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
       })
       .prefault({}),
     status: 200,
@@ -97,10 +97,10 @@ export const workerRoutes: readonly Route[] = [
     method: 'POST',
     path: '/workers/{worker}/heartbeat',
     id: 'keepWorker',
-    summary: 'Keep a worker while its runs take long, and learn which of them should stop.',
+    summary: 'Keep a worker alive during long runs, and find out which runs it should stop.',
     status: 200,
     answer: z.strictObject({
-      stop: z.array(leaseToken).describe('Lease tokens of runs that were cancelled, or whose time is over'),
+      stop: z.array(leaseToken).describe('Lease tokens of runs that were cancelled or timed out'),
     }),
     handle: ({ workers, token, path }) =>
       workers.use(path['worker']!, token, async (worker) => ({ stop: worker.stopped() })),
@@ -109,11 +109,11 @@ export const workerRoutes: readonly Route[] = [
     method: 'POST',
     path: '/workers/{worker}/logs',
     id: 'logRun',
-    summary: 'Add lines or the progress to the log of a run.',
+    summary: "Add lines or a progress update to a run's log.",
     body: z.strictObject({
       leaseToken,
       text: z.string().default('').describe('One or more lines'),
-      progress: z.number().min(0).max(1).optional().describe('Which part of the run is done'),
+      progress: z.number().min(0).max(1).optional().describe('Fraction of the run that is complete'),
     }),
     status: 204,
     handle: ({ workers, token, path, body }) =>
@@ -134,7 +134,7 @@ export const workerRoutes: readonly Route[] = [
         } else if (error === undefined && !final && retryAfterMs === undefined) {
           worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
         } else {
-          const remedy = 'send either a result, or an error with or without final and retryAfterMs';
+          const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
           throw new HttpProblem(400, 'INVALID', `the body is wrong: ${remedy}`);
         }
       }),
