@@ -153,7 +153,7 @@ function sequenceOverlap(lastSequence: number): TaskdError {
 }
 
 function busy(whose: string, bytes: number, most: number): TaskdError {
-  const message = `${bytes} bytes from ${whose} are not on disk yet, and at most ${most} are allowed; wait for answers first`;
+  const message = `${bytes} bytes from ${whose} are in flight, and at most ${most} may be; wait for answers first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 50 });
 }
 
