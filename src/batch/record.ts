@@ -123,8 +123,11 @@ function writeNumber(into: Uint8Array, at: number, tag: number, value: number): 
 function writeBytes(into: Uint8Array, at: number, tag: number, value: Uint8Array): number {
   into[at++] = tag;
   at = writeVarint(into, at, value.length);
-  into.set(value, at);
-  return at + value.length;
+  const { length } = value;
+  // For short values, a loop is faster than the call.
+  if (length > 24) into.set(value, at);
+  else for (let i = 0; i < length; i++) into[at + i] = value[i]!;
+  return at + length;
 }
 
 /** Returns why a record can't be written, or undefined if it can. */

@@ -39,7 +39,19 @@ function encodeJson(value: unknown, what: string): Uint8Array {
       `${what} can't be written as JSON (JSON.stringify gives undefined for this ${typeof value}): pass plain data or bytes`,
     );
   }
-  return Buffer.from(text, 'utf8');
+  return shortAscii(text) ?? Buffer.from(text, 'utf8');
+}
+
+/** Encodes a short ASCII text, which a loop does faster than `Buffer.from`. Returns undefined for any other text. */
+function shortAscii(text: string): Buffer | undefined {
+  if (text.length > 64) return undefined;
+  const bytes = Buffer.allocUnsafe(text.length);
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code > 127) return undefined;
+    bytes[i] = code;
+  }
+  return bytes;
 }
 
 /** Decodes JSON bytes; an empty payload gives `undefined`. Throws INVALID if the bytes are not JSON. */

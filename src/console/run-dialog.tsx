@@ -7,8 +7,8 @@ import { go } from './router.js';
 import { text } from './texts.js';
 
 interface RunDialogProps {
-  /** What to start. `job` is null for a processor without a job. */
-  readonly of: { app: string; job: string | null; processor: string; arguments: unknown };
+  /** What to start. `job` is null for a processor without a job. `id` is set when a run is repeated. */
+  readonly of: { id?: string; app: string; job: string | null; processor: string; arguments: unknown };
   readonly onClose: () => void;
 }
 
@@ -25,7 +25,8 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
     let changed: { arguments?: unknown } = {};
     try {
       // Don't send a job's arguments if they are unchanged. The server already has them, and they may not be JSON.
-      if (given !== before || of.job === null) changed = { arguments: given.trim() === '' ? none : parseJson(given) };
+      if (given !== before || of.job === null || (of.id !== undefined && before !== ''))
+        changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {
       setProblem(text('badJson', (error as Error).message));
       return;

@@ -16,7 +16,7 @@ import type { AppDirectory } from './app-directory.js';
 import type { RunSnapshot } from './core/snapshots.js';
 import type { EndPosition } from './core/unwritten-runs.js';
 import { historyEntry } from './history-entry.js';
-import { runDetails } from './run-view.js';
+import { type RunDetails, runDetails } from './run-view.js';
 import type { SchedulerDeps } from './scheduler.js';
 import type { ShardDriver } from './shard-driver.js';
 
@@ -25,6 +25,8 @@ const retryMs = 1_000;
 const readMsMax = 30_000;
 /** Maximum number of runs per batch. Each run holds up to 128 KiB of arguments and result in memory. */
 const batchMax = 1_000;
+/** A round may start early once a shard has this many runs to write. */
+const earlyBatchMin = 256;
 /** How long to wait at startup for shards that can't be read, for example damaged ones, before writing without them. */
 const startMsMax = 60_000;
 
@@ -38,14 +40,15 @@ interface Queue {
   head: RunSnapshot | undefined;
 }
 
-/** The runs of one shard in a batch, and the index of each in the batch. */
+/** Runs whose payloads must be read from their shard's log, and their indexes in the batch. */
 interface BatchPart {
   readonly runs: RunSnapshot[];
   readonly indexes: number[];
 }
 
 interface Batch {
-  count: number;
+  /** The records of runs in `parts` are empty until `#fill` sets them. */
+  readonly records: NewRecord[];
   readonly parts: Map<ShardDriver, BatchPart>;
 }
 
@@ -56,6 +59,7 @@ export class HistoryWriter {
   readonly #drivers: readonly ShardDriver[];
   readonly #startedMs: number;
   readonly #queues = new Map<ShardDriver, Queue>();
+  /** Undefined during a round. */
   #timer: Timer | undefined;
   #isStopped = false;
   #hasFailed = false;
@@ -70,6 +74,7 @@ export class HistoryWriter {
   }
 
   start(): void {
+    for (const driver of this.#drivers) driver.onDispatched = () => this.#dispatched(driver);
     this.#plan(roundMs);
   }
 
@@ -81,16 +86,28 @@ export class HistoryWriter {
 
   #plan(delayMs: number): void {
     if (this.#isStopped) return;
-    this.#timer = this.#runtime.clock.timer(delayMs, () => {
-      this.#round().then(
-        (isBehind) => {
-          this.#hasFailed = false;
-          this.#plan(isBehind ? 0 : roundMs);
-        },
-        (error: unknown) => this.#failed(error),
-      );
-    });
+    this.#timer = this.#runtime.clock.timer(delayMs, this.#run);
   }
+
+  /** Under load, starts the next round right after a dispatch: the scheduler is idle while the workers are busy. */
+  #dispatched({ core }: ShardDriver): void {
+    if (this.#timer === undefined || this.#hasFailed || core.unwritten.payloads.size < earlyBatchMin) return;
+    this.#timer.cancel();
+    this.#timer = undefined;
+    this.#runtime.clock.defer(this.#run);
+  }
+
+  readonly #run = (): void => {
+    this.#timer = undefined;
+    if (this.#isStopped) return;
+    this.#round().then(
+      (isBehind) => {
+        this.#hasFailed = false;
+        this.#plan(isBehind ? 0 : roundMs);
+      },
+      (error: unknown) => this.#failed(error),
+    );
+  };
 
   /** Schedules a retry. The write may have succeeded, so the retry fetches the positions from the broker again. */
   #failed(error: unknown): void {
@@ -116,16 +133,15 @@ export class HistoryWriter {
     if (active.length === 0 || !this.#mayStart()) return false;
     if (active.some((driver) => !this.#queues.has(driver))) await this.#findEnds(active);
     const batch = this.#take(active);
-    if (batch.count === 0) return false;
-    const records = await this.#soon(this.#records(batch));
+    if (batch.records.length === 0) return false;
+    const { records, parts } = batch;
+    if (parts.size > 0)
+      await this.#soon(Promise.all(Array.from(parts, ([driver, part]) => this.#fill(records, driver, part))));
     const topicId = await this.#needTopic();
     if (this.#isStopped) return false;
     await this.#deps.taskLog(topicId, 0).append(records, BatchClass.OWNER);
-    for (const driver of batch.parts.keys()) {
-      const queue = this.#queues.get(driver);
-      if (queue !== undefined) driver.core.unwritten.keepAfter(queue.taken.cause);
-    }
-    return batch.count === batchMax;
+    for (const { driver, taken } of this.#queues.values()) driver.core.unwritten.keepAfter(taken.cause);
+    return batch.records.length === batchMax;
   }
 
   /**
@@ -159,8 +175,8 @@ export class HistoryWriter {
       queue.next = 0;
     }
     const waiting = queues.filter(({ head, next, ids }) => head !== undefined || next < ids.length);
-    const batch: Batch = { count: 0, parts: new Map() };
-    while (batch.count < batchMax) {
+    const batch: Batch = { records: [], parts: new Map() };
+    while (batch.records.length < batchMax) {
       let first: Queue | undefined;
       for (const queue of waiting) {
         while (queue.head === undefined && queue.next < queue.ids.length) {
@@ -172,13 +188,7 @@ export class HistoryWriter {
       }
       if (first?.head === undefined) break;
       const run = first.head;
-      let part = batch.parts.get(first.driver);
-      if (part === undefined) {
-        part = { runs: [], indexes: [] };
-        batch.parts.set(first.driver, part);
-      }
-      part.runs.push(run);
-      part.indexes.push(batch.count++);
+      this.#add(batch, first.driver, run);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
     }
@@ -204,11 +214,22 @@ export class HistoryWriter {
     return this.#topicId;
   }
 
-  /** Returns the records of a batch, in its order. */
-  async #records(batch: Batch): Promise<NewRecord[]> {
-    const records = new Array<NewRecord>(batch.count);
-    await Promise.all(Array.from(batch.parts, ([driver, part]) => this.#fill(records, driver, part)));
-    return records;
+  #add({ records, parts }: Batch, driver: ShardDriver, run: RunSnapshot): void {
+    const cached = driver.core.unwritten.payloads.take(run.causeAt);
+    if (cached !== undefined && !run.isReplay) {
+      const details = { arguments: cached.arguments, result: cached.result, error: '', replayOf: null };
+      records.push(this.#record(driver, run, details));
+      return;
+    }
+    const part = parts.get(driver) ?? { runs: [], indexes: [] };
+    parts.set(driver, part);
+    part.runs.push(run);
+    part.indexes.push(records.length);
+    records.push({ type: 0, value: undefined });
+  }
+
+  #record({ shard }: ShardDriver, run: RunSnapshot, details: RunDetails): NewRecord {
+    return { type: 0, value: historyEntry(shard, this.#apps.nameOf(run.appId), run, details) };
   }
 
   async #fill(records: NewRecord[], driver: ShardDriver, { runs, indexes }: BatchPart): Promise<void> {
@@ -224,7 +245,7 @@ export class HistoryWriter {
     runs.forEach((run, i) => {
       const details = runDetails(run, read[3 * i], read[3 * i + 1], read[3 * i + 2]);
       details.arguments = jobArguments[i] ?? details.arguments;
-      records[indexes[i]!] = { value: historyEntry(driver.shard, this.#apps.nameOf(run.appId), run, details) };
+      records[indexes[i]!] = this.#record(driver, run, details);
     });
   }
 }

@@ -78,6 +78,8 @@ export class ShardDriver {
   /** Counters for metrics. */
   dispatchesTotal = 0;
   decisionsTotal = 0;
+  /** Called after each turn that has sent runs to workers. */
+  onDispatched: () => void = () => {};
 
   constructor(runtime: Runtime, shard: number, log: TaskLog, owner: SchedulerProcess) {
     this.#runtime = runtime;
@@ -300,6 +302,7 @@ export class ShardDriver {
   readonly #turn = (): void => {
     this.#isTurnPlanned = false;
     if (this.#state === 'stopped') return;
+    const { dispatchesTotal } = this;
     this.core.drain(this.#perform);
     if (this.#appendsInFlight < appendsMax) {
       const records = this.#reports;
@@ -310,6 +313,7 @@ export class ShardDriver {
       this.core.drain(this.#perform);
     }
     this.sessions.flush();
+    if (this.dispatchesTotal > dispatchesTotal) this.onDispatched();
     this.waiters.applied(this.core.nextOffset);
     if (this.#state === 'active') this.#warnings.check(this.core);
     this.#arm();

@@ -47,10 +47,21 @@ export class FieldReader {
     const bytes = this.#bytes;
     let byte = bytes[this.#at++]!;
     if (byte < 128) return byte;
-    let value = byte & 0x7f;
-    for (let scale = 128; scale <= 2 ** 49; scale *= 128) {
-      // Beyond the end, `byte` is undefined. Every comparison with it is false, so the loop runs out.
+    let low = byte & 0x7f;
+    // The first 28 bits use integer arithmetic, which is faster.
+    for (let shift = 7; shift < 28; shift += 7) {
       byte = bytes[this.#at++]!;
+      low |= (byte & 0x7f) << shift;
+      if (byte < 128) return low;
+    }
+    return this.#highBits(low);
+  }
+
+  #highBits(value: number): number {
+    const bytes = this.#bytes;
+    for (let scale = 2 ** 28; scale <= 2 ** 49; scale *= 128) {
+      // Beyond the end, `byte` is undefined. Every comparison with it is false, so the loop runs out.
+      const byte = bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
       if (byte < 128) {
         if (value <= Number.MAX_SAFE_INTEGER) return value;

@@ -122,8 +122,7 @@ export class Attempt extends HeldLease implements RunContext {
    */
   call(span = ''): unknown {
     if (span !== '') return inRemoteSpan(span, () => this.#call());
-    const { runId, attempt, job } = this;
-    const attributes = () => ({ 'taskd.run': runId, 'taskd.attempt': attempt, 'taskd.job': job });
+    const attributes = () => ({ 'taskd.run': this.runId, 'taskd.attempt': this.attempt, 'taskd.job': this.job });
     return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call());
   }
 

@@ -9,6 +9,10 @@ import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.j
 
 /** A block is full when its entries reach this size. */
 const entryBytesMax = 4 * 1024 * 1024;
+/** A block is also full at this many runs, unless they all ended within `spanMsMin`. */
+const runsUsual = 4_096;
+/** Blocks are larger under heavy load, because syncing each new file delays the syncs of the logs. */
+const spanMsMin = 500;
 
 export function isDead(state: number): boolean {
   return state === taskd.RunState.DEAD || state === taskd.RunState.TIMED_OUT;
@@ -31,7 +35,7 @@ export class BlockBuilder {
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
-  #entries: Buffer = Buffer.allocUnsafeSlow(512 * 1024);
+  #entries: Buffer = Buffer.allocUnsafeSlow(entryBytesMax / 2);
   #bytes = 0;
   #dead = 0;
 
@@ -45,6 +49,7 @@ export class BlockBuilder {
   }
 
   get isFull(): boolean {
+    if (this.count >= runsUsual && this.untilMs - this.fromMs >= spanMsMin) return true;
     return this.count === blockRunsMax || this.#bytes >= entryBytesMax;
   }
 

@@ -15,7 +15,7 @@
 import { signatureBytesMax } from './run-text.js';
 
 /** Maximum number of runs in a block. */
-export const blockRunsMax = 4_096;
+export const blockRunsMax = 16_384;
 
 type Names = readonly [apps: readonly string[], jobs: readonly string[], workers: readonly string[]];
 

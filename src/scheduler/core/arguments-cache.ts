@@ -12,6 +12,8 @@ const chunkBytes = 256 * 1024;
 
 interface Chunk {
   readonly bytes: Uint8Array;
+  /** `bytes.buffer`. Creating a view from it is faster than `subarray`. */
+  readonly memory: ArrayBuffer;
   /** Number of entries that have not been released. */
   live: number;
 }
@@ -54,11 +56,13 @@ export class ArgumentsCache {
    * It stays valid even if the chunk is dropped later.
    */
   get(position: number): Uint8Array | undefined {
-    const bytes = this.#chunks.get(Math.floor(position / chunkBytes))?.bytes;
-    if (bytes === undefined || position === 0) return undefined;
-    const within = position % chunkBytes;
+    const number = Math.floor(position / chunkBytes);
+    const chunk = this.#chunks.get(number);
+    if (chunk === undefined || position === 0) return undefined;
+    const { bytes, memory } = chunk;
+    const within = (position - number * chunkBytes) | 0;
     const length = bytes[within]! | (bytes[within + 1]! << 8) | (bytes[within + 2]! << 16);
-    return bytes.subarray(within + 4, within + 4 + length);
+    return new Uint8Array(memory, within + 4, length);
   }
 
   /** Releases the entry at `position`. Call it once per entry. */
@@ -79,7 +83,8 @@ export class ArgumentsCache {
   #addChunk(number: number): Chunk {
     // If all entries of the previous chunk were released while it was being filled, it can be deleted now.
     if (this.#chunks.get(number - 1)?.live === 0) this.#chunks.delete(number - 1);
-    const chunk = { bytes: new Uint8Array(chunkBytes), live: 0 };
+    const memory = new ArrayBuffer(chunkBytes);
+    const chunk = { bytes: new Uint8Array(memory), memory, live: 0 };
     this.#chunks.set(number, chunk);
     if (this.#chunks.size > this.#chunksMax) {
       const oldest = this.#chunks.keys().next().value!;

@@ -1,5 +1,15 @@
+import type { StoredRecord } from '../../batch/record.js';
+import type { ReportFields } from './hot-records.js';
 import { Flag } from './run-table.js';
 import type { ShardState } from './shard-state.js';
+
+/** Caches the payloads of a run that is about to succeed, if this process writes the shard's history. */
+export function cachePayloads(state: ShardState, row: number, record: StoredRecord, report: ReportFields): void {
+  const position = state.runs.arguments.get(row);
+  if (state.keptAfter === Number.POSITIVE_INFINITY || position <= 0 || report.error.end > 0) return;
+  const given = state.arguments.get(position);
+  if (given !== undefined) state.recentPayloads.add(record.offset, given, record.value!, report.result);
+}
 
 /** Frees the cached arguments and the trace context of a run that has ended. They can still be read from the log. */
 export function freeArguments({ runs, arguments: cache, traces }: ShardState, row: number): void {

@@ -21,7 +21,7 @@
 import { nameLengthMax } from '../../base/limits.js';
 import type { StoredRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { freeArguments, rememberEnded } from './evict-run.js';
+import { cachePayloads, freeArguments, rememberEnded } from './evict-run.js';
 import {
   type LeasedFields,
   newLeasedFields,
@@ -251,6 +251,7 @@ export class RunMachine {
     }
     if (!runs.isLeased(row)) return false;
     if (isSuccess) {
+      cachePayloads(this.#state, row, record, fields);
       this.#endLease(row);
       this.#succeed(row, record.offset, appendMs);
     } else if (runs.isCancelledByCaller(row)) {

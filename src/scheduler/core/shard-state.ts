@@ -6,6 +6,7 @@ import { EndedRuns } from './ended-runs.js';
 import { noBytes } from './hot-records.js';
 import { JobTable } from './job-table.js';
 import { ReadyQueues } from './ready-queue.js';
+import { RecentPayloads } from './recent-payloads.js';
 import { replayRulesFirst } from './replay-rules.js';
 import { RequestIds } from './request-ids.js';
 import { type RunSpec, runSpec } from './retry-policy.js';
@@ -59,6 +60,7 @@ export class ShardState {
   readonly ended: EndedRuns;
   /** Ended runs stay in memory if the record that ended them is after this offset: see unwritten-runs.ts. */
   keptAfter: number = Number.POSITIVE_INFINITY;
+  readonly recentPayloads: RecentPayloads = new RecentPayloads();
   readonly deadLetters: DeadLetters;
   readonly arguments: ArgumentsCache;
   /** Wall-clock timers for jobs and for runs with a fixed start time. Only the owner advances this wheel. */

@@ -1,3 +1,4 @@
+import type { RecentPayloads } from './recent-payloads.js';
 import { Flag } from './run-table.js';
 import type { ShardState } from './shard-state.js';
 
@@ -12,10 +13,12 @@ export interface EndPosition {
 
 /** Finds ended runs that are not in the history yet, and keeps them in memory until they are written. */
 export class UnwrittenRuns {
+  readonly payloads: RecentPayloads;
   readonly #state: ShardState;
 
   constructor(state: ShardState) {
     this.#state = state;
+    this.payloads = state.recentPayloads;
   }
 
   /** Keeps runs that ended after offset `cause` in memory, up to twice the usual limit on ended runs. */
@@ -26,6 +29,7 @@ export class UnwrittenRuns {
   /** Stops keeping unwritten runs. Call this when another process writes the shard's history. */
   release(): void {
     this.#state.keptAfter = Number.POSITIVE_INFINITY;
+    this.payloads.take(Number.POSITIVE_INFINITY);
   }
 
   /** Returns the ids of the runs that ended after the given position, in order. */

@@ -1,0 +1,52 @@
+import type { Range } from '../../wire/fields.js';
+import { noBytes } from './hot-records.js';
+
+const countMax = 4_096;
+/** Larger payloads are not cached. */
+const bytesMax = 2_048;
+
+export interface RunPayloads {
+  /** Offset of the report that ended the run. */
+  readonly cause: number;
+  readonly arguments: Uint8Array;
+  readonly result: Uint8Array;
+}
+
+/**
+ * Caches the arguments and results of runs that have just succeeded, so that the history writer doesn't have to read
+ * them from the log. A ring buffer in log order; when it is full, the oldest entry is dropped.
+ */
+export class RecentPayloads {
+  readonly #ring: (RunPayloads | undefined)[] = [];
+  #first = 0;
+  #size = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  /** `given`: the run's arguments. `result` is a range of `report`. */
+  add(cause: number, given: Uint8Array, report: Uint8Array, { start, end }: Range): void {
+    if (given.length + end - start > bytesMax) return;
+    if (this.#size === countMax) this.#shift();
+    const result = start === end ? noBytes : report.subarray(start, end);
+    this.#ring[(this.#first + this.#size++) % countMax] = { cause, arguments: given, result };
+  }
+
+  /** Removes all entries up to `cause`. Returns the entry for `cause`, if it was cached. */
+  take(cause: number): RunPayloads | undefined {
+    while (this.#size > 0 && this.#ring[this.#first]!.cause <= cause) {
+      const entry = this.#shift();
+      if (entry.cause === cause) return entry;
+    }
+    return undefined;
+  }
+
+  #shift(): RunPayloads {
+    const entry = this.#ring[this.#first]!;
+    this.#ring[this.#first] = undefined;
+    this.#first = (this.#first + 1) % countMax;
+    this.#size--;
+    return entry;
+  }
+}
