@@ -45,7 +45,7 @@ class Address:
         except (ConnectionResetError, BrokenPipeError, ssl.SSLError) as error:
             if not self.token:
                 raise
-            what = f"{self.host}:{self.port} does not answer by TLS"
+            what = f"{self.host}:{self.port} does not speak TLS"
             remedy = "if it listens only on loopback, set TASKD_SERVER to host:port, without a token"
             raise WrongAddress(f"{what}: {remedy}") from error
 

@@ -44,7 +44,7 @@ function actionsOn(page: Page): Record<string, readonly Step[]> {
       see('SUCCEEDED'),
     ],
     readLog: [app, link('Log', job), see('batch 3 of 5')],
-    findFailures: [link('Failures of the last 24 hours'), see('billing-')],
+    findFailures: [link('Failures in the last 24 hours'), see('billing-')],
     seeWhy: [count('images', 'waiting'), see('none is connected')],
     changeTime: [app, link('Edit', job), type('Cron expression', '5 6 * * *'), button('Save'), see('Fired / skipped')],
     stopAndStart: [app, button('Pause', job), button('Resume', job), see('Resume: 1 done')],

@@ -38,13 +38,14 @@ export function checkInstance(instance: InstanceFields): void {
   checkName('instance id', instanceId);
   if (zone !== '') checkName('zone', zone);
   const count = addresses.length;
-  if (count < 1 || count > addressesMax) throw invalid(`an instance has 1 to ${addressesMax} addresses, not ${count}`);
+  if (count < 1 || count > addressesMax)
+    throw invalid(`an instance must have 1 to ${addressesMax} addresses, not ${count}`);
   for (const { host, port } of addresses) {
     if (host === '' || host.length > hostLengthMax || !Number.isInteger(port) || port < 1 || port > 65_535) {
       throw invalid(`an address needs a host of at most ${hostLengthMax} characters and a port from 1 to 65535`);
     }
   }
-  if (!(weight >= 0 && weight <= weightMax)) throw invalid(`a weight is 0 to ${weightMax}, not ${weight}`);
+  if (!(weight >= 0 && weight <= weightMax)) throw invalid(`the weight must be 0 to ${weightMax}, not ${weight}`);
   if (tags.length > tagsMax || tags.some((tag) => tag === '' || tag.length > tagLengthMax)) {
     throw invalid(`an instance may have at most ${tagsMax} tags of 1 to ${tagLengthMax} characters`);
   }

@@ -14,8 +14,8 @@ const allowedFormat: RegExp = /(?<=[^\p{ASCII}\p{Cf}])[\u200c\u{e0020}-\u{e007f}
  */
 export function newNameProblem(name: string): string {
   if (name.trim() === '') return 'is empty: give it a name';
-  if (name !== name.trim()) return `is ${quoted(name)}, with white space around it: leave that out`;
-  if (/\p{Cs}/u.test(name)) return 'has half a character (a lone surrogate): it was cut, or decoded wrongly';
+  if (name !== name.trim()) return `is ${quoted(name)}, with leading or trailing whitespace: remove the whitespace`;
+  if (/\p{Cs}/u.test(name)) return 'contains a lone surrogate: it was truncated or decoded incorrectly';
   const hidden = invisible.exec(name.replace(allowedFormat, ''));
   if (hidden !== null) return `has the invisible character ${codePoint(hidden[0])}: leave it out`;
   if (name !== name.normalize('NFC')) {

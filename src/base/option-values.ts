@@ -60,7 +60,7 @@ export function instantMs(value: unknown, what: string): number {
   const isDate = typeof value === 'object' && value !== null && typeof (value as DateLike).getTime === 'function';
   const ms = isDate ? (value as DateLike).getTime() : value;
   if (typeof ms !== 'number' || !Number.isFinite(ms) || ms < 0) {
-    const given = isDate ? 'a Date without a time' : shown(value);
+    const given = isDate ? 'an invalid Date' : shown(value);
     throw invalid(`${what} is ${given}: give milliseconds since 1970 as a whole number, or a Date`);
   }
   if (isDate) return ms;

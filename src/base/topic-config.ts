@@ -52,7 +52,7 @@ export function fullTopicConfig(config: TopicConfig, internal: boolean): FullTop
 export function topicConfigProblem(config: TopicConfig, replicas: number): string | undefined {
   const { retentionMs, retentionBytes, flushIntervalMs, retryDelaysMs } = config;
   if (retentionMs !== undefined && retentionMs !== 0 && !isWithin(retentionMs, retentionMsMin, retentionMsMax)) {
-    return `retentionMs is ${retentionMs}: give 0 to keep records for ever, or ${retentionMsMin} to ${retentionMsMax}`;
+    return `retentionMs is ${retentionMs}: give 0 to keep records forever, or ${retentionMsMin} to ${retentionMsMax}`;
   }
   if (
     retentionBytes !== undefined &&
@@ -75,7 +75,7 @@ export function topicConfigProblem(config: TopicConfig, replicas: number): strin
     return `retryDelaysMs has ${retryDelaysMs.length} entries; at most ${topicRetriesMax} are allowed`;
   }
   const wrong = retryDelaysMs.find((delay) => !isWithin(delay, 1, yearMs));
-  return wrong === undefined ? undefined : `retryDelaysMs names ${wrong}: each delay must be 1 to ${yearMs} ms`;
+  return wrong === undefined ? undefined : `retryDelaysMs contains ${wrong}: each delay must be 1 to ${yearMs} ms`;
 }
 
 function isWithin(value: number, min: number, max: number): boolean {

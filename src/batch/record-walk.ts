@@ -23,7 +23,7 @@ export function walkRecords(batch: Uint8Array, from: number): number {
       throw new RecordLimitError(`a record has ${length} bytes; at most ${recordBytesMax} are allowed`);
     }
     const end = at + length;
-    if (end > batch.length) throw new RecordError('a record goes beyond the end of its batch');
+    if (end > batch.length) throw new RecordError('a record extends past the end of its batch');
     walkRecord(batch, end);
     count++;
   }
@@ -45,7 +45,7 @@ function walkRecord(batch: Uint8Array, end: number): void {
       }
       const length = number(batch, end);
       const headerEnd = at + length;
-      if (headerEnd > end) throw new RecordError('a header goes beyond its record');
+      if (headerEnd > end) throw new RecordError('a header extends past the end of its record');
       while (at < headerEnd) skipField(batch, number(batch, headerEnd), headerEnd);
     } else skipField(batch, tag, end);
   }
@@ -67,22 +67,22 @@ function skipField(batch: Uint8Array, tag: number, end: number): void {
   else if (wire === 0) number(batch, end);
   else if (wire === 1 || wire === 5) at += wire === 1 ? 8 : 4;
   else throw new RecordError(`a field of wire type ${wire}`);
-  if (at > end) throw new RecordError('a field goes beyond its message');
+  if (at > end) throw new RecordError('a field extends past the end of its message');
 }
 
 function skipBytes(batch: Uint8Array, end: number): void {
   const length = number(batch, end);
   at += length;
-  if (at > end) throw new RecordError('a field goes beyond its message');
+  if (at > end) throw new RecordError('a field extends past the end of its message');
 }
 
 function number(batch: Uint8Array, end: number): number {
-  if (at >= end) throw new RecordError('a number is cut off');
+  if (at >= end) throw new RecordError('a number is truncated');
   let byte = batch[at++]!;
   if (byte < 128) return byte;
   let value = byte & 0x7f;
   for (let scale = 128; scale <= Number.MAX_SAFE_INTEGER; scale *= 128) {
-    if (at >= end) throw new RecordError('a number is cut off');
+    if (at >= end) throw new RecordError('a number is truncated');
     byte = batch[at++]!;
     value += (byte & 0x7f) * scale;
     if (byte >= 128) continue;

@@ -235,7 +235,7 @@ class Cursor {
     let value = 0;
     let scale = 1;
     for (;;) {
-      if (this.#at >= end) throw new RecordError('a number is cut off');
+      if (this.#at >= end) throw new RecordError('a number is truncated');
       const byte = this.#bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
       if (byte < 128) break;
@@ -249,7 +249,7 @@ class Cursor {
   #end(outer: number): number {
     const length = this.#varint(outer);
     const end = this.#at + length;
-    if (end > outer) throw new RecordError('a length goes beyond its message');
+    if (end > outer) throw new RecordError('a length extends past the end of its message');
     return end;
   }
 
@@ -269,6 +269,6 @@ class Cursor {
     else if (wire === 2) this.#at = this.#end(end);
     else if (wire === 1 || wire === 5) this.#at += wire === 1 ? 8 : 4;
     else throw new RecordError(`wire type ${wire}`);
-    if (this.#at > end) throw new RecordError('a field goes beyond its record');
+    if (this.#at > end) throw new RecordError('a field extends past the end of its record');
   }
 }

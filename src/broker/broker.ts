@@ -439,7 +439,7 @@ export class Broker {
 }
 
 function starting(): TaskdError {
-  const message = 'this broker is starting; ask again in a moment';
+  const message = 'this broker is starting; try again in a moment';
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 

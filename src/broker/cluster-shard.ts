@@ -177,7 +177,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   #topicAltered({ topicId, partitions, config }: taskd.TopicAltered): ClusterVerdict {
     const topic = this.#byId.get(topicId);
     if (topic === undefined) return `there is no topic with id ${topicId}`;
-    if (partitions < topic.partitions) return `topic "${topic.name}" has ${topic.partitions} partitions already`;
+    if (partitions < topic.partitions) return `topic "${topic.name}" already has ${topic.partitions} partitions`;
     this.#put({ ...topic, partitions, config: readTopicConfig(config) });
     this.#count(topic.name, 0, partitions - topic.partitions);
     return undefined;
@@ -206,7 +206,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   }
 
   #producerIdsTaken({ first, count }: taskd.ProducerIdsTaken): ClusterVerdict {
-    if (first < this.producerIds.next) return `producer ids from ${first} on were taken before`;
+    if (first < this.producerIds.next) return `producer ids from ${first} onward are already allocated`;
     this.producerIds.add(first, count);
     return undefined;
   }

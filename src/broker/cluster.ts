@@ -122,7 +122,7 @@ export class Cluster {
       check(topic);
       if (partitions < before.partitions) {
         const text = `topic "${topic.name}" has ${before.partitions} partitions and can't shrink to ${partitions}`;
-        throw new TaskdError(ErrorCode.INVALID, `${text}: make another topic and copy the records`);
+        throw new TaskdError(ErrorCode.INVALID, `${text}: create a new topic and copy the records`);
       }
       this.#checkPartitions(topic.name, partitions - before.partitions);
       await this.#write(topicAltered(topic));
@@ -150,7 +150,7 @@ export class Cluster {
   #ownedByUsers(name: string, what: string): TopicInfo {
     checkTopicName(name);
     if (isInternalName(name)) {
-      throw new TaskdError(ErrorCode.FORBIDDEN, `topic "${name}" is taskd's own and can't be ${what}`);
+      throw new TaskdError(ErrorCode.FORBIDDEN, `topic "${name}" is internal and can't be ${what}`);
     }
     const topic = this.shard.topicNamed(name);
     if (topic === undefined) throw new TaskdError(ErrorCode.NOT_FOUND, `there is no topic "${name}"`);
@@ -160,7 +160,7 @@ export class Cluster {
   #checkTopics(name: string): void {
     const most = topicsMax + (hasReserve(name) ? reservedTopics : 0);
     if (isBrokersName(name) || this.shard.topicCount < most) return;
-    throw new TaskdError(ErrorCode.QUOTA, `the cluster has ${most} topics already: delete some first`);
+    throw new TaskdError(ErrorCode.QUOTA, `the cluster already has ${most} topics: delete some first`);
   }
 
   #checkPartitions(name: string, more: number): void {

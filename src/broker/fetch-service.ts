@@ -143,12 +143,7 @@ export class FetchService {
     });
     const keys = wanted.map(({ topicId, partition }) => partitionKey(topicId, partition));
     if (new Set(keys).size < keys.length) {
-      call.fail(
-        new TaskdError(
-          ErrorCode.INVALID,
-          'a fetch must name each partition only once; ask again without the duplicates',
-        ),
-      );
+      call.fail(new TaskdError(ErrorCode.INVALID, 'a fetch must name each partition only once; remove the duplicates'));
       return;
     }
     const fetch: Fetch = {
@@ -383,7 +378,7 @@ function tooMuchRead(): TaskdError {
 }
 
 function notFound({ topicId, partition }: Wanted): TaskdError {
-  const message = `this broker has no partition ${partition} of a topic with id ${topicId}`;
+  const message = `this broker has no partition ${partition} of the topic with id ${topicId}`;
   return new TaskdError(ErrorCode.NOT_FOUND, message);
 }
 

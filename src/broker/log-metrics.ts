@@ -48,12 +48,8 @@ export function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: P
     'Bytes reserved for records that taskd itself must write',
     () => space.reserveBytes,
   );
-  metrics.counter('log_scrub_bytes_total', 'Bytes read again to find bit rot', () => scrub.bytesRead);
-  metrics.counter(
-    'log_scrub_rounds_total',
-    'Times that all full segments were read again to find bit rot',
-    () => scrub.rounds,
-  );
+  metrics.counter('log_scrub_bytes_total', 'Bytes re-read to detect bit rot', () => scrub.bytesRead);
+  metrics.counter('log_scrub_rounds_total', 'Completed scans of all full segments for bit rot', () => scrub.rounds);
   metrics.counter(
     'log_scrub_gaps_total',
     'Gaps (ranges of lost records) found by reading segments again',

@@ -42,7 +42,7 @@ export class Maintenance {
     try {
       await this.#store.maintain();
     } catch (error) {
-      this.#logger.warn({ error }, 'the data folder could not be tidied up');
+      this.#logger.warn({ error }, 'the data folder could not be cleaned up');
     }
     for (const partition of [...this.#partitions.all()]) {
       if (this.#isStopped) return;
@@ -50,7 +50,7 @@ export class Maintenance {
         await partition.maintain();
       } catch (error) {
         const { topicId, partition: number } = partition;
-        this.#logger.warn({ topicId, partition: number, error }, 'a partition could not be tidied up');
+        this.#logger.warn({ topicId, partition: number, error }, 'a partition could not be cleaned up');
       }
     }
   }

@@ -25,7 +25,7 @@ const cursorsMax = 15;
  * source.
  */
 export function moverProducerId(cursor: number, topicId: number, partition: number): number {
-  assert(cursor >= 1 && cursor <= cursorsMax, `a mover's cursor is 1 to ${cursorsMax}, not ${cursor}`);
+  assert(cursor >= 1 && cursor <= cursorsMax, `a mover's cursor must be 1 to ${cursorsMax}, not ${cursor}`);
   return cursor * moverProducerIdMin + partitionKey(topicId, partition);
 }
 

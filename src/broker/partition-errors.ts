@@ -6,7 +6,7 @@ export function appendedInPart(cause: TaskdError): TaskdError {
 }
 
 export function blockedByFullDisk(cause: TaskdError): TaskdError {
-  const message = `the broker has the records, but can't put them on its disk: ${cause.message}`;
+  const message = `the broker has the records, but can't write them to disk: ${cause.message}`;
   const { retryAfterMs } = cause;
   const hint = errorCodeName(ErrorCode.STORAGE_FULL);
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.AFTER, retryAfterMs, hint, cause });

@@ -293,7 +293,7 @@ class TaskLogReader implements LogSubscription {
     const { topicId, partition, logStart } = this.#partition;
     this.#runtime.logger.error(
       { topicId, partition, logStart, reason: error.message },
-      'a log can not be read any further',
+      'a log cannot be read any further',
     );
     this.#reader.lost(logStart, error);
   }
@@ -340,6 +340,6 @@ function partlyAppended(cause: TaskdError): TaskdError {
 }
 
 function tooManyQueued(): TaskdError {
-  const message = `more than ${queuedBytesMax} bytes already wait to be appended`;
+  const message = `more than ${queuedBytesMax} bytes are already waiting to be appended`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 50 });
 }

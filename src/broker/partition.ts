@@ -293,7 +293,7 @@ export class Partition {
   /** Called when the topic is deleted. Fails all waiters and stops serving. */
   abandon(): void {
     this.#isStopped = true;
-    const error = new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} was deleted meanwhile`);
+    const error = new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} has been deleted`);
     this.#writeWaiters.fail(error);
     this.#commitWaiters.fail(error);
     this.onCommitted(this);
@@ -334,7 +334,7 @@ export class Partition {
     if (this.isReadable && this.#problem === undefined) return;
     if (this.#isActive) return;
     if (this.#problem !== undefined) throw storageFailed(this.#name, this.#problem);
-    const message = `${this.#name} is being opened; ask again in a moment`;
+    const message = `${this.#name} is being opened; try again in a moment`;
     throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 50 });
   }
 

@@ -47,7 +47,7 @@ export class Partitions {
   get(topicId: number, partition: number): Partition {
     const found = this.find(topicId, partition);
     if (found !== undefined) return found;
-    const message = `this broker has no partition ${partition} of a topic with id ${topicId}`;
+    const message = `this broker has no partition ${partition} of the topic with id ${topicId}`;
     throw new TaskdError(ErrorCode.NOT_FOUND, message);
   }
 

@@ -142,7 +142,7 @@ function writtenByBrokers(name: string): TaskdError {
  * refused too, because a partition accepts only a limited number of producers per day.
  */
 function neverGivenOut(producerId: number): TaskdError {
-  const message = `producer id ${producerId} was not given out by this cluster; ask a broker for one (initProducer)`;
+  const message = `producer id ${producerId} was not issued by this cluster; ask a broker for one (initProducer)`;
   return new TaskdError(ErrorCode.UNKNOWN_PRODUCER, message);
 }
 
@@ -153,7 +153,7 @@ function sequenceOverlap(lastSequence: number): TaskdError {
 }
 
 function busy(whose: string, bytes: number, most: number): TaskdError {
-  const message = `${bytes} bytes from ${whose} are in flight, and at most ${most} may be; wait for answers first`;
+  const message = `${bytes} bytes from ${whose} are in flight, and the limit is ${most}; wait for answers first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 50 });
 }
 

@@ -119,7 +119,7 @@ function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destinatio
     const body = isPlain ? bytes : batchBody(bytes, header, expandedMax);
     const count = walkRecords(body, isPlain ? headerBytes : 0);
     if (count !== header.recordCount) {
-      throw new RecordError(`the batch announces ${header.recordCount} records and holds ${count}`);
+      throw new RecordError(`the batch declares ${header.recordCount} records but contains ${count}`);
     }
     if (admit !== undefined) {
       readRecords(bytes.subarray(headerBytes), 0, header.recordCount, (record) => admit(record, header));
@@ -166,7 +166,7 @@ function malformed(payload: Uint8Array, at: number, problem: BatchProblem): Task
 }
 
 function expandsTooFar(): TaskdError {
-  const message = `the compressed batches of this request have more than ${producedExpandedBytesMax} bytes when unpacked, which is the limit: put fewer records into a batch, and fewer batches into a request`;
+  const message = `the compressed batches of this request have more than ${producedExpandedBytesMax} bytes when decompressed, which is the limit: put fewer records into a batch, and fewer batches into a request`;
   return new TaskdError(ErrorCode.TOO_LARGE, message);
 }
 

@@ -17,7 +17,7 @@ const perSecond = 1;
 const hostsMax = 10_000;
 
 const perExpiry = burst + (producerExpiryMs / 1_000) * perSecond;
-assert(perExpiry < partitionProducersMax, 'one host can not use up the producers of a partition');
+assert(perExpiry < partitionProducersMax, 'one host cannot use up the producers of a partition');
 
 interface Share {
   left: number;
@@ -37,7 +37,7 @@ export class ProducerIdShares {
     this.#shares.set(host, share);
     if (this.#shares.size > hostsMax) this.#forgetOldest();
     if (share.left < 1) {
-      const message = `${host} has had ${burst} producer ids and gets ${perSecond} more a second: use fewer, longer-lived producers`;
+      const message = `${host} has used its burst of ${burst} producer ids and is limited to ${perSecond} per second: use fewer, longer-lived producers`;
       const retryAfterMs = Math.ceil(((1 - share.left) / perSecond) * 1_000);
       throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs });
     }

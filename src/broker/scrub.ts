@@ -59,7 +59,7 @@ export class Scrub {
         }
       } catch (error) {
         if (!this.#isStopped)
-          this.#logger.warn({ topicId, partition: number, error }, 'a log could not be read again to find bit rot');
+          this.#logger.warn({ topicId, partition: number, error }, 'a log could not be scanned for bit rot');
       }
     }
     this.rounds++;

@@ -25,11 +25,11 @@ export function hasReserve(name: string): boolean {
 /** Throws INVALID if `name` can't be the name of a topic. */
 export function checkTopicName(name: string): void {
   if (name.length === 0 || name.length > nameLengthMax) {
-    throw invalid(`a topic's name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
+    throw invalid(`a topic name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
   }
   if (!allowed.test(name))
     throw invalid(`topic ${JSON.stringify(name)}: a name may contain only letters, digits, ".", "_" and "-"`);
-  if (name === '.' || name === '..') throw invalid(`"${name}" can't be the name of a topic`);
+  if (name === '.' || name === '..') throw invalid(`"${name}" is not a valid topic name`);
 }
 
 function invalid(message: string): TaskdError {

@@ -50,7 +50,7 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
     before?.processor === job.processor ? job.processor : await processorName(client, app, job.processor);
   if (isFormat1 && cron !== undefined) {
     if (before?.dialect !== 'format-1' || before.cron !== cron || before.zone !== zone) {
-      const remedy = 'write "dialect: cron" or "dialect: quartz", and look at the next fire';
+      const remedy = 'write "dialect: cron" or "dialect: quartz", and check the next fire time';
       throw new TaskdError(ErrorCode.INVALID, `new jobs can't have the cron rules of the first release: ${remedy}`);
     }
     const defaults = { arguments: null, retry: null, timeoutMs: null, priority: 0 };
@@ -76,8 +76,8 @@ async function restore(client: ControlClient, steps: readonly Step[]): Promise<s
       if (before !== undefined || !isTaskdError(error, ErrorCode.NOT_FOUND)) left.push(`${app}/${name}`);
     }
   }
-  if (left.length === 0) return 'all jobs of the file are as they were before';
-  return `check these jobs of the file, which could not be restored: ${left.join(', ')}`;
+  if (left.length === 0) return 'all jobs in the file are unchanged';
+  return `check these jobs, which could not be restored: ${left.join(', ')}`;
 }
 
 function definitionOf(job: Job): JobDefinition {

@@ -17,7 +17,7 @@ Examples:
 
 Signals: SIGTERM or SIGINT drains for at most 10 s and exits with 0; a second signal exits immediately.
 SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal drains, too, except with nohup.
-Exit codes: 0 stopped normally, 1 failed, 2 wrong flag or variable, 8 data folder unusable, 9 address unusable.`;
+Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data folder unusable, 9 address unusable.`;
 
 /**
  * Flags whose value is a list. They can't be given twice, because the second list would silently replace the first one.
@@ -58,7 +58,7 @@ export function parseCommandLine(
           );
         }
         if (command.parent !== null && Object.keys(command.parent.opts()).length > 0) {
-          command.error('error: flags come after "standalone", such as "taskd standalone --port 7500"');
+          command.error('error: flags must come after "standalone", such as "taskd standalone --port 7500"');
         }
         parsed = { command: name, flags };
       });

@@ -140,7 +140,7 @@ const advertisedAddress: z.ZodType<Address, string> = z.string().transform((text
   const address = parseAddress(plainText(text));
   if (address === undefined) return refuse(context, 'must be host:port or [v6]:port, such as taskd.example.org:7400');
   if (isEveryAddress(address.host))
-    return refuse(context, 'other machines can not connect to this address: name this machine');
+    return refuse(context, "other machines cannot connect to this address: use this machine's host name or IP address");
   return address;
 });
 
@@ -166,7 +166,7 @@ const schema = z.object({
   port: by(parseCount(0, 65_535), '0 lets the system choose'),
   data: by(parsePath),
   nameServers: list('host:port, such as 127.0.0.1:7400', parseAddress),
-  shards: by(parseCount(1, 1_024), 'the default, 16, is right for most'),
+  shards: by(parseCount(1, 1_024), 'the default, 16, suits most clusters'),
   nodeId: z
     .string()
     .regex(
@@ -244,7 +244,7 @@ export function readConfig(
     else {
       faults.push(
         `${origin.get(short)} is ${JSON.stringify(raw[short])} and ${origin.get(long)} is ` +
-          `${JSON.stringify(raw[long])}: both say where to listen; give one of them`,
+          `${JSON.stringify(raw[long])}: both set the listen address; give only one`,
       );
     }
   }
@@ -261,7 +261,7 @@ export function readConfig(
   const roles: readonly Role[] =
     command === 'standalone' ? roleNames : roleNames.filter((role) => values.role?.includes(role));
   if (command === 'roles' && raw.role === undefined) {
-    faults.push(`--role (${settings.role.env}) is missing: say --role=${roleNames.join('|')}, or "taskd standalone"`);
+    faults.push(`--role (${settings.role.env}) is missing: use --role=${roleNames.join('|')}, or "taskd standalone"`);
   }
   if (roles.length > 0 && !roles.includes('nameserver') && (raw.nameServers ?? raw.join) === undefined) {
     faults.push(
@@ -274,14 +274,14 @@ export function readConfig(
   const isProtected = security === 'on' || (security === 'auto' && !isLoopback(listen.host));
   if (isProtected && values.join === undefined && !roles.includes('nameserver')) {
     faults.push(
-      'this server demands TLS and tokens (--security), and no name server runs in it: say which cluster it belongs ' +
+      'this server requires TLS and tokens (--security), and no name server runs in it: say which cluster it belongs ' +
         'to, with --join and a connection string for nodes ("taskctl tokens add NAME --node")',
     );
   }
   if (!isProtected && values.join !== undefined) {
     faults.push(
       security === 'off'
-        ? `--join (${settings.join.env}) is given, but the cluster demands TLS and tokens: leave out --security off`
+        ? `--join (${settings.join.env}) is given, but the cluster requires TLS and tokens: leave out --security off`
         : `--join (${settings.join.env}) is given, but the servers of that cluster can't reach ${listen.host}: ` +
             'add --listen 0.0.0.0:7400',
     );

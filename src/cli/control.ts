@@ -56,7 +56,7 @@ Examples:
 Exit codes:
   0  done
   1  failed
-  2  wrong flag or argument
+  2  invalid flag or argument
   3  not found
   4  no server answers
   5  the server refused the request

@@ -63,13 +63,13 @@ export function parseInstant(text: string): number {
 function why(plain: string): string {
   if (/^\d{1,2}[./-]\d{1,2}[./-]\d{2,4}/.test(plain))
     return 'it is not clear which number is the day and which the month: ';
-  if (/^\d{10}$/.test(plain)) return `a number alone is not clear: write @${plain} for seconds since 1970; or `;
-  if (/^\d+$/.test(plain)) return 'a number alone is not clear: ';
+  if (/^\d{10}$/.test(plain)) return `a bare number is ambiguous: write @${plain} for seconds since 1970; or `;
+  if (/^\d+$/.test(plain)) return 'a bare number is ambiguous: ';
   if (/^@\d+$/.test(plain)) return 'seconds since 1970 have 10 digits now, milliseconds 13: ';
   if (/^(?:\d+(?:\.\d+)? ?(?!sep|ma[ry]|dec)[smhdw][a-z]* ?)+$/i.test(plain))
     return `write "${plain} ago" or "in ${plain}"; or `;
   if (/^(?:today|tomorrow|yesterday|noon|midnight|tonight|next|last)\b|^\d{1,2}:\d{2}/i.test(plain)) {
-    return 'the day or the time is not clear: ';
+    return 'the day or the time is ambiguous: ';
   }
   if (/ (?:UTC|GMT)[+-]\d/i.test(plain))
     return 'programs disagree on the sign of such an offset: write +08:00 or -08:00; or ';
@@ -120,7 +120,7 @@ function instantOf({ year, month, day, clock, offset }: Fields, plain: string): 
     minute > 59 ||
     second > 59
   ) {
-    throw new InvalidArgumentError(`there is no ${plain} in the calendar or on the clock.`);
+    throw new InvalidArgumentError(`${plain} is not a valid date or time.`);
   }
   if (offset !== undefined) return wallMs - offsetMs(offset);
   checkLocalZone();

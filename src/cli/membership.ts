@@ -89,11 +89,11 @@ export class Membership {
     this.#displaced.add(service);
     logger.error(
       { service, nodeId: instanceId },
-      'clients do not find this server, because another one has its node id: stop that one, or change its --node-id',
+      'clients cannot find this server because another has the same node id: stop that one, or change its --node-id',
     );
     await this.#rivals.gone(this.#registry, service);
     await this.register(instance);
     this.#displaced.delete(service);
-    logger.info({ service }, 'the other server has gone: this one is registered again');
+    logger.info({ service }, 'the conflicting server is gone: this server is registered again');
   }
 }

@@ -261,7 +261,7 @@ export class NameServerClient implements NameServers {
       return await this.#asked(address, method, request);
     } catch (cause) {
       if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
-      const text = `${formatAddress(address)} is not a name server: name one with --server`;
+      const text = `${formatAddress(address)} is not a name server: specify one with --server`;
       throw new TaskdError(ErrorCode.NOT_FOUND, text, { cause });
     }
   }
@@ -278,7 +278,7 @@ export class NameServerClient implements NameServers {
       }
     } catch (cause) {
       if (!isTaskdError(cause, ErrorCode.NOT_SENT)) throw cause;
-      const remedy = 'is taskd running? name others with --server or TASKD_SERVER';
+      const remedy = 'is taskd running? specify other servers with --server or TASKD_SERVER';
       const text = `no name server answers at ${formatAddress(address)}: ${remedy} (${cause.message})`;
       throw new TaskdError(ErrorCode.NOT_SENT, text, { cause, retry: Retry.OTHER });
     }

@@ -50,7 +50,7 @@ export async function examineLogs(
   const chosen = states.filter((state) => wanted === undefined || nameOf(state) === wanted);
   if (chosen.length === 0 && wanted !== undefined) {
     const names = states.map(nameOf).join(', ');
-    throw new TaskdError(ErrorCode.NOT_FOUND, `there is no log ${wanted} in ${folder}; there are: ${names}`);
+    throw new TaskdError(ErrorCode.NOT_FOUND, `there is no log ${wanted} in ${folder}; available: ${names}`);
   }
   const names = await topicNames(files, folder, states);
   const logs: ExaminedLog[] = [];

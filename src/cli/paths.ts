@@ -7,13 +7,15 @@ import { emptyProblem } from './typed-text.js';
 
 /** Patterns that suggest a mistake. A matching path is accepted only if it exists. */
 const strange: readonly (readonly [form: RegExp, problem: string])[] = [
-  [/\$\{?[A-Za-z_]|\$\(|`|%\w+%/, 'it contains a variable, which is not replaced here: write the whole path.'],
-  [/^(?!file:)[a-z][a-z\d+.-]+:\/\//i, 'it is a URL, not a path: name a file or folder of this machine.'],
+  [/\$\{?[A-Za-z_]|\$\(|`|%\w+%/, 'it contains a variable, which is not expanded here: write the full path.'],
+  [/^(?!file:)[a-z][a-z\d+.-]+:\/\//i, 'it is a URL, not a path: give a local file or folder.'],
   [
     /(?![\u200c\u200d])[\p{Cf}\p{Zl}\p{Zp}]/u,
     'it contains an invisible character, probably because it was copied: type it again.',
   ],
-  ...(sep === '/' ? [[/^[a-z]:\\/i, 'it is a path of Windows, not of this system: write it with /.'] as const] : []),
+  ...(sep === '/'
+    ? [[/^[a-z]:\\/i, 'it is a Windows path: use a path on this system, with / as the separator.'] as const]
+    : []),
 ];
 
 /**
@@ -23,14 +25,15 @@ const strange: readonly (readonly [form: RegExp, problem: string])[] = [
  */
 export function parsePath(text: string): string {
   if (text.trim() === '') throw new InvalidArgumentError(emptyProblem);
-  if (text !== text.trim()) throw new InvalidArgumentError('it has white space around it: remove it.');
+  if (text !== text.trim())
+    throw new InvalidArgumentError('it has leading or trailing whitespace: remove the whitespace.');
   if (/^["'\u2018-\u201f].*["'\u2018-\u201f]$/.test(text)) {
     throw new InvalidArgumentError('it has quotes around it, which would become part of the name: remove them.');
   }
   // biome-ignore lint/suspicious/noControlCharactersInRegex: this finds control characters
   if (/[\u0000-\u001f\u007f]/.test(text)) throw new InvalidArgumentError('it has a control character: remove it.');
   if (/^(?:\$\{?[A-Za-z_]|%\w+%)/.test(text)) {
-    throw new InvalidArgumentError('it begins with a variable, which is not replaced here: write the whole path.');
+    throw new InvalidArgumentError('it begins with a variable, which is not expanded here: write the full path.');
   }
   const problem = /^file:/i.test(text) || existsSync(text) ? undefined : strange.find(([form]) => form.test(text));
   if (problem !== undefined) throw new InvalidArgumentError(problem[1]);
@@ -49,7 +52,7 @@ export function parsePath(text: string): string {
     throw new InvalidArgumentError(`there is also a folder named ~ here: write ./${text} for that one, or ${path}.`);
   }
   if (/^~[a-z_][\w-]*(?:\/|$)/i.test(text)) {
-    throw new InvalidArgumentError("it is in another user's home folder: write the whole path.");
+    throw new InvalidArgumentError("it is in another user's home folder: write the full path.");
   }
   return text;
 }

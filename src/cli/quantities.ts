@@ -19,7 +19,7 @@ const durationUnits: readonly (readonly [ms: number, names: RegExp])[] = [
 const isoDuration: RegExp =
   /^P(?=.)(?:(\d+(?:\.\d+)?)W)?(?:(\d+(?:\.\d+)?)D)?(?:T(?=.)(?:(\d+(?:\.\d+)?)H)?(?:(\d+(?:\.\d+)?)M)?(?:(\d+(?:\.\d+)?)S)?)?$/i;
 
-const durationForms = 'a duration is a number and a unit, such as 500ms, 10s, 5m, 2h or 7d';
+const durationForms = 'a duration must be a number and a unit, such as 500ms, 10s, 5m, 2h or 7d';
 
 function toMs(text: string): number {
   const plain = plainText(text);
@@ -118,7 +118,7 @@ export function parseBytes(text: string): number {
   refuseUnclear(plain, /^([1-9]\d{0,2}\.\d{3})(?!\d)/);
   const [, amount, prefix = '', unit = ''] = /^(\d+(?:\.\d+)?) ?([kmgt]?)(i?b|i|bytes?)?$/i.exec(plain) ?? [];
   if (amount === undefined || (prefix === '' && /^i/i.test(unit)) || (prefix !== '' && /^by/i.test(unit))) {
-    throw new InvalidArgumentError('a size is a number and a unit, such as 512B, 64KiB, 10MiB, 1.5GiB or 2TiB.');
+    throw new InvalidArgumentError('a size must be a number and a unit, such as 512B, 64KiB, 10MiB, 1.5GiB or 2TiB.');
   }
   if (/[KMGT]b$/.test(plain)) {
     throw new InvalidArgumentError(`${prefix}b may mean bits: write ${amount}${prefix}B, or ${amount}${prefix}iB.`);
@@ -141,7 +141,7 @@ export function parsePercentage(text: string): number {
   const match = /^(\d{1,3}(?:\.\d+)?) ?%$/.exec(plain);
   const share = match === null ? Number.NaN : Number(match[1]) / 100;
   if (share <= 1) return share;
-  throw new InvalidArgumentError('a percentage is 0% to 100%.');
+  throw new InvalidArgumentError('a percentage must be 0% to 100%.');
 }
 
 /** Parses a size, or a share of the disk. */
@@ -174,7 +174,7 @@ export function parseCount(min: number, max: number): (text: string) => number {
     const plain = plainText(text).replace(/\.0$/, '');
     const value = Number(plain);
     if (!/^\d{1,9}$/.test(plain) || value < min || value > max) {
-      throw new InvalidArgumentError(`it is a whole number from ${min} to ${max}, in digits only.`);
+      throw new InvalidArgumentError(`it must be a whole number from ${min} to ${max}, in digits only.`);
     }
     return value;
   };
@@ -189,7 +189,7 @@ export function parsePartitions(text: string, before: readonly number[] = []): n
 /** Parses an offset in a partition. */
 export function parseOffset(text: string): number {
   const plain = plainText(text);
-  if (!/^\d{1,15}$/.test(plain)) throw new InvalidArgumentError('an offset is a whole number of 0 or more.');
+  if (!/^\d{1,15}$/.test(plain)) throw new InvalidArgumentError('an offset must be a whole number of 0 or more.');
   return Number(plain);
 }
 
@@ -197,7 +197,7 @@ export function parseOffset(text: string): number {
 export function parseRunId(text: string): string {
   const plain = plainText(text);
   if (!/^\d{1,5}:\d{1,15}$/.test(plain)) {
-    throw new InvalidArgumentError('a run id is shard:offset, such as 3:1742.');
+    throw new InvalidArgumentError('a run id must be shard:offset, such as 3:1742.');
   }
   return plain;
 }

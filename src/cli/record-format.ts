@@ -28,7 +28,7 @@ export function parseFormat(text: string): (record: ConsumerRecord) => Uint8Arra
     const field = pair[0] === '%' ? fields[pair[1] ?? ''] : undefined;
     if (pair[0] === '%' && field === undefined) {
       throw new InvalidArgumentError(
-        `"${pair}" is not a field: there are %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T time, %%.`,
+        `"${pair}" is not a field: use %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T time, %%.`,
       );
     }
     if (field !== undefined) parts.push(field);

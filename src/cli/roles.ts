@@ -306,8 +306,8 @@ class RolesProcess implements RunningRoles {
     const { clock, logger } = this.#runtime;
     const { isReady } = scheduler;
     if (wasReady === true && !isReady) {
-      logger.warn({}, 'the scheduler can not read its logs, so no runs start: check the broker and the network');
-    } else if (wasReady === false && isReady) logger.info({}, 'the scheduler reads its logs again');
+      logger.warn({}, 'the scheduler cannot read its logs, so no runs start: check the broker and the network');
+    } else if (wasReady === false && isReady) logger.info({}, 'the scheduler can read its logs again');
     const state = wasReady === undefined && !isReady ? undefined : isReady;
     this.#outageCheck = clock.timer(outageCheckMs, () => this.#logOutages(scheduler, state));
   }

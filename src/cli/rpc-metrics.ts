@@ -51,7 +51,7 @@ const regionRows: readonly RegionRow[] = [
     'net_file_cold_reads_total',
     'Reads of file data that was not in the page cache when it had to be sent',
   ],
-  ['queued', 'gauge', 'net_file_regions_queued', 'File regions that wait to be sent'],
+  ['queued', 'gauge', 'net_file_regions_queued', 'File regions waiting to be sent'],
 ];
 
 /** Adds the metrics of file data sent over the process's sockets. */

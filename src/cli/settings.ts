@@ -87,7 +87,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   tlsKey: {
     flag: '--tls-key <file>',
     env: 'TASKD_TLS_KEY',
-    help: 'the private key for --tls-cert, without a pass phrase; new files are used within a minute, or at once on SIGHUP',
+    help: 'the private key for --tls-cert, without a passphrase; new files are used within a minute, or at once on SIGHUP',
     commands: both,
   },
   port: {

@@ -33,7 +33,7 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
   }
   if (error instanceof CertificateError) return { exitCode: ExitCode.USAGE, line: error.message };
   if (error instanceof NetError) {
-    const why = error.code === 'EADDRINUSE' ? 'is in use by another process' : `can not be used (${error.code})`;
+    const why = error.code === 'EADDRINUSE' ? 'is in use by another process' : `cannot be used (${error.code})`;
     return {
       exitCode: ExitCode.ADDRESS,
       line: `${listen.host}:${listen.port} ${why}: stop that process, or choose another port with --listen or --port`,
@@ -42,7 +42,7 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
   if (error instanceof FileError) {
     return {
       exitCode: ExitCode.DATA,
-      line: `${error.path} can not be used (${error.code}): ${error.code === 'ENOSPC' ? 'free some space' : 'repair it'}, or choose another data folder with --data`,
+      line: `${error.path} cannot be used (${error.code}): ${error.code === 'ENOSPC' ? 'free some space' : 'repair it'}, or choose another data folder with --data`,
     };
   }
   if (isTaskdError(error)) {

@@ -85,7 +85,7 @@ async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
     const isSilent = isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
     if (isTaskdError(cause) && !isSilent) throw cause;
     const why = cause instanceof Error ? cause.message : String(cause);
-    const remedy = 'is taskd running? name another server with --server or TASKD_SERVER';
+    const remedy = 'is taskd running? specify a different server with --server or TASKD_SERVER';
     const where = cluster.servers.map(formatAddress).join(', ');
     throw new TaskdError(ErrorCode.NOT_SENT, `no server answers at ${where}: ${remedy} (${why})`, { cause });
   }

@@ -14,7 +14,9 @@ export function readTextFile(path: string, bytesMax: number): string {
     bytes = readFileSync(path === '-' ? 0 : path);
   } catch (error) {
     if (error instanceof InvalidArgumentError) throw error;
-    throw new InvalidArgumentError(`${name} can not be read (${(error as { code?: string }).code}): is it there?`);
+    throw new InvalidArgumentError(
+      `${name} cannot be read (${(error as { code?: string }).code}): check that it exists and is readable`,
+    );
   }
   if (bytes.length > bytesMax) throw new InvalidArgumentError(tooLarge(name, bytesMax));
   return decodeText(bytes, name);

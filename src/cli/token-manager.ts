@@ -96,7 +96,7 @@ export class TokenClient implements TokenManager {
       return new TaskdError(ErrorCode.INVALID, `${text}: to change that, start taskd with --listen 0.0.0.0:7400`);
     }
     const text = `only the server that created the cluster manages tokens, and it was not found (asked: ${where})`;
-    return new TaskdError(ErrorCode.NOT_SENT, `${text}: start it, or name it with --server`, { retry: Retry.OTHER });
+    return new TaskdError(ErrorCode.NOT_SENT, `${text}: start it, or specify it with --server`, { retry: Retry.OTHER });
   }
 }
 

@@ -57,7 +57,7 @@ export function parseSwitch(text: string): boolean {
   const plain = plainText(text).toLowerCase();
   if (on.has(plain)) return true;
   if (off.has(plain)) return false;
-  throw new InvalidArgumentError('it is on or off.');
+  throw new InvalidArgumentError('it must be on or off.');
 }
 
 /** Returns a parser that accepts one of `values`, in upper or lower case. */

@@ -60,7 +60,7 @@ function offsetOf(node: unknown): number | undefined {
 /** Returns a note on how taskd interprets an unquoted value, if other programs would interpret it differently. */
 export function doubtAbout(source: string): string | undefined {
   const asText = `${source} is the text "${source}"`;
-  if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a truth value, or add quotes`;
+  if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a boolean, or add quotes`;
   if (/^(?:None|nil|undefined)$/.test(source)) return `${asText}: write null for no value, or add quotes`;
   if (/^\d{1,3}(?:_\d{3})+$/.test(source)) return `${asText}: leave out the underscores for a number, or add quotes`;
   const isQuoted = /^[\u2018-\u201b].*[\u2018-\u201b]$/.test(source);

@@ -101,7 +101,7 @@ function readEntry(
     }
     if (reader === undefined) {
       throw new InvalidArgumentError(
-        `${place}: there is no setting ${JSON.stringify(key)}; there are ${Object.keys(readers).join(', ')}`,
+        `${place}: there is no setting ${JSON.stringify(key)}; valid settings: ${Object.keys(readers).join(', ')}`,
       );
     }
     if (value === null) continue;
@@ -179,7 +179,7 @@ function jsonScalar({ source, value }: Typed, note: (message: string) => void): 
 function textOf(value: unknown): string {
   if (typeof value === 'string') return value;
   if (value instanceof Typed) return value.source;
-  throw new InvalidArgumentError('it is one value, not a list or a mapping.');
+  throw new InvalidArgumentError('it must be a single value, not a list or a mapping.');
 }
 
 function plainOf(value: unknown): string {

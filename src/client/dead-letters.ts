@@ -56,7 +56,7 @@ export class DeadLetters {
       if (error instanceof TaskdError && error.code === ErrorCode.NOT_FOUND) {
         throw new TaskdError(
           ErrorCode.CONFLICT,
-          `run ${id} was replayed by another client meanwhile: list the dead letters again`,
+          `run ${id} has just been replayed by another client: list the dead letters again`,
         );
       }
       throw error;

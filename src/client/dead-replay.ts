@@ -97,7 +97,7 @@ export class DeadReplay {
     const marks = await this.#topic.refresh(partition, own.offset);
     const mine: Letter[] = [];
     for (const letter of letters) {
-      if (marks.gone.has(letter.offset)) this.skipped.push({ id: letter.dead.id, why: 'it was replayed meanwhile' });
+      if (marks.gone.has(letter.offset)) this.skipped.push({ id: letter.dead.id, why: 'it has already been replayed' });
       else if (marks.holder(letter.offset, own.appendTimestampMs) === own.offset) mine.push(letter);
       else
         this.skipped.push({

@@ -29,7 +29,7 @@ const filterNames: OptionNames<DeadFilter> = { topic: true, ids: true, error: tr
  * @internal
  */
 export function checkFilter(filter: DeadFilter): void {
-  checkOptions(filter, 'the filter of dead letters', filterNames, { id: 'write ids: [id]' });
+  checkOptions(filter, 'the dead-letter filter', filterNames, { id: 'write ids: [id]' });
   const { ids, topic, error, sinceMs, beforeMs } = filter;
   if (ids !== undefined && !Array.isArray(ids)) {
     throw new TaskdError(ErrorCode.INVALID, `ids is ${shown(ids)}: give an array of ids`);

@@ -111,7 +111,7 @@ const workRemedies = {
   data: 'did you mean arguments?',
   payload: 'did you mean arguments?',
 };
-const onlyJobs = 'only jobs have it, see jobs.put';
+const onlyJobs = 'this option is only for jobs; see jobs.put';
 const submissionRemedies = { ...workRemedies, cron: onlyJobs, zone: onlyJobs, paused: onlyJobs, job: 'see jobs.run' };
 const onlyRuns = 'jobs are scheduled with cron; for a single run see runs.submit';
 export const jobRemedies: Readonly<Record<string, string>> = {
@@ -130,7 +130,7 @@ function invalid(message: string): TaskdError {
 /** Throws INVALID if `name` is not a valid name. `what` is the subject of the message. */
 export function checkName(name: unknown, what: string): asserts name is string {
   if (name === undefined || name === '') throw invalid(`${what} is empty: give it a name`);
-  if (typeof name !== 'string') throw invalid(`${what} is ${shown(name)}: give its name, a string`);
+  if (typeof name !== 'string') throw invalid(`${what} is ${shown(name)}: give its name as a string`);
   // Skip counting bytes for short names: a character takes at most three bytes.
   if (name.length * 3 > nameLengthMax) {
     const bytes = Buffer.byteLength(name, 'utf8');
@@ -161,7 +161,7 @@ function checkRetry(retry: Retry | undefined): taskd.RetryPolicy.$Properties | n
   const delaysMs = retry.delaysMs ?? [];
   if (!Array.isArray(delaysMs)) {
     throw invalid(
-      `retry.delaysMs is ${shown(delaysMs)}: give an array of waits in milliseconds, such as [1000, 60000]`,
+      `retry.delaysMs is ${shown(delaysMs)}: give an array of delays in milliseconds, such as [1000, 60000]`,
     );
   }
   if (delaysMs.length > retryDelaysMax) {

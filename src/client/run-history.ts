@@ -55,7 +55,7 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
   const { limit = 100, before } = options;
   checkInteger(limit, 'limit', 1, historyPageMax);
   if (before !== undefined && !(/^\d{1,16}$/.test(before) && Number.isSafeInteger(Number(before)))) {
-    throw new TaskdError(ErrorCode.INVALID, `before is ${shown(before)}: give "next" of the previous page`);
+    throw new TaskdError(ErrorCode.INVALID, `before is ${shown(before)}: give "next" from the previous page`);
   }
   const { states = [], sinceMs, untilMs } = options;
   if (!Array.isArray(states)) {
@@ -113,7 +113,7 @@ async function search(brokers: Ask, request: Search): Promise<taskd.SearchHistor
     return await brokers.ask(searchHistory, request);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the broker runs an older release, which has no history of runs: update it';
+    const message = 'the broker runs an older release, which has no run history: update it';
     throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
   }
 }

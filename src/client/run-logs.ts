@@ -66,7 +66,7 @@ export async function logPage(
   const { shard, run } = parseRunId(id);
   const { after, waitMs = 0 } = options;
   if (after !== undefined && !(/^\d{1,16}$/.test(after) && Number.isSafeInteger(Number(after)))) {
-    throw new TaskdError(ErrorCode.INVALID, `after is ${shown(after)}: give "next" of the previous page`);
+    throw new TaskdError(ErrorCode.INVALID, `after is ${shown(after)}: give "next" from the previous page`);
   }
   if (typeof waitMs !== 'number' || !(waitMs >= 0 && waitMs <= waitMsMax)) {
     throw new TaskdError(ErrorCode.INVALID, `waitMs is ${shown(waitMs)}: give 0 to ${waitMsMax}`);
@@ -95,7 +95,7 @@ async function ask(
     return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs);
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD)) throw error;
-    const message = 'the scheduler runs an older release, which stores no log lines of runs: update it';
+    const message = 'the scheduler runs an older release, which does not store run logs: update it';
     throw new TaskdError(ErrorCode.UNKNOWN_METHOD, message, { cause: error });
   }
 }

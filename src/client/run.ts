@@ -116,5 +116,5 @@ export function runOf(view: taskd.RunView): Run {
 export function stateNumber(state: RunState): taskd.RunState {
   if (Object.hasOwn(stateNumbers, state)) return stateNumbers[state];
   const names = Object.keys(stateNumbers).join(', ');
-  throw new TaskdError(ErrorCode.INVALID, `"${state}" is not a state of a run: use one of ${names}`);
+  throw new TaskdError(ErrorCode.INVALID, `"${state}" is not a run state: use one of ${names}`);
 }

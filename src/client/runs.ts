@@ -146,7 +146,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 
   /** The runs of an app, newest first, without arguments and results. */
   async list(appName: string, filter: RunFilter = {}): Promise<readonly Run[]> {
-    checkOptions(filter, 'the filter of runs', filterNames, filterRemedies);
+    checkOptions(filter, 'the run filter', filterNames, filterRemedies);
     const { states: wanted = [] } = filter;
     if (!Array.isArray(wanted)) {
       throw new TaskdError(ErrorCode.INVALID, `states is ${shown(wanted)}: give an array, such as ['DEAD']`);
@@ -180,7 +180,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const { atLeast, jobsTopicId } = await this.#schedulers.current(async () => {
       const { app: appName, state } = await this.get(id);
       if (finalStates.has(state)) {
-        const message = `run ${id} is ${state} already: only an unfinished run can be cancelled`;
+        const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
       }
       const app = await this.#schedulers.app(appName, false);

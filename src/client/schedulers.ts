@@ -173,7 +173,7 @@ export class Schedulers {
     let pauseMs = pauseMinMs;
     let problem: TaskdError | undefined;
     for (;;) {
-      if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the client was closed: make a new one');
+      if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the client was closed: create a new one');
       let candidates: readonly Address[] = [];
       try {
         candidates = await this.#candidates(shard);

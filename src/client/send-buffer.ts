@@ -155,7 +155,7 @@ export class SendBuffer {
 
 function busy(calls: number, bytes: number): TaskdError {
   const message =
-    `${calls} calls with ${bytes} bytes wait for room in the producer (at most ${waitingMax} and ${waitingBytesMax}): ` +
+    `${calls} calls with ${bytes} bytes are waiting for buffer space (at most ${waitingMax} and ${waitingBytesMax}): ` +
     'await them, or room(), before sending more';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }

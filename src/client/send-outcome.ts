@@ -48,18 +48,18 @@ export function timedOut(timeoutMs: number, problem: TaskdError | undefined): Ta
  */
 export function timedOutBefore(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const text = problem === undefined ? '' : `: ${problem.message}`;
-  const message = `records sent before them ran into the delivery timeout of ${timeoutMs} ms${text}`;
+  const message = `earlier records exceeded the delivery timeout of ${timeoutMs} ms${text}`;
   return new TaskdError(ErrorCode.DEADLINE, message, { retry: Retry.SAME, cause: problem });
 }
 
 /** The error for records that failed because the broker has permanently rejected earlier records of the partition. */
 export function refusedBefore(error: TaskdError): TaskdError {
-  const message = `records sent before them were rejected permanently: ${error.message}`;
+  const message = `earlier records were rejected permanently: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });
 }
 
 /** The error for records rejected as out of sequence even though all earlier records were acknowledged. */
 export function outOfStep(error: TaskdError): TaskdError {
-  const message = `the broker has lost its state of this producer: ${error.message}`;
+  const message = `the broker has lost its state for this producer: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });
 }

@@ -279,7 +279,7 @@ function noSuch(topicId: number, partition: number, metadata: TopicMetadata | un
   const message =
     metadata === undefined
       ? `there is no topic with id ${topicId} any more; was it deleted?`
-      : `topic "${metadata.name}" has ${metadata.partitions} partitions, and no partition ${partition}`;
+      : `topic "${metadata.name}" has ${metadata.partitions} partitions, so there is no partition ${partition}`;
   return new TaskdError(ErrorCode.NOT_FOUND, message);
 }
 

@@ -370,7 +370,7 @@ function isDelayed({ deliverAtMs, delayMs, delayLevel }: OutgoingRecord): boolea
 }
 
 function tooMuch(): TaskdError {
-  const message = `more than ${pendingBytesMax} bytes of records wait for the lookup of their topics; await some of them first`;
+  const message = `more than ${pendingBytesMax} bytes of records are waiting for topic lookups; await some sends first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 

@@ -48,7 +48,7 @@ interface Waiter {
 }
 
 const stopped = (): TaskdError =>
-  new TaskdError(ErrorCode.NOT_OWNER, 'this shard is not served here any more: ask its present owner', {
+  new TaskdError(ErrorCode.NOT_OWNER, 'this shard is no longer served here: ask its current owner', {
     retry: Retry.OTHER,
   });
 

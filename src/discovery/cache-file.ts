@@ -77,10 +77,10 @@ export class CacheFile {
       const bytes = await readFile(files, path, bytesMax);
       if (bytes === undefined) return;
       const lists = CachedLists.decode(bytes);
-      if (lists === undefined) logger.warn({ path }, 'the discovery cache is damaged: it is not used');
+      if (lists === undefined) logger.warn({ path }, 'the discovery cache is damaged: ignoring it');
       else this.#lists.addOlder(lists);
     } catch (error) {
-      logger.warn({ path, reason: (error as Error).message }, 'the discovery cache can not be read: it is not used');
+      logger.warn({ path, reason: (error as Error).message }, 'the discovery cache cannot be read: ignoring it');
     }
   }
 
@@ -102,7 +102,7 @@ export class CacheFile {
       this.#isFailing = false;
     } catch (error) {
       if (!this.#isFailing)
-        logger.warn({ path, reason: (error as Error).message }, 'the discovery cache is not written');
+        logger.warn({ path, reason: (error as Error).message }, 'the discovery cache could not be written');
       this.#isFailing = true;
     }
   }

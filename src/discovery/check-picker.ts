@@ -70,13 +70,13 @@ class Trial {
     if (pickAll === undefined) return;
     const all = this.#call('pickAll', () => pickAll.call(this.#picker, undefined, list));
     for (const each of all) {
-      if (!list.includes(each)) this.fail(`pickAll gave ${nameOf(each)}, which isn't an object from the list`);
-      if (!isEnabled(each)) this.fail(`pickAll gave ${each.id}, which is disabled or has no weight`);
+      if (!list.includes(each)) this.fail(`pickAll returned ${nameOf(each)}, which isn't an object from the list`);
+      if (!isEnabled(each)) this.fail(`pickAll returned ${each.id}, which is disabled or has no weight`);
     }
-    if (new Set(all).size !== all.length) this.fail('pickAll gave a candidate twice');
+    if (new Set(all).size !== all.length) this.fail('pickAll returned a candidate twice');
     if (this.#traits.picksById === true) return;
     if (all.length === 0 && usable(list).length > 0)
-      this.fail('pickAll gave no candidate, although some may be chosen');
+      this.fail('pickAll returned no candidate, although some may be chosen');
   }
 
   done(id: string, latencyMs = 5, isOk = true): void {

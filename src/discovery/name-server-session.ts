@@ -94,7 +94,7 @@ export class NameServerSession {
     const nowMs = this.#runtime.clock.monotonicMs();
     this.#order.lost(this.#server, nowMs);
     this.#drop(connection);
-    this.#log('a session with a name server is over', this.#server, { reason: reason.message });
+    this.#log('a name server session ended', this.#server, { reason: reason.message });
     this.#tryNext();
   }
 
@@ -162,7 +162,7 @@ export class NameServerSession {
     this.#unanswered = 0;
     this.#order.reached(server, clock.monotonicMs());
     this.#log('a name server answers', server);
-    connection.onDrain(() => this.leave(connection, new Error('the name server asks its clients to leave')));
+    connection.onDrain(() => this.leave(connection, new Error('the name server asked its clients to disconnect')));
     connection.onClose((error) => this.leave(connection, error ?? new Error('the name server closed the connection')));
     if (this.#connection !== connection) return;
     // Start after a random time, so that clients that connect together don't send their beats together.
@@ -174,7 +174,7 @@ export class NameServerSession {
   #armBeat(connection: OwnConnection, waitMs: number): void {
     this.#beatTimer = this.#runtime.clock.timer(waitMs, () => {
       if (this.#unanswered >= unansweredMax) {
-        const text = `the name server sent nothing for ${unansweredMax} beats`;
+        const text = `the name server sent nothing for ${unansweredMax} heartbeats`;
         this.leave(connection, new TaskdError(ErrorCode.DEADLINE, text));
         return;
       }

@@ -61,7 +61,7 @@ function textAddresses(text: string, where: string): Address[] {
     if (address !== undefined && address.port !== 0) return address;
     const problem = copyProblem(text);
     if (problem !== undefined) throw invalid(`${where}${shown(text)} can't be used: ${problem}`);
-    throw invalid(`${where}${shown(each.trim())} is no address: expected host:port, such as ${defaultServer}`);
+    throw invalid(`${where}${shown(each.trim())} is not a valid address: expected host:port, such as ${defaultServer}`);
   });
 }
 
@@ -71,7 +71,7 @@ function checkAddress(server: unknown): Address {
   if (isAddress && parseAddress(formatAddress({ host, port: port! })) !== undefined) return { host, port: port! };
   const given =
     host === undefined && port === undefined ? shown(server) : `{ host: ${shown(host)}, port: ${shown(port)} }`;
-  throw invalid(`servers: ${given} is no address: expected host:port, such as ${defaultServer}`);
+  throw invalid(`servers: ${given} is not a valid address: expected host:port, such as ${defaultServer}`);
 }
 
 function invalid(message: string): TaskdError {

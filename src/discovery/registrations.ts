@@ -430,7 +430,7 @@ function twiceError({ service, instanceId }: NewInstance): TaskdError {
 }
 
 function endedError(instanceId: string): TaskdError {
-  return new TaskdError(ErrorCode.CANCELLED, `${instanceId} is not registered any more: register it again`);
+  return new TaskdError(ErrorCode.CANCELLED, `${instanceId} is no longer registered: register it again`);
 }
 
 /** A rejected promise that may be ignored. */

@@ -76,7 +76,7 @@ export async function readDataFolder(files: Files, folder: string): Promise<Stop
     }
     lock = await files.lock(folder);
     if (!(await files.exists(`${folder}/meta`))) {
-      const what = `${folder} is not a data folder of taskd: there is no file "meta" in it`;
+      const what = `${folder} is not a taskd data folder: there is no file "meta" in it`;
       throw new TaskdError(ErrorCode.INVALID, `${what}; pass the folder that taskd uses as --data`);
     }
     const { clusterId, diskId } = await readMeta(files, folder, undefined);
@@ -147,7 +147,7 @@ async function initialize(
   const { files, random, clock } = runtime;
   for (const { name } of await files.list(folder)) {
     if (allowedNames.has(name)) continue;
-    const what = `${folder} is not empty and not a data folder of taskd (it contains "${name}" but no "meta")`;
+    const what = `${folder} is not empty and not a taskd data folder (it contains "${name}" but no "meta")`;
     throw new TaskdError(ErrorCode.INVALID, `${what}; choose an empty or a new folder`);
   }
   await syncParents(files, folder);
@@ -184,11 +184,7 @@ function explain(error: unknown, folder: string): unknown {
     return storageFailed(`a file is missing in ${folder}`, 'restore it from a copy, or choose another folder', error);
   }
   if (error.code === 'EACCES' || error.code === 'EROFS') {
-    return storageFailed(
-      `${folder} can't be used`,
-      'give this user the right to write there, or choose another folder',
-      error,
-    );
+    return storageFailed(`${folder} can't be used`, 'give this user write permission, or choose another folder', error);
   }
   return storageFailed(`${folder} can't be used`, 'repair the disk, or choose another folder', error);
 }

@@ -187,7 +187,7 @@ class Examiner {
     const isWhole = end.why === 'end' || end.why === 'zeros';
     if (isWhole && end.offset === next?.base) return undefined;
     const recorded = this.#gaps.beginningAt(base, end);
-    const why = isWhole ? 'batches are missing' : `the batch is not whole or intact (${end.why})`;
+    const why = isWhole ? 'batches are missing' : `the batch is incomplete or damaged (${end.why})`;
     if (recorded !== undefined) {
       this.#faults.push({ gap: recorded, path, why, isRecorded: true, isEnd: false });
       return recorded;

@@ -106,8 +106,8 @@ export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: str
   const { from, to, isGivenUp = false } = gap;
   const records = `the records from offset ${from} to ${to - 1}`;
   const what = isGivenUp
-    ? `${records} were given up with "taskctl log repair" (${where}); read on from offset ${to}`
-    : `${records} are gone (${where}); read on from offset ${to}; ${remedy}`;
+    ? `${records} were accepted as lost with "taskctl log repair" (${where}); resume reading at offset ${to}`
+    : `${records} are gone (${where}); resume reading at offset ${to}; ${remedy}`;
   const hint = `${from}-${to}${isGivenUp ? ' given up' : ''}`;
   return new TaskdError(ErrorCode.DATA_LOSS, what, { hint, lost: { from, to, isGivenUp } });
 }

@@ -53,7 +53,7 @@ export function readJournal(files: readonly Uint8Array[], diskId: Uint8Array): J
     }
   }
   if (damage !== undefined && damage.generation > (best?.newest.generation ?? -1)) return damage.sentence;
-  if (best === undefined) return 'neither state.0 nor state.1 holds a whole generation';
+  if (best === undefined) return 'neither state.0 nor state.1 holds a complete generation';
   for (const [file, bytes] of files.entries()) {
     let lost = false;
     eachRecord(bytes, 0, (record) => {
@@ -75,7 +75,7 @@ function readGeneration(
 ): JournalGeneration | DamagedGeneration | string | undefined {
   const start = readJournalRecord(bytes, 0);
   if (start?.kind !== 'start' || start.number !== 0) return undefined;
-  if (!sameBytes(start.diskId, diskId)) return 'belongs to another disk id than meta';
+  if (!sameBytes(start.diskId, diskId)) return 'has a disk id that differs from the one in meta';
   const states = new Map<number, ReplicaState>();
   let at = start.length;
   let number = 1;

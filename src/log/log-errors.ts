@@ -25,6 +25,6 @@ export function cannotTruncate(log: LogEnds, end: number): TaskdError {
 }
 
 export function outOfRange(log: LogEnds, offset: number): TaskdError {
-  const message = `offset ${offset} lies outside the log, which holds ${log.logStart} to ${log.syncedEnd}`;
+  const message = `offset ${offset} is outside the log, which holds ${log.logStart} to ${log.syncedEnd}`;
   return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, `${message}; read from an offset in that range`);
 }

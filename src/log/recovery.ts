@@ -309,7 +309,7 @@ class Recovery {
     const what =
       end.why === 'end' || end.why === 'zeros'
         ? 'the batches end here'
-        : `the batch is not whole or intact (${end.why})`;
+        : `the batch is incomplete or damaged (${end.why})`;
     return `${segment.path} at byte ${end.position}, offset ${end.offset}: ${what}`;
   }
 

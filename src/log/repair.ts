@@ -36,7 +36,7 @@ export function planRepair(examination: Examination, decision: Decision): Repair
   const first = open[0];
   const last = open.at(-1);
   if (first === undefined || last === undefined) {
-    throw new TaskdError(ErrorCode.INVALID, 'there is nothing to repair: no record of this log is gone');
+    throw new TaskdError(ErrorCode.INVALID, 'there is nothing to repair: this log has lost no records');
   }
   const next = Math.max(end, state.recoveryPoint) + (last.isEnd ? unknownEndOffsets : 0);
   if (decision === 'cut') {

@@ -2,12 +2,12 @@ import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { FileError } from '../runtime/files.js';
 
 /** A temporary reason for a failed write. The write can be retried later. */
-export type Shortage = 'the disk is full' | 'this process may open no more files';
+export type Shortage = 'the disk is full' | 'this process has too many open files';
 
 export function shortageOf(error: unknown): Shortage | undefined {
   if (!(error instanceof FileError)) return undefined;
   if (error.code === 'ENOSPC') return 'the disk is full';
-  return error.code === 'EMFILE' ? 'this process may open no more files' : undefined;
+  return error.code === 'EMFILE' ? 'this process has too many open files' : undefined;
 }
 
 export const restore =
@@ -35,7 +35,7 @@ export const fullRetryMs = 1_000;
 /** The error for users' records while disk space is low. */
 export function storageLow(what: string, leftBytes: number, minFreeBytes: number): TaskdError {
   const left = `${mib(leftBytes)} of the disk are free, and users' records are accepted only above ${mib(minFreeBytes)}`;
-  const message = `${what}: ${left}; ${remedyOf('the disk is full')} or delete topics, then writing resumes by itself`;
+  const message = `${what}: ${left}; ${remedyOf('the disk is full')} or delete topics; writing resumes automatically`;
   return new TaskdError(ErrorCode.STORAGE_FULL, message, { retry: Retry.AFTER, retryAfterMs: fullRetryMs });
 }
 
@@ -44,7 +44,7 @@ const mib = (bytes: number): string => `${Math.max(0, Math.floor(bytes / 1024 **
 export function storageFull(what: string, shortage: Shortage): TaskdError {
   return new TaskdError(
     ErrorCode.STORAGE_FULL,
-    `${what}: ${shortage}; ${remedyOf(shortage)}, then writing resumes by itself`,
+    `${what}: ${shortage}; ${remedyOf(shortage)}; writing resumes automatically`,
     {
       retry: Retry.AFTER,
       retryAfterMs: fullRetryMs,

@@ -168,7 +168,7 @@ function explain(error: unknown, path: string): unknown {
   return new TaskdError(
     ErrorCode.STORAGE_FAILED,
     `a name server keeps its incarnation in ${path}, which can't be used (${error.code}): ` +
-      `${isForbidden ? 'give this user the right to write there' : 'repair it'}, or choose another folder with --data`,
+      `${isForbidden ? 'give this user write permission' : 'repair it'}, or choose another folder with --data`,
     { cause: error },
   );
 }

@@ -171,7 +171,7 @@ export class PeerLinks {
     for (const link of this.#links) {
       const { connection } = link;
       if (link.nodeId !== nodeId || connection === undefined || nowMs - link.upMs < silentMs) continue;
-      this.#cut(link, connection, 'the peer does not hear this side');
+      this.#cut(link, connection, "the peer is not receiving this server's frames");
     }
   }
 
@@ -297,9 +297,9 @@ export class PeerLinks {
     connection.close();
     const hasLasted = this.#checkLasted(link, this.#runtime.clock.monotonicMs());
     if (hasLasted) {
-      this.#logger.info({ peer: link.nodeId, reason }, 'the link to a name server is lost');
+      this.#logger.info({ peer: link.nodeId, reason }, 'the link to a name server was lost');
     } else if (link.refusedBackoff.failures === 0) {
-      const hint = 'a name server closes the connection: check that this one is in its --name-servers';
+      const hint = 'a name server closed the connection: check that this server is in its --name-servers';
       this.#logger.warn({ peer: link.nodeId, address: formatAddress(link.address), reason }, hint);
     }
     this.#dialLater(link, hasLasted ? link.backoff : link.refusedBackoff);
@@ -314,7 +314,7 @@ export class PeerLinks {
   }
 
   #logLinked({ nodeId, address }: Link): void {
-    this.#logger.info({ peer: nodeId, address: formatAddress(address) }, 'a name server is linked');
+    this.#logger.info({ peer: nodeId, address: formatAddress(address) }, 'the link to a name server is up');
   }
 
   #cut(link: Link, connection: RpcConnection, reason: string): void {

@@ -27,7 +27,7 @@ export class StaticEntries {
       let service = this.#claims.get(key);
       if (service === undefined) this.#claims.set(key, (service = new Map()));
       if (service.has(claim.instanceId)) {
-        const what = `static instance ${claim.instanceId} of ${claim.service} is there twice`;
+        const what = `static instance ${claim.instanceId} of ${claim.service} is listed twice`;
         throw new TaskdError(ErrorCode.INVALID, `${what}; give one of them a different id`);
       }
       service.set(claim.instanceId, claim);

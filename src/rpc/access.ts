@@ -114,7 +114,7 @@ export class Principal {
 
   /** Throws FORBIDDEN if the token doesn't allow `verb` for the app `app`. */
   demand(verb: Verb, app: string): void {
-    if (!this.may(verb, app)) throw this.forbidden(`this in the app "${app}"`, `${verb}:${app}`);
+    if (!this.may(verb, app)) throw this.forbidden(`this operation in the app "${app}"`, `${verb}:${app}`);
   }
 
   /** True if the token may see the jobs and runs of `app`. */

@@ -204,7 +204,9 @@ export class AddressCaller implements Caller {
     this.#sweep = this.#runtime.clock.timer(Math.max(0, dueMs - nowMs), () => {
       this.#sweepDueMs = Number.POSITIVE_INFINITY;
       const atMs = this.#runtime.clock.monotonicMs();
-      this.#queue.expire(atMs, (call) => this.#notSent(call, this.#dialError ?? new Error('no connection in time')));
+      this.#queue.expire(atMs, (call) =>
+        this.#notSent(call, this.#dialError ?? new Error('the connection attempt timed out')),
+      );
       this.#arm(Math.max(atMs + sweepMsMin, this.#queue.earliestDueMs));
     });
   }

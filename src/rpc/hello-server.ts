@@ -99,7 +99,7 @@ export class HelloServer extends Handler {
 
   override userEvent(event: UserEvent): void {
     if (this.#state === 'open') this.next.userEvent(event);
-    else this.channel.close('end', 'the peer left before its hello');
+    else this.channel.close('end', 'the peer disconnected before its hello');
   }
 
   override writabilityChanged(isWritable: boolean): void {

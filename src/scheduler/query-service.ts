@@ -184,7 +184,7 @@ export class QueryService {
 /** Throws FORBIDDEN if the client's token doesn't allow it to see this app. */
 export function checkSightOf(app: string, { principal }: Peer): void {
   if (principal?.maySee(app) === false) {
-    throw principal.forbidden(`seeing the app "${app}"`, `submit:${app} or view`);
+    throw principal.forbidden(`viewing the app "${app}"`, `submit:${app} or view`);
   }
 }
 

@@ -70,11 +70,11 @@ export class RemoteTaskLog implements TaskLog {
       },
       caughtUp: (nextOffset, beganMs) => reader.caughtUp(nextOffset, beganMs),
       lost: (logStart, error) => {
-        logger.error({ ...position, logStart, reason: error.message }, 'a log can not be read any further');
+        logger.error({ ...position, logStart, reason: error.message }, 'a log cannot be read any further');
         reader.lost(logStart, error);
       },
       trouble: (error) => {
-        logger.debug({ ...position, reason: error.message }, 'a log can not be read now: trying again');
+        logger.debug({ ...position, reason: error.message }, 'a log cannot be read now: trying again');
         reader.trouble?.(error);
       },
     });

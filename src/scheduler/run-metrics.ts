@@ -40,7 +40,7 @@ export function addRunMetrics(
     };
   metrics.family({
     name: 'runs_ended_total',
-    help: 'Ended runs, since the start of the log',
+    help: 'Ended runs since the start of the log',
     kind: 'counter',
     read: perJob(function* ({ ended }, labels) {
       for (const state of endStates) {

@@ -329,7 +329,7 @@ export class Scheduler {
       if (topics.jobs.topicId === jobs.topicId) isSameFolder();
       else {
         const text =
-          'the broker has another data folder than before: this scheduler now uses the jobs and runs in that folder. ' +
+          'the broker now has a different data folder: this scheduler will use the jobs and runs in that folder. ' +
           'If this is a mistake (for example, a disk is not mounted), restart the broker with the original folder ' +
           'to resume the original jobs and runs';
         this.#runtime.logger.error({ cluster: topics.jobs.clusterId, clusterBefore: jobs.clusterId }, text);
@@ -435,7 +435,7 @@ export class Scheduler {
     const verb = appVerbs.find((each) => each === request.verb);
     if (verb !== undefined) principal?.demand(verb, request.app);
     else if (principal?.maySee(request.app) === false) {
-      throw principal.forbidden(`seeing the app "${request.app}"`, `submit:${request.app} or view`);
+      throw principal.forbidden(`viewing the app "${request.app}"`, `submit:${request.app} or view`);
     }
     // A token that only has the right `view` can't create an app.
     const mayCreate =

@@ -79,7 +79,7 @@ export class SessionService {
   attach(request: taskd.AttachRequest, stream: ServerStream<taskd.SessionPush.$Properties>): void {
     if (this.#byId.size >= sessionsMax) {
       stream.end(
-        new TaskdError(ErrorCode.QUOTA, `this shard has ${sessionsMax} workers already: use more apps`, {
+        new TaskdError(ErrorCode.QUOTA, `this shard already has ${sessionsMax} workers: use more apps`, {
           retry: Retry.AFTER,
           retryAfterMs: 10_000,
         }),

@@ -427,7 +427,7 @@ export class ShardDriver {
         const lease = this.core.leaseOf(effect.run, effect.token);
         if (this.sessions.find(session.id) !== session || lease === 'ended') return;
         if (record === undefined) {
-          this.#argumentsLost(session, effect, 'they are not in the log any more');
+          this.#argumentsLost(session, effect, 'they are no longer in the log');
           return;
         }
         session.dispatch({ ...effect, arguments: argumentsOf(record) });

@@ -10,7 +10,7 @@ import { Milestones } from './milestones.js';
 const logEach = 1_000;
 
 const notices: Readonly<Record<Notice, string>> = {
-  lost: 'a run lost its worker, which ended or was cut off: the run is tried again, unless its attempts are used up',
+  lost: "a run's worker exited or disconnected: the run will be retried if it has attempts left",
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
   skipped: 'a job did not fire, because its previous run had not ended',
 };
@@ -56,12 +56,12 @@ export class ShardWarnings {
   unknownLog(): void {
     if (this.#isLogUnknown) return;
     this.#isLogUnknown = true;
-    const text = 'the broker could not open the log of this shard: see the errors in the log of the broker';
+    const text = "the broker could not open the log of this shard: see the errors in the broker's log";
     this.#logger.error({ shard: this.#shard }, text);
   }
 
   unplannable(appId: number, job: string, problem: string): void {
-    const text = 'a job does not fire: its next time can not be computed here. Put the job again, or update Node.js';
+    const text = 'a job does not fire: its next time cannot be computed here. Put the job again, or update Node.js';
     this.#logger.error({ shard: this.#shard, appId, job, problem }, text);
   }
 }

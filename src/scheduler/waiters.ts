@@ -83,7 +83,7 @@ export class Waiters {
   #add(map: Map<number, Set<Waiter>>, key: number, waiter: Waiter): () => void {
     if (this.#count >= waitersMax) {
       waiter.done(
-        new TaskdError(ErrorCode.BUSY, `${waitersMax} calls are waiting for this shard already`, {
+        new TaskdError(ErrorCode.BUSY, `${waitersMax} calls are already waiting for this shard`, {
           retry: Retry.AFTER,
           retryAfterMs: 1_000,
         }),

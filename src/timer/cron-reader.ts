@@ -135,7 +135,7 @@ function valuesOf(expression: string, field: Field, text: string): number[] {
     const [, first, last, stepText] = match;
     const step = Number(stepText ?? 1);
     if (step < 1 || step > field.size) {
-      const why = `steps start again in each ${field.within}, so they are 1 to ${field.size}: list the values instead`;
+      const why = `steps restart in each ${field.within}, so they must be 1 to ${field.size}: list the values instead`;
       refuseField(expression, field, text, why);
     }
     let from = field.min;
@@ -147,7 +147,7 @@ function valuesOf(expression: string, field: Field, text: string): number[] {
       else if (field === cronDayOfWeek) refuseField(expression, field, text, 'say where the steps end, as in 1-5/2');
     }
     if (to < from) {
-      if (field === year) refuseField(expression, field, text, 'the later year comes last');
+      if (field === year) refuseField(expression, field, text, 'put the earlier year first');
       to += field.size;
     }
     const values: number[] = [];
@@ -215,18 +215,18 @@ function dayOfWeekTest(expression: string, field: Field, text: string): DayTest 
 /** Refuses expressions that Quartz refuses, or that some Quartz versions partly ignore. */
 function refuseWhatQuartzMisreads(expression: string, days: string, months: string, weekdays: string): void {
   if ((days === '?') === (weekdays === '?')) {
-    refuseCron(expression, 'write "?" in one of day-of-month and day-of-week, and only in one: Quartz requires it');
+    refuseCron(expression, 'write "?" in exactly one of day-of-month and day-of-week: Quartz requires it');
   }
   if (days.includes(',') && /W/i.test(days)) {
     refuseField(
       expression,
       dayOfMonth,
       days,
-      'in Quartz, W stands alone: make a job of each item, or use the dialect cron',
+      "in Quartz, W can't be in a list: create one job per item, or use the dialect cron",
     );
   }
   if (weekdays.includes(',') && /L|#/i.test(weekdays)) {
-    const why = 'in Quartz, L and # stand alone: make a job of each item, or use the dialect cron with names';
+    const why = "in Quartz, L and # can't be in a list: create one job per item, or use the dialect cron with names";
     refuseField(expression, quartzDayOfWeek, weekdays, why);
   }
   const [field, text] = /[A-Z][^,]*\//i.test(months) ? [month, months] : [quartzDayOfWeek, weekdays];
@@ -262,6 +262,6 @@ function refuseField(expression: string, field: Field, text: string, why: string
   const reason = odd === undefined ? why : `"${odd}" is U+${odd.codePointAt(0)!.toString(16)}: type a plain character`;
   refuseCron(
     expression,
-    `${field.name} "${text}" is wrong${reason === '' ? '' : ` (${reason})`}; allowed values: ${field.allows}`,
+    `${field.name} "${text}" is invalid${reason === '' ? '' : ` (${reason})`}; allowed values: ${field.allows}`,
   );
 }

@@ -77,7 +77,7 @@ function expandMacro(expression: string, macro: string): string {
   if (macro.toLowerCase() === '@reboot') {
     refuseCron(
       expression,
-      '@reboot is not supported because a job is tied to no machine; write times, or submit a run at boot',
+      '@reboot is not supported because jobs are not tied to a machine; write times, or submit a run at boot',
     );
   }
   return refuseCron(expression, `the macro ${macro} is not known; use one of ${[...cronMacros.keys()].join(' ')}`);

@@ -78,7 +78,7 @@ const moreCities: readonly (readonly [zone: string, names: string])[] = [
  */
 export function readZone(zone: string): NamedZone {
   const text = plainText(zone);
-  if (text.length > nameLengthMax) refuse(zone, 'is no time zone; write a name such as Europe/Berlin, or UTC');
+  if (text.length > nameLengthMax) refuse(zone, 'is not a time zone; write a name such as Europe/Berlin, or UTC');
   if (/^(?:|Z|(?:Etc\/)?(?:UTC|GMT))$/i.test(text)) return fixedZone(0);
   const offset = /^(UTC|GMT|Etc\/GMT)?([+-])(\d{1,2})(?::?([0-5]\d))?$/i.exec(text);
   if (offset !== null) return readOffset(zone, offset);
@@ -96,10 +96,7 @@ export function readZone(zone: string): NamedZone {
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.INVALID)) throw error;
     const near = nearest(text);
-    return refuse(
-      zone,
-      `is not known here; write ${near || 'a name of the IANA database such as Europe/Berlin, or UTC'}`,
-    );
+    return refuse(zone, `is not known here; write ${near || 'an IANA name such as Europe/Berlin, or UTC'}`);
   }
 }
 

@@ -71,7 +71,7 @@ export class ZoneOffsets implements Zone {
     } catch {
       throw new TaskdError(
         ErrorCode.INVALID,
-        `zone "${name.slice(0, 64)}" is not known; use a name of the IANA database such as Europe/Berlin, or UTC`,
+        `zone "${name.slice(0, 64)}" is not known; use an IANA name such as Europe/Berlin, or UTC`,
       );
     }
     const zone = new ZoneOffsets(format);

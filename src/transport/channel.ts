@@ -271,7 +271,7 @@ export class Channel implements ConnectionEvents {
     if (wasPaused) this.#stall.restart(nowMs);
     const { queuedBytes } = this.#connection;
     if (this.#stall.isStalled(nowMs, this.#handedBytes - queuedBytes, queuedBytes)) {
-      this.close('reset', `the peer did not read its waiting data for ${writeStallMs} ms`);
+      this.close('reset', `the peer did not read its pending data for ${writeStallMs} ms`);
       return;
     }
     this.#head.next.tick(nowMs, wasPaused);

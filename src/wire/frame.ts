@@ -93,6 +93,6 @@ export class Frame {
     } catch (error) {
       throw new TaskdError(ErrorCode.MALFORMED, `a message that can't be decoded: ${(error as Error).message}`);
     }
-    throw new TaskdError(ErrorCode.MALFORMED, "a message that can't be decoded: bytes follow after its end");
+    throw new TaskdError(ErrorCode.MALFORMED, "a message that can't be decoded: it has trailing bytes");
   }
 }

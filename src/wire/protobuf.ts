@@ -62,7 +62,7 @@ function readUint64(this: Reader): number {
   let value = 0;
   let scale = 1;
   for (let group = 0; group < GROUPS_MAX; group++) {
-    if (at >= len) throw new RangeError('a varint is cut off');
+    if (at >= len) throw new RangeError('a varint is truncated');
     const byte = buf[at++]!;
     value += (byte & 127) * scale;
     if (byte < 128) {

@@ -241,7 +241,7 @@ export class OwnerSession {
       unwatch: undefined,
     };
     this.#session = session;
-    connection.onDrain(() => this.#lost(session, new Error('the scheduler is leaving')));
+    connection.onDrain(() => this.#lost(session, new Error('the scheduler is shutting down')));
     connection.onClose((error) => this.#lost(session, error ?? new Error('connection closed')));
     const { workerId, incarnation, processors, processorSlots, slots, prefetch } = this.#profile;
     session.stream = connection.open(
@@ -286,7 +286,7 @@ export class OwnerSession {
     if (this.#failures > 1) {
       // Log the recovery at the same level as the outage, so that a log filtered to warnings shows both.
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
-      this.#runtime.logger.warn(fields, 'connected to a scheduler again');
+      this.#runtime.logger.warn(fields, 'reconnected to a scheduler');
     }
     this.#noteMark(location, message);
     this.#failures = 0;

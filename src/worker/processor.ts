@@ -95,7 +95,7 @@ function problemOf(given: unknown): string {
     return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
   }
   const { bytes, run } = (given ?? {}) as Partial<BytesProcessor>;
-  if (typeof run !== 'function') return `is no function but ${shown(given)}: give (args, context) => result`;
+  if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
   if (bytes === true) return '';
   return 'is an object with run but without bytes: true; give a function to get arguments as JSON';
 }

@@ -36,7 +36,7 @@ export class WorkerEmitter {
   on(event: keyof WorkerEvents, listener: Listener): void {
     const listeners = this.#of(event);
     if (typeof listener === 'function') listeners.push(listener);
-    else throw new TaskdError(ErrorCode.INVALID, `the listener of "${event}" is ${shown(listener)}: give a function`);
+    else throw new TaskdError(ErrorCode.INVALID, `the listener for "${event}" is ${shown(listener)}: give a function`);
   }
 
   off(event: keyof WorkerEvents, listener: Listener): void {

@@ -119,7 +119,7 @@ t.test('compressed batches are refused if they are invalid or too large when unp
   t.ok(bomb.length < 70_000);
   t.throws(() => readProduced(bomb, client), {
     code: ErrorCode.TOO_LARGE,
-    message: /more than 16777216 bytes when unpacked, which is the limit: put fewer records into a batch/,
+    message: /more than 16777216 bytes when decompressed, which is the limit: put fewer records into a batch/,
   });
   const reader = readHeader(bomb, 0);
   t.equal(

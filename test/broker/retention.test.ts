@@ -66,7 +66,7 @@ t.test('retentionMs: segments whose newest record is too old are removed', async
   t.equal(made.segments, 3);
   await t.rejects(made.partition.log.read(18, 1), {
     code: ErrorCode.OFFSET_OUT_OF_RANGE,
-    message: /offset 18 lies outside the log, which holds 19 to 41/,
+    message: /offset 18 is outside the log, which holds 19 to 41/,
   });
   await made.partition.maintain();
   t.equal(made.partition.logStart, 19, 'nothing changes until more time has passed');

@@ -64,7 +64,7 @@ t.test('invalid settings are refused with the limit', async (t) => {
     [{ flushIntervalMs: 0.5 }, /flushIntervalMs is 0.5/],
     [{ retryDelaysMs: [] }, /empty/],
     [{ retryDelaysMs: new Array(33).fill(1) }, /33 entries; at most 32/],
-    [{ retryDelaysMs: [1, 0] }, /retryDelaysMs names 0/],
+    [{ retryDelaysMs: [1, 0] }, /retryDelaysMs contains 0/],
     [{ partitions: 3 }, /has 4 partitions and can't shrink to 3/],
     [{ partitions: 1_025 }, /1 to 1024 partitions/],
     [{ partitions: 0 }, /at least 1 partition/],

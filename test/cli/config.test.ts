@@ -141,20 +141,20 @@ t.test('each error names the setting, its value and the remedy, and all errors a
     [
       { port: '70000' },
       {},
-      /^--port is "70000": it is a whole number from 0 to 65535, in digits only; 0 lets the system choose$/,
+      /^--port is "70000": it must be a whole number from 0 to 65535, in digits only; 0 lets the system choose$/,
     ],
     [{ port: '1e3' }, {}, /^--port is "1e3"/],
     [{ port: '' }, {}, /^--port is "": it is empty, perhaps because a variable is unset/],
     [{}, { TASKD_ZONE: '' }, /^TASKD_ZONE is "": it is empty/],
-    [{}, { TASKD_SHARDS: '0' }, /^TASKD_SHARDS is "0": it is a whole number from 1 to 1024/],
+    [{}, { TASKD_SHARDS: '0' }, /^TASKD_SHARDS is "0": it must be a whole number from 1 to 1024/],
     [{ advertise: 'here:7400' }, {}, /^--advertise is "here:7400", but taskd only listens on 127.0.0.1: .*--listen/],
-    [{ listen: '0.0.0.0:7400', advertise: '0.0.0.0:7400' }, {}, /^--advertise .*: name this machine/],
+    [{ listen: '0.0.0.0:7400', advertise: '0.0.0.0:7400' }, {}, /^--advertise .*: use this machine's host name/],
     [{ tlsCert: 'a', tlsKey: 'b' }, {}, /^--tls-cert is given, but taskd only listens on 127.0.0.1.*--listen 0.0.0.0/],
     [{ ...everywhere, tlsCert: 'a' }, {}, /^--tls-cert is given without --tls-key \(TASKD_TLS_KEY\): name the file/],
     [everywhere, { TASKD_TLS_KEY: 'a' }, /^TASKD_TLS_KEY is given without --tls-cert/],
     [{ ...everywhere, security: 'off', tlsCert: 'a', tlsKey: 'b' }, {}, /^--tls-cert is given, but --security off/],
     [{ listen: '7400' }, {}, /^--listen is "7400": must be host:port/],
-    [{ port: '1', listen: '127.0.0.1:2' }, {}, /^--port is "1" and --listen is "127.0.0.1:2".*give one/],
+    [{ port: '1', listen: '127.0.0.1:2' }, {}, /^--port is "1" and --listen is "127.0.0.1:2".*give only one/],
     [{ data: ' ' }, {}, /^--data is " ": it is empty/],
     [{ data: '"/x"' }, {}, /^--data is .*: it has quotes around it/],
     [{ data: '$HOME/x' }, {}, /^--data is .*: it begins with a variable/],
@@ -162,7 +162,7 @@ t.test('each error names the setting, its value and the remedy, and all errors a
     [{ nodeId: 'a b' }, {}, /^--node-id is "a b": must be 1 to 128 letters/],
     [{ adminPort: '7400' }, {}, /^the admin port is 7400, where taskd itself.*--admin-port 0 for none$/],
     [{ adminListen: '0.0.0.0:0' }, {}, /^--admin-listen is "0.0.0.0:0": must name a port/],
-    [{ adminListen: '0.0.0.0:1', adminPort: '2' }, {}, /^--admin-port is "2" and --admin-listen is .*give one/],
+    [{ adminListen: '0.0.0.0:1', adminPort: '2' }, {}, /^--admin-port is "2" and --admin-listen is .*give only one/],
     [{}, { TASKD_JOIN: 'taskd://SECRET' }, /^TASKD_JOIN is given, but "taskd standalone" .*: leave it out, or/],
     [{ nameServers: '10.0.0.1:7400' }, {}, /^--name-servers is given, but "taskd standalone"/],
     [{}, { TASKD_PROT: '1' }, /^TASKD_PROT is "1": there is no such setting; unset it, or use one of TASKD_ROLE/],
@@ -233,7 +233,7 @@ t.test('TLS and tokens are used if other machines can reach the server, or with 
   t.equal(isProtected({ listen: '0.0.0.0:7400' }), true);
   t.equal(isProtected({ listen: '0.0.0.0:7400', security: 'off' }), false);
   const apart = { role: 'scheduler', nameServers: '10.0.0.1:7400', listen: '0.0.0.0:7400' };
-  t.match(faults('roles', apart), [/demands TLS and tokens.*--join/]);
+  t.match(faults('roles', apart), [/requires TLS and tokens.*--join/]);
   t.same(faults('roles', { ...apart, join: 'taskd://token@10.0.0.1:7400' }), []);
   t.match(faults('roles', { role: 'scheduler', join: 'taskd://token@10.0.0.1:7400' }), [/can't reach 127.0.0.1/]);
   const off = { ...apart, join: 'taskd://token@10.0.0.1:7400', security: 'off' };

@@ -104,7 +104,7 @@ t.test('wrong arguments cause a one-line error and exit code 2', async (t) => {
   const cases: [string[], RegExp][] = [
     [['consume'], /topic/],
     [['consume', 'orders', '--from-beginning', '--offset', '3'], /give one of/],
-    [['consume', 'orders', '--group', 'g', '--partition', '3'], /leave out --partition/],
+    [['consume', 'orders', '--group', 'g', '--partition', '3'], /omit either --partition/],
     [['consume', 'orders', '--offset', '-1'], /offset/],
     [['consume', 'orders', '--format', '%q'], /is not a field/],
     [['groups', 'reset', 'billing', '--to', 'earliest'], /--topic/],
@@ -223,12 +223,12 @@ t.test('the commands for consumers, groups and dead letters work with a real ser
   await client.topics.create('past', { partitions: 1 });
   t.match(await run('produce', 'past', 'late', '--at', '2001-01-01T00:00:00Z'), {
     code: 0,
-    out: 'its time has passed: delivered immediately\n',
+    out: 'already due: delivered immediately\n',
   });
   t.match(await run('topics', 'create', 'orders', '--partitions', '2', '--if-absent'), { code: 0, err: '' });
   t.match(await run('topics', 'create', 'orders', '--partitions', '2', '--if-absent', '--retention', '9d'), {
     code: 0,
-    err: /topic orders exists already, with another retention: change it with "taskctl topics alter"/,
+    err: /topic orders already exists with a different retention: use "taskctl topics alter"/,
   });
   for (const [flag, value, limit] of [
     ['--flush', '2m', /it is 1ms to 60s, or 0ms/],
@@ -252,8 +252,8 @@ t.test('the commands for consumers, groups and dead letters work with a real ser
   t.match((await run('dlq', 'show', id)).out, /^lastError +Error: poison$/m);
   t.match(await run('groups', 'reset', 'billing', '--topic', 'orders', '--to', 'earliest'), { code: 5, err: /member/ });
   t.match(await run('dlq', 'replay', id), { code: 0, out: /yes/ });
-  t.match(await run('dlq', 'replay', id), { code: 5, out: '', err: /was replayed or purged before/ });
-  t.match(await run('dlq', 'purge', id), { code: 5, out: '', err: /was replayed or purged before/ });
+  t.match(await run('dlq', 'replay', id), { code: 5, out: '', err: /was already replayed or purged/ });
+  t.match(await run('dlq', 'purge', id), { code: 5, out: '', err: /was already replayed or purged/ });
   t.match(await run('dlq', 'purge', '--group', 'billing'), { code: 0, out: '0 dead letters purged\n' });
   t.match(await run('dlq', 'purge', '--group', 'nope'), { code: 3, out: '', err: /nope/ });
   t.match(await run('dlq', 'replay', '--group', 'nope'), { code: 3, out: '', err: /nope/ });

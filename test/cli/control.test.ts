@@ -270,7 +270,7 @@ t.test('wrong arguments cause a one-line error and exit code 2, and nothing is s
   const cases: [string[], RegExp][] = [
     [['jobs', 'put', 'mail'], /give an app and a name, or --file/],
     [['jobs', 'put', 'mail', 'd'], /--processor is missing/],
-    [['jobs', 'put', 'mail', 'd', '--processor', 'p', '--file', 'x'], /can not be read \(ENOENT\)/],
+    [['jobs', 'put', 'mail', 'd', '--processor', 'p', '--file', 'x'], /cannot be read \(ENOENT\)/],
     [['jobs', 'put', 'mail', 'd', '--cron', ''], /it is empty, perhaps because a variable is unset/],
     [['jobs', 'ls', ''], /it is empty/],
     [['jobs', 'put', 'mail', 'd', '--cron', '0', '3', 'a', 'b'], /too many arguments.*quotes/],
@@ -282,7 +282,7 @@ t.test('wrong arguments cause a one-line error and exit code 2, and nothing is s
     [['runs', 'submit', 'mail', 'send', '--at', 'x', '--after', '1s'], /write 2030-01-31T08:00:00Z/],
     [['runs', 'submit', 'mail', 'send', '--at', '2030-01-01', '--after', '1s'], /give only one of them/],
     [['runs', 'submit', 'mail'], /missing required argument 'processor'/],
-    [['runs', 'get', '17'], /a run id is shard:offset, such as 3:1742/],
+    [['runs', 'get', '17'], /a run id must be shard:offset, such as 3:1742/],
     [['runs', 'ls', 'mail', '--state', 'broken'], /states are SCHEDULED/],
     [['runs', 'list', 'mail'], /unknown command 'list'/],
     [['dlq', 'replay'], /give the id of a dead letter, --all <app>, or --group <group>/],
@@ -296,7 +296,7 @@ t.test('wrong arguments cause a one-line error and exit code 2, and nothing is s
     [['topics', 'alter', 'orders'], /name at least one setting/],
     [['produce', 'orders', 'x', '--file', 'y'], /give a value or --file/],
     [['produce', 'orders', '--file', '/absent'], /--file: ENOENT/],
-    [['produce', 'orders', 'x', '--header', 'a'], /a header is name=value/],
+    [['produce', 'orders', 'x', '--header', 'a'], /a header must be name=value/],
     [['produce', 'orders', 'x', '--delay', '1s', '--at', '2030-01-01'], /give --delay or --at/],
     [
       ['produce', 'orders', '--key', '--header', 'a=b'],
@@ -411,7 +411,7 @@ t.test('lists of all apps leave out shards that are out of service, and report t
     const sink = { out: (text: string) => void (out += text), err: (text: string) => void (err += text) };
     t.equal(await control(argv, { ...world, sink, connect: () => Promise.resolve(client) }), 1);
     t.match(out, /^mail /m);
-    t.equal(err, 'taskctl: shard 15 is missing in the output: its log is damaged\n');
+    t.equal(err, 'taskctl: shard 15 is missing from the output: its log is damaged\n');
   }
 });
 

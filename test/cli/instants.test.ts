@@ -63,12 +63,12 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
   const cases: [string, RegExp][] = [
     ['05.01.2027', /which number is the day and which the month: write 2030-01-31T08:00:00Z/],
     ['01/02/2030', /which the month/],
-    ['8', /a number alone is not clear/],
+    ['8', /a bare number is ambiguous/],
     ['order-7', /write 2030-01-31T08:00:00Z/],
-    ['2028-02-30', /there is no 2028-02-30/],
-    ['2030-01-31 25:00', /there is no/],
-    ['202812240800', /a number alone is not clear/],
-    ['20281224', /a number alone is not clear/],
+    ['2028-02-30', /2028-02-30 is not a valid date or time/],
+    ['2030-01-31 25:00', /is not a valid date or time/],
+    ['202812240800', /a bare number is ambiguous/],
+    ['20281224', /a bare number is ambiguous/],
     ['1764120000', /write @1764120000 for seconds/],
     ['2030-01-31 08:00 CET', /zones are written as offsets/],
     ['2030-01-31 08:00 Europe/Berlin', /zones are written as offsets/],
@@ -76,12 +76,12 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
     ['31 Janvier 2030', /write 2030/],
     ['2030-01-31 13:00 PM', /write 2030/],
     ['2030-01-31 08:00 UTC+8', /disagree on the sign of such an offset: write \+08:00 or -08:00/],
-    ['02:30', /the day or the time is not clear/],
+    ['02:30', /the day or the time is ambiguous/],
     ['@189345600000', /seconds since 1970 have 10 digits now/],
     ['1h', /write "1h ago" or "in 1h"/],
     ['10 ago', /10 has no unit/],
     ['1969-12-31T00:00:00Z', /before 1970/],
-    ['tomorrow', /the day or the time is not clear: write 2030/],
+    ['tomorrow', /the day or the time is ambiguous: write 2030/],
   ];
   for (const [text, message] of cases) t.throws(() => parseInstant(text), message, text);
   inZone('Europe/Berlin', () => {

@@ -63,9 +63,9 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     [`${entry}\n${entry}`, /^f:5, job a\/b: the job is listed twice, also at f:1/],
     [`${entry}crom: x`, /^f:4, job a\/b: there is no setting "crom"; there are app, name/],
     [`${entry}timeout: 30`, /^f:4, job a\/b: timeout is 30: 30 has no unit: write 30s/],
-    [`${entry}attempts: 0`, /^f:4, job a\/b: attempts is 0: it is a whole number from 1 to 100/],
+    [`${entry}attempts: 0`, /^f:4, job a\/b: attempts is 0: it must be a whole number from 1 to 100/],
     [`${entry}attempts: 3\n  attemptsMax: 4`, /attempts and attemptsMax mean the same/],
-    [`${entry}paused: maybe`, /^f:4, job a\/b: paused is "maybe": it is on or off/],
+    [`${entry}paused: maybe`, /^f:4, job a\/b: paused is "maybe": it must be on or off/],
     [`${entry}arguments: { a: .inf }`, /^f:4, job a\/b: .*JSON has no \.inf/],
     [
       `${entry}arguments: { zip: 01234 }`,
@@ -74,7 +74,7 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     [`${entry}arguments: { phone: +49301234 }`, /\+49301234 is the number 49301234/],
     ['- { app: a, name: café, processor: p }\n- { app: a, name: cafe\u0301, processor: p }', /the job is listed twice/],
     [`${entry}arguments: &x [*x]`, /nested more than/],
-    [`${entry}cron: [1]`, /^f:4, job a\/b: cron: it is one value/],
+    [`${entry}cron: [1]`, /^f:4, job a\/b: cron: it must be a single value/],
     ['- app: a\n  name: b', /^f:1, job a\/b: processor is missing/],
     [`${entry}zone: “UTC”`, /^f:4 .*typographic quotes/],
     [`${entry}zone:\u00a0UTC`, /no-break or wide space/],
@@ -98,7 +98,7 @@ t.test('an ambiguous value is accepted with a note', async (t) => {
   const notes = (value: string): readonly string[] =>
     parseJobFile(`- { app: a, name: b, processor: c, arguments: { x: ${value} } }`, 'f')[0]!.notes;
   t.strictSame(notes('yes'), [
-    'f:1, job a/b: arguments: yes is the text "yes": write true or false for a truth value, or add quotes',
+    'f:1, job a/b: arguments: yes is the text "yes": write true or false for a boolean, or add quotes',
   ]);
   t.match(notes('None'), [/write null for no value/]);
   t.match(notes('1_000'), [/leave out the underscores/]);
@@ -177,7 +177,7 @@ t.test('either all jobs of a file are put, or none', async (t) => {
   }
   const last = '- { app: mail, name: last, processor: p }';
   await t.rejects(put(last, 'last'), {
-    message: /^f:3, job mail\/last: refused \(all jobs of the file are as they were before\)/,
+    message: /^f:3, job mail\/last: refused \(all jobs in the file are unchanged\)/,
   });
   unchanged('refused by the server');
   await t.rejects(put(last, '', 'last'), { message: /^f:3, job mail\/last: no answer/ });

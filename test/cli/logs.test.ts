@@ -89,7 +89,7 @@ t.test('an intact folder is reported as good and is not changed', async (t) => {
   t.same(everything(folder), before);
   const { code: none, err } = await taskctl('log', 'repair', folder, '--partition', '7/0', '--keep');
   t.equal(none, 5);
-  t.match(err, /there is nothing to repair: no record of this log is gone/);
+  t.match(err, /there is nothing to repair: this log has lost no records/);
 });
 
 t.test('a last write that a crash has interrupted does not count as damage', async (t) => {
@@ -111,7 +111,7 @@ t.test('damage is reported with the commands to use, and --keep keeps all record
   t.match(out, /7\/0 .* DAMAGED\n/);
   t.match(
     out,
-    /records 2 to 2 are gone \(1\): .*002\.log, byte 0 to \d+: the batch is not whole or intact \(bodyCrc\)/,
+    /records 2 to 2 are gone \(1\): .*002\.log, byte 0 to \d+: the batch is incomplete or damaged \(bodyCrc\)/,
   );
   t.match(out, /see what a repair would do: +taskctl log repair .* --partition 7\/0\n/);
   const [log] = JSON.parse((await taskctl('--json', 'log', 'inspect', folder)).out);
@@ -213,8 +213,8 @@ t.test('the error for a folder that can not be inspected gives the reason', asyn
   t.match((await taskctl('log', 'inspect', folder)).err, /is in use by another taskd; stop that one/);
   t.equal((await allValues(await store.open(7, 0))).length, 6);
   await store.close();
-  t.match((await taskctl('log', 'inspect', folder, '--partition', '9/0')).err, /there is no log 9\/0.*there are: 7\/0/);
-  t.match((await taskctl('log', 'inspect', base)).err, /is not a data folder of taskd/);
+  t.match((await taskctl('log', 'inspect', folder, '--partition', '9/0')).err, /there is no log 9\/0.*available: 7\/0/);
+  t.match((await taskctl('log', 'inspect', base)).err, /is not a taskd data folder/);
   t.match(await taskctl('log', 'inspect', join(base, 'no/such')), { code: 3, err: /there is no folder .*no\/such/ });
   t.match((await taskctl('log', 'export', folder, '--partition', 'orders')).err, /a topic id and a partition/);
 });

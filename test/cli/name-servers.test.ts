@@ -87,7 +87,10 @@ t.test('without `--json`, the output is a table', async (t) => {
     { instanceId: 'b2', override: { mode: 'draining', weight: 10, at: '2029-12-31T23:59:00.000Z', nodeId: 'n2' } },
   ]);
   t.match((await taskctl(['ns', 'overrides'])).out, /^taskd +- +billing +b9 +draining +- +60s ago +n2$/m);
-  t.match((await taskctl(['ns', 'enable', 'billing', 'b2'])).out, /b2 may be called, with the weight 10 that was set/);
+  t.match(
+    (await taskctl(['ns', 'enable', 'billing', 'b2'])).out,
+    /b2 may be called, with its weight overridden to 10\b/,
+  );
   const services = await taskctl(['ns', 'services', '--group', '', '--json']);
   t.match(JSON.parse(services.out), [{ service: 'billing', instances: 2, healthy: 1 }]);
   t.equal(JSON.parse(services.out).length, 1);
@@ -95,13 +98,13 @@ t.test('without `--json`, the output is a table', async (t) => {
 
 t.test('the error for an unknown service or instance lists the existing ones, with exit code 3', async (t) => {
   const cases: [string[], RegExp][] = [
-    [['instances', 'biling'], /no service "biling"; there are: billing$/m],
-    [['drain', 'biling', 'b1'], /no service "biling"; there are: billing$/m],
+    [['instances', 'biling'], /no service "biling"; available: billing$/m],
+    [['drain', 'biling', 'b1'], /no service "biling"; available: billing$/m],
     [['drain', 'billing', 'b7'], /billing has no instance "b7"; it has: b1, b2$/m],
     [['weight', 'billing', 'b7', '5'], /it has: b1, b2/],
     [
       ['instances', 'shop'],
-      /no service "shop"; there are: billing; there is one in the namespace taskd and the group blue/,
+      /no service "shop"; available: billing; there is one in the namespace taskd and the group blue/,
     ],
     [['instances', 'x', '--namespace', 'y'], /no service "x" in the namespace y; there is none/],
   ];
@@ -117,7 +120,7 @@ t.test('the error for an unknown service or instance lists the existing ones, wi
 
 t.test('wrong arguments cause exit code 2, and no name server is asked', async (t) => {
   const cases: [string[], RegExp][] = [
-    [['weight', 'billing', 'b1', '0'], /the weight is "0": a whole number from 1 to 10000, or reset/],
+    [['weight', 'billing', 'b1', '0'], /the weight is "0": give a whole number from 1 to 10000, or reset/],
     [['weight', 'billing', 'b1'], /missing required argument/],
     [['drain', 'billing'], /missing required argument 'instance'/],
     [['list'], /unknown command 'list'/],
@@ -145,7 +148,7 @@ t.test('the exit code depends on the error, and an answer that may be outdated c
   }
   const names = new FakeNameServers();
   names.isFrozen = true;
-  t.match(await taskctl(['ns', 'services'], names), { code: 0, err: /does not reach most of the other name servers/ });
+  t.match(await taskctl(['ns', 'services'], names), { code: 0, err: /cannot reach most of the other name servers/ });
 });
 
 t.test('ns nodes: shows the views of all name servers, and marks their differences', async (t) => {

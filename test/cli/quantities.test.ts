@@ -57,18 +57,18 @@ t.test('durations are parsed, and ambiguous ones are refused with the reason', a
     ['1.500h', /1\.500 may be 1500 or 1\.5/],
     ['30m1h', /from the largest to the smallest/],
     ['1m1m', /each only once/],
-    ['1h30', /a duration is/],
+    ['1h30', /a duration must be/],
     ['0.4ms', /finer than a millisecond/],
-    ['P1M', /a duration is/],
-    ['PT', /a duration is/],
+    ['P1M', /a duration must be/],
+    ['PT', /a duration must be/],
     ['1month', /"month" is not a unit/],
-    ['-5m', /a duration is/],
+    ['-5m', /a duration must be/],
     ['50d', /too long/],
-    ['', /a duration is/],
+    ['', /a duration must be/],
   ];
   for (const [text, message] of wrong) t.throws(() => parseDuration(text), message, text);
   t.strictSame(parseDurations('1s, 10s，1m'), [1_000, 10_000, 60_000]);
-  t.throws(() => parseDurations('1s,,2s'), /a duration is/);
+  t.throws(() => parseDurations('1s,,2s'), /a duration must be/);
 });
 
 t.test('sizes, rates and percentages are parsed, and ambiguous ones are refused with the reason', async (t) => {
@@ -97,9 +97,9 @@ t.test('sizes, rates and percentages are parsed, and ambiguous ones are refused 
     ['1.500GiB', /1\.500 may be 1500 or 1\.5/],
     ['1,000MB', /may be 1000 or 1:/],
     ['10Mb', /Mb may mean bits: write 10MB, or 10MiB/],
-    ['10iB', /a size is/],
-    ['10PB', /a size is/],
-    ['10%', /a size is/],
+    ['10iB', /a size must be/],
+    ['10PB', /a size must be/],
+    ['10%', /a size must be/],
     ['9999999TiB', /too large/],
   ];
   for (const [text, message] of wrong) t.throws(() => parseBytes(text), message, text);

@@ -20,7 +20,7 @@ t.test('a failed start is explained in one line with a remedy', async (t) => {
     [new ZeroCopyError('no koffi'), ExitCode.USAGE, /^--zero-copy .* is on, .*: no koffi; use auto$/],
     [new FileError('ENOSPC', '/x'), ExitCode.DATA, /ENOSPC.*free some space/],
     [storageFailed('it failed', 'mend the disk', new FileError('ENOSPC', '/x')), ExitCode.DATA, /free some space/],
-    [new FileError('EACCES', '/x'), ExitCode.DATA, /^\/x can not be used \(EACCES\).*--data$/],
+    [new FileError('EACCES', '/x'), ExitCode.DATA, /^\/x cannot be used \(EACCES\).*--data$/],
     [new TaskdError(ErrorCode.CONFLICT, '/x is in use by another taskd: stop it'), ExitCode.DATA, /^\/x is in use/],
     [new TaskdError(ErrorCode.NOT_SENT, 'nobody there'), ExitCode.FAILED, /^nobody there$/],
     [new Error('odd'), ExitCode.FAILED, /^could not start: odd$/],

@@ -33,8 +33,8 @@ t.test('a file with other bytes is refused with the line number', async (t) => {
   writeFileSync(path, 'abc');
   t.equal(readTextFile(path, 3), 'abc');
   t.throws(() => readTextFile(path, 2), /over 2 bytes/);
-  t.throws(() => readTextFile(folder, 100_000), /can not be read \(EISDIR\)/);
-  t.throws(() => readTextFile(join(folder, 'absent'), 2), /can not be read \(ENOENT\)/);
+  t.throws(() => readTextFile(folder, 100_000), /cannot be read \(EISDIR\)/);
+  t.throws(() => readTextFile(join(folder, 'absent'), 2), /cannot be read \(ENOENT\)/);
 });
 
 t.test('lines keep their bytes, whatever the size of the chunks', async (t) => {

@@ -92,7 +92,7 @@ t.test('a wrong command is refused with a remedy', async (t) => {
     [['add', 'x', '--submit', '*a'], 2, /\* only at the end/],
     [['add', 'x', '--submit', ''], 2, /empty/],
     [['add', 'x', '--view', '--expires', '90'], 2, /has no unit/],
-    [['add', 'web', '--view'], 5, /there is a token "web" already \(id-web\): .*rotate/],
+    [['add', 'web', '--view'], 5, /there is already a token "web" \(id-web\): .*rotate/],
     [['rotate', 'ci'], 3, /no valid token "ci": "taskctl tokens ls"/],
   ];
   for (const [argv, code, reason] of cases) {

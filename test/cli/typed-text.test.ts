@@ -28,14 +28,14 @@ t.test('paths are parsed, and likely mistakes are refused with the reason', asyn
   for (const [text, path] of right) t.equal(parsePath(text), path, text);
   const wrong: [string, RegExp][] = [
     ['', /it is empty/],
-    ['/x ', /white space around it/],
-    ['/x\r', /white space around it/],
+    ['/x ', /leading or trailing whitespace/],
+    ['/x\r', /leading or trailing whitespace/],
     ['"/x"', /quotes around it/],
     ['“/x”', /quotes around it/],
-    ['$HOME/x', /a variable, which is not replaced/],
+    ['$HOME/x', /a variable, which is not expanded/],
     // biome-ignore lint/suspicious/noTemplateCurlyInString: as a shell writes it
-    ['${HOME}/x', /a variable, which is not replaced/],
-    ['%APPDATA%\\x', /a variable, which is not replaced/],
+    ['${HOME}/x', /a variable, which is not expanded/],
+    ['%APPDATA%\\x', /a variable, which is not expanded/],
     ['~root/x', /another user's home/],
     ['file://server/x', /not the URL of a file/],
     ['a\0b', /control character/],
@@ -43,7 +43,7 @@ t.test('paths are parsed, and likely mistakes are refused with the reason', asyn
     ['/var/$(hostname)', /it contains a variable/],
     ['s3://bucket/jobs', /it is a URL/],
     ['/var/lib/ta\u200bskd', /an invisible character/],
-    ...(process.platform === 'win32' ? [] : [['C:\\taskd', /a path of Windows/] as [string, RegExp]]),
+    ...(process.platform === 'win32' ? [] : [['C:\\taskd', /a Windows path/] as [string, RegExp]]),
   ];
   for (const [text, message] of wrong) t.throws(() => parsePath(text), message, text);
 });

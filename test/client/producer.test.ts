@@ -235,7 +235,7 @@ t.test('records for a missing topic or partition fail soon', async (t) => {
   await t.rejects(producer.send(777, 0, value('x'), BatchClass.CLIENT), { code: ErrorCode.NOT_FOUND, message: /777/ });
   await t.rejects(producer.send(topicId, 3, value('x'), BatchClass.CLIENT), {
     code: ErrorCode.NOT_FOUND,
-    message: /"small" has 1 partitions, and no partition 3/,
+    message: /"small" has 1 partitions, so there is no partition 3/,
   });
   t.equal((await producer.send(topicId, 0, value('x'), BatchClass.CLIENT)).offset, 1);
 });

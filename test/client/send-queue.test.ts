@@ -196,7 +196,7 @@ t.test('if records fail because of earlier ones, their error gives the reason', 
   let [queue, a, b] = sentTwo();
   queue.refused(b, error(ErrorCode.CONNECTION_LOST), 4_006);
   const [, refusedBefore] = queue.refused(a, error(ErrorCode.MALFORMED), 4_007);
-  t.match(refusedBefore, unknown(/records sent before them were rejected permanently: as told/));
+  t.match(refusedBefore, unknown(/earlier records were rejected permanently: as told/));
   t.notMatch(refusedBefore!.error.message, /timeout/);
 
   [queue, a, b] = sentTwo();
@@ -205,14 +205,17 @@ t.test('if records fail because of earlier ones, their error gives the reason', 
   t.equal(lost, undefined);
   queue.next(5_000);
   const forgotten = queue.refused(a, error(ErrorCode.UNKNOWN_PRODUCER), 5_001);
-  t.match(forgotten, [unknown(/has lost its state of this producer/), unknown(/has lost its state of this producer/)]);
+  t.match(forgotten, [
+    unknown(/has lost its state for this producer/),
+    unknown(/has lost its state for this producer/),
+  ]);
   for (const { error } of forgotten) t.notMatch(error.message, /timeout/);
 
   [queue, a, b] = sentTwo();
   queue.refused(b, error(ErrorCode.CONNECTION_LOST), 4_006);
   const [own, followed] = queue.expire(10_000);
   t.match(own, unknown(/did not store the records within the delivery timeout of 10000 ms/));
-  t.match(followed, unknown(/records sent before them ran into the delivery timeout of 10000 ms/));
+  t.match(followed, unknown(/earlier records exceeded the delivery timeout of 10000 ms/));
   t.end();
 });
 

@@ -101,7 +101,7 @@ t.test('a damaged file is ignored with a warning and replaced', async (t) => {
   const cache = world.open();
   await cache.loaded;
   t.equal(cache.find(target), undefined);
-  t.same(world.warnings, ['the discovery cache is damaged: it is not used']);
+  t.same(world.warnings, ['the discovery cache is damaged: ignoring it']);
   cache.put(target, list('b'));
   await cache.close();
   const next = world.open();
@@ -120,7 +120,7 @@ t.test('a failing disk is logged once until it works again', async (t) => {
     cache.put(target, list(`a${i}`));
     await world.clock.advance(6_000);
   }
-  t.same(world.warnings, ['the discovery cache is not written']);
+  t.same(world.warnings, ['the discovery cache could not be written']);
   world.files.open = open;
   cache.put(target, list('b'));
   await world.clock.advance(6_000);
@@ -129,7 +129,7 @@ t.test('a failing disk is logged once until it works again', async (t) => {
   const unreadable = world.open();
   await unreadable.loaded;
   t.equal(unreadable.find(target), undefined);
-  t.match(world.warnings[1], /can not be read/);
+  t.match(world.warnings[1], /cannot be read/);
 });
 
 t.test('a path must be absolute and name a file', (t) => {

@@ -122,7 +122,7 @@ t.test('each broken rule is reported', (t) => {
   broken('ignores the id in the key', /with the key .* it picked/, () => ({ pick: (_, list) => usable(list)[0] }), {
     picksById: true,
   });
-  broken('pickAll returns disabled candidates', /pickAll gave .* disabled/, () => {
+  broken('pickAll returns disabled candidates', /pickAll returned .* disabled/, () => {
     const plain = new Plain();
     return { pick: (key, list) => plain.pick(key, list), pickAll: (_, list) => list };
   });

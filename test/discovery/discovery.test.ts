@@ -82,7 +82,7 @@ t.test('one program registers a service, and another one calls it', async (t) =>
   service.close();
   t.throws(() => caller.service('shop', { picker: 'best' }), { message: /no picker "best"/, codeName: 'INVALID' });
   t.throws(() => new Discovery({ servers: [] }), { message: /servers is empty/, codeName: 'INVALID' });
-  t.throws(() => new Discovery({ servers: ['nowhere'] }), { message: /no address/, codeName: 'INVALID' });
+  t.throws(() => new Discovery({ servers: ['nowhere'] }), { message: /not a valid address/, codeName: 'INVALID' });
 });
 
 t.test('zone-first gets the zones of its callers from the registry', async (t) => {

@@ -30,18 +30,18 @@ t.test('without servers, the environment variable is used, as in taskctl', (t) =
     { host: 'b', port: 2 },
   ]);
   process.env.TASKD_SERVER = 'nonsense';
-  t.throws(() => parseServers(undefined), { message: /^TASKD_SERVER: "nonsense" is no address/ });
+  t.throws(() => parseServers(undefined), { message: /^TASKD_SERVER: "nonsense" is not a valid address/ });
   t.end();
 });
 
 t.test('the error for an invalid address contains the address', (t) => {
   const refusals: [unknown, RegExp][] = [
     [[], /^servers is empty/],
-    ['', /"" is no address/],
-    ['a:0', /"a:0" is no address/],
-    ['http://a:1', /"http:\/\/a:1" is no address/],
-    [null, /null is no address/],
-    [[{ host: 'a' }], /{ host: "a", port: undefined } is no address/],
+    ['', /"" is not a valid address/],
+    ['a:0', /"a:0" is not a valid address/],
+    ['http://a:1', /"http:\/\/a:1" is not a valid address/],
+    [null, /null is not a valid address/],
+    [[{ host: 'a' }], /{ host: "a", port: undefined } is not a valid address/],
     [{ host: 'a', port: 70_000 }, /port: 70000/],
   ];
   for (const [servers, message] of refusals) t.throws(() => parseServers(servers as never), { message });

@@ -64,7 +64,9 @@ t.test('taskd reads the file of --alarms at its start, and again on SIGHUP', asy
   t.teardown(() => client.close());
   await client.alarms.test('chat');
   write('team');
-  const read = program.waitFor('the new file', (line) => (line.includes('--alarms was read again') ? line : undefined));
+  const read = program.waitFor('the new file', (line) =>
+    line.includes('--alarms file was reloaded') ? line : undefined,
+  );
   program.process.kill('SIGHUP');
   t.notMatch(await read, /s3cret/);
   await client.alarms.test('team');

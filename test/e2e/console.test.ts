@@ -104,7 +104,7 @@ async function openPage(t: Test, { browser, url, admin }: Cluster): Promise<Page
   await page.goto(url);
   await page.getByLabel('Token or connection string').fill('no token ™');
   await button(page, 'Sign in').click();
-  await page.getByText('This cluster asks for a token').waitFor({ state: 'detached' });
+  await page.getByText('This cluster requires a token').waitFor({ state: 'detached' });
   await page.getByLabel('Token or connection string').fill(`export TASKD_SERVER='${admin}'`);
   await button(page, 'Sign in').click();
   return page;
@@ -169,8 +169,8 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await page.getByRole('link', { name: 'Overview' }).click();
   await page.getByRole('region', { name: 'Alarms' }).getByText('no recipient').waitFor();
   await page.getByRole('link', { name: 'All alarms (1)' }).click();
-  await button(page, 'Send a trial message').click();
-  t.match((await cluster.chat.request(1)).text, /trial message/);
+  await button(page, 'Send a test message').click();
+  t.match((await cluster.chat.request(1)).text, /test message/);
   await page.getByRole('link', { name: 'Dead run' }).click();
   await page.getByRole('heading', { name: dead!, exact: true }).waitFor();
   await button(page, 'Replay').click();
@@ -216,7 +216,7 @@ async function workWithJobs(t: Test, cluster: Cluster): Promise<void> {
   await shown(page, '127.0.0.1:');
   await page.getByRole('link', { name: 'Topics' }).first().click();
   await page.getByRole('link', { name: 'Consumer groups' }).click();
-  await shown(page, 'No consumer group yet.');
+  await shown(page, 'No consumer groups yet.');
   await page.getByRole('link', { name: 'Servers' }).click();
   await page.getByRole('link', { name: 'Name servers' }).click();
   await shown(page, /^ready$/);
@@ -260,7 +260,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   );
   const only = (id: string): Promise<void> =>
     page.locator('tbody tr:only-child').getByText(id, { exact: true }).waitFor();
-  await page.getByRole('link', { name: 'Failures of the last 24 hours' }).click();
+  await page.getByRole('link', { name: 'Failures in the last 24 hours' }).click();
   await button(page, 'Export CSV').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('PAST-');
@@ -271,7 +271,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   const misses = { App: 'shop', Job: 'daily', Worker: 'other', Since: '2100-01-01T00:00', Until: '2020-01-01T00:00' };
   for (const [label, value] of Object.entries(misses)) {
     await page.getByLabel(label, { exact: true }).fill(value);
-    await shown(page, 'No ended run matches.');
+    await shown(page, 'No matching runs.');
     await page.getByLabel(label, { exact: true }).fill('');
     await only(good);
   }

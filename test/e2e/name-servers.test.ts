@@ -74,13 +74,13 @@ t.test('an instance can be listed, watched, drained, weighted and removed', asyn
   t.match(await json(['weight', 'billing', 'b1', '7']), { mode: 'draining', weight: 7 });
   await light;
   const up = event(watch, 'it was up', ({ health, weight }) => health === 'up' && weight === 7);
-  t.match((await ns(['enable', 'billing', 'b1'])).out, /may be called, with the weight 7 that was set/);
+  t.match((await ns(['enable', 'billing', 'b1'])).out, /may be called, with its weight overridden to 7\b/);
   await up;
   const heavy = event(watch, 'it was as registered', ({ weight }) => weight === 100);
   t.match(await json(['weight', 'billing', 'b1', 'reset']), { isInForce: false });
   await heavy;
   t.match(await ns(['drain', 'billing', 'b2']), { code: 3, err: /has no instance "b2"; it has: b1/ });
-  t.match(await ns(['instances', 'nothing']), { code: 3, err: /there are: billing, taskd\.nameserver/ });
+  t.match(await ns(['instances', 'nothing']), { code: 3, err: /available: billing, taskd\.nameserver/ });
 
   const removed = event(watch, 'it was removed', ({ change }) => change === 'removed');
   await registration.close();

@@ -90,8 +90,8 @@ t.test('submit.py works with a server that checks no tokens', { skip: missing ??
   t.strictSame(await submit(`'${address}'`, 'hello', 'nothing'), { code: 0, out: 'None\n', err: '' }, 'with quotes');
   const secret = 'eyJhbGciOiJFZERTQSJ9.eyJyaWdodHMiOltdfQ.c2ln';
   const wrong: [string, RegExp][] = [
-    [`taskd://${secret}@${address}?ca=sha256:${'0'.repeat(64)}`, /does not answer by TLS: if it listens only on/],
-    [`taskd://${secret}@${address}`, /does not answer by TLS: if it listens only on/],
+    [`taskd://${secret}@${address}?ca=sha256:${'0'.repeat(64)}`, /does not speak TLS: if it listens only on/],
+    [`taskd://${secret}@${address}`, /does not speak TLS: if it listens only on/],
     [`taskd://${secret}@${address}?ca=/none.pem`, /'\/none.pem' can't be read \(No such file.*: name a PEM file/],
     [`${secret}@${address}`, /begins with taskd:\/\/: copy everything between the quotes/],
     [`export TASKD_SERVER='taskd://${secret}@${address}'`, /copy everything between the quotes/],
@@ -121,7 +121,10 @@ t.test('submit.py works with a connection string, and reports a damaged one', { 
   t.strictSame(await submit(address, 'hello', 'greet', '{"name":"ü"}'), { code: 0, out: 'hello ü\n', err: '' });
   const byName = address.replace('@127.0.0.1', '@localhost').replace(/\?.*/, `?ca=${root}`);
   t.strictSame(await submit(byName, 'hello', 'greet', '{"name":"ü"}'), { code: 0, out: 'hello ü\n', err: '' });
-  t.match(await submit(address, 'other', 'greet'), { code: 1, err: /does not allow this in the app "other"/ });
+  t.match(await submit(address, 'other', 'greet'), {
+    code: 1,
+    err: /does not allow this operation in the app "other"/,
+  });
 
   const [, token = ''] = /taskd:\/\/(.*)@/.exec(address) ?? [];
   const refused = async (changed: string, err: RegExp): Promise<void> => {

@@ -164,7 +164,7 @@ t.test('journal: if a new generation is torn, the previous one in the other file
 });
 
 t.test('journal: the journal of another disk is rejected', (t) => {
-  t.match(readJournal([generation(1, [], []), Buffer.alloc(0)], new Uint8Array(16)), /another disk id/);
+  t.match(readJournal([generation(1, [], []), Buffer.alloc(0)], new Uint8Array(16)), /a disk id that differs/);
   t.end();
 });
 

@@ -136,7 +136,12 @@ t.test('a folder with foreign files is refused', async (t) => {
   const folder = newFolder();
   mkdirSync(folder);
   writeFileSync(join(folder, 'thesis.txt'), 'precious');
-  await refused(t, folder, ErrorCode.INVALID, /is not empty and not a data folder .*thesis\.txt.*choose an empty/);
+  await refused(
+    t,
+    folder,
+    ErrorCode.INVALID,
+    /is not empty and not a taskd data folder .*thesis\.txt.*choose an empty/,
+  );
   writeFileSync(join(folder, 'meta'), 'precious too');
   await refused(t, folder, ErrorCode.INVALID, /meta is damaged, or taskd did not write it/);
 });
@@ -213,7 +218,7 @@ t.test('a path that is a file, lies below a file, or is not writable is refused'
   }
   chmodSync(folder, 0o500);
   if (process.getuid?.() === 0) t.comment('root may write everywhere');
-  else await t.rejects(LogStore.open(runtime, join(folder, 'new')), { message: /give this user the right to write/ });
+  else await t.rejects(LogStore.open(runtime, join(folder, 'new')), { message: /give this user write permission/ });
   chmodSync(folder, 0o700);
 });
 

@@ -173,7 +173,7 @@ t.test('a bad batch above the recovery point is damage if a later write group is
   }
   const hole = Buffer.from(bytes).fill(0, starts[1], starts[2]);
   await withSegment(folder, hole, async (log) =>
-    t.match(log.problem, /the batch is not whole.*|the batches end here, but a later/),
+    t.match(log.problem, /the batch is incomplete.*|the batches end here, but a later/),
   );
 });
 
@@ -242,7 +242,7 @@ t.test('a read that finds bit rot fails with DATA_LOSS and names the position', 
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.DATA_LOSS)) throw error;
     t.equal(error.hint, '2-3');
-    t.match(error.message, /from offset 2 to 2 are gone \(.*000\.log, byte \d+\); read on from offset 3/);
+    t.match(error.message, /from offset 2 to 2 are gone \(.*000\.log, byte \d+\); resume reading at offset 3/);
   }
   t.equal(valuesIn(await log.read(3, 1_000)).base, 3, 'reading can continue after the gap');
   t.same(await valuesOverGaps(log), { values: ['one', 'two', 'four'], gaps: ['2-3'] });

@@ -105,7 +105,7 @@ t.test('the errors for an unusable folder say what to do', async (t) => {
   await t.rejects(NodeFolder.open(failing('LOCKED'), path), { code: ErrorCode.CONFLICT, message: /--data/ });
   await t.rejects(NodeFolder.open(failing('EACCES'), path), {
     code: ErrorCode.STORAGE_FAILED,
-    message: /right to write/,
+    message: /write permission/,
   });
   await t.rejects(NodeFolder.open(failing('ENOSPC'), path), {
     code: ErrorCode.STORAGE_FULL,

@@ -208,13 +208,13 @@ t.test('a peer that closes each connection soon is tried less and less often, an
   await world.run({ untilMs: 600_000 });
   t.ok(connections > 15 && connections < 60, `${connections} connections in 10 minutes`);
   t.same(logged, [
-    'a name server is linked',
-    'a name server closes the connection: check that this one is in its --name-servers',
+    'the link to a name server is up',
+    'a name server closed the connection: check that this server is in its --name-servers',
   ]);
   isRefusing = false;
   isHeard = true;
   await world.run({ untilMs: 601_000 });
   t.ok(isUp(links!), 'a frame from the peer ends the wait');
-  t.same(logged.slice(2), ['a name server is linked']);
+  t.same(logged.slice(2), ['the link to a name server is up']);
   links!.close();
 });

@@ -89,7 +89,7 @@ t.test('a call that could not be sent in time names the server', async (t) => {
     });
   });
   await world.run({ untilMs: 60_000, until: () => message !== '' });
-  t.equal(message, 'scheduler.resolveApp: not sent to 127.0.0.1:7400: no connection in time');
+  t.equal(message, 'scheduler.resolveApp: not sent to 127.0.0.1:7400: the connection attempt timed out');
 });
 
 t.test('a client notices a paused server after three heartbeats', async (t) => {

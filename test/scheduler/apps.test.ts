@@ -94,7 +94,7 @@ t.test('a name with outer white space creates no app, but a stored app with such
   t.match(await directory.resolve('mail ', true), { name: 'mail ' });
   await t.rejects(directory.resolve(' mail', true), {
     code: ErrorCode.INVALID,
-    message: 'the app is " mail", with white space around it: leave that out',
+    message: 'the app is " mail", with leading or trailing whitespace: remove the whitespace',
   });
 });
 

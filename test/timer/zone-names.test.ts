@@ -42,9 +42,9 @@ t.test('unknown and ambiguous names are refused, and the message says what to wr
     ['Europ/Berlin', /write Europe\/Berlin$/],
     ['America/New York', /write America\/New_York$/],
     ['Asia/Beijing', /write Asia\/Shanghai$/],
-    ['Mars/Olympus', /is not known here; write a name of the IANA database/],
+    ['Mars/Olympus', /is not known here; write an IANA name/],
     ['Europe/Berlin\0', /write Europe\/Berlin$/],
-    ['x'.repeat(100_000), /^zone "x{64}" is no time zone/],
+    ['x'.repeat(100_000), /^zone "x{64}" is not a time zone/],
   ];
   for (const [text, message] of cases) {
     try {

@@ -57,10 +57,10 @@ t.test('the options of a worker are checked', async (t) => {
   const refusals: [object, RegExp][] = [
     [{ app: '' }, /app is empty/],
     [{ servers: [] }, /servers is empty/],
-    [{ servers: ['somewhere'] }, /"somewhere" is no address/],
+    [{ servers: ['somewhere'] }, /"somewhere" is not a valid address/],
     [{ processors: {} }, /0 processors/],
-    [{ processors: { p: 7 } }, /"p" is no function/],
-    [{ processors: { p: undefined } }, /"p" is no function but undefined/],
+    [{ processors: { p: 7 } }, /"p" is 7, not a function/],
+    [{ processors: { p: undefined } }, /"p" is undefined, not a function/],
     [{ processors: { p: class Greeter {} } }, /"p" is a class: give a function/],
     [{ processors: { p: { run: () => 1 } } }, /without bytes: true/],
     [{ processors: [() => 1] }, /processors is an array: give an object/],

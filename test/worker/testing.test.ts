@@ -24,7 +24,7 @@ t.test('arguments and result are encoded as in a real run', async (t) => {
     runProcessor(() => 1, 'x'.repeat(70_000)),
     { message: /at most 65536/ },
   );
-  await t.rejects(runProcessor('greet' as never), { message: /is no function but "greet"/ });
+  await t.rejects(runProcessor('greet' as never), { message: /is "greet", not a function/ });
   await t.rejects(
     runProcessor(() => 1, undefined, { timeout: 1 } as never),
     { message: /did you mean timeoutMs/ },

@@ -111,7 +111,7 @@ t.test('problems of the worker emit error, and throw nothing without a listener'
   t.match(errors[0], { name: 'TaskdError', message: 'no server' });
   owner.isReachable = true;
   await clock.advance(10_000);
-  t.match(logger.lines.at(-1), /connected to a scheduler again/);
+  t.match(logger.lines.at(-1), /reconnected to a scheduler/);
   t.throws(() => worker.events.on('fail' as never, () => {}), { message: /no event "fail": did you mean failed\?/ });
   t.throws(() => worker.events.on('failed', 7 as never), { message: /is 7: give a function/ });
   await worker.stop();

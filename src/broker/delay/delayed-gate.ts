@@ -67,7 +67,7 @@ export function admitDelayed(
       if (problem !== undefined) throw problem;
     }
     if (targetPartition < known.partitions) return;
-    const message = `the target topic "${known.name}" has ${known.partitions} partitions, and no partition ${targetPartition}`;
+    const message = `the target topic "${known.name}" has ${known.partitions} partitions, so there is no partition ${targetPartition}`;
     throw new TaskdError(ErrorCode.NOT_FOUND, message);
   };
 }
@@ -109,7 +109,7 @@ function tooLarge(): TaskdError {
 }
 
 function busy(): TaskdError {
-  const message = 'too many delayed records are due at the moment; send again a little later';
+  const message = 'too many delayed records are due at the moment; try again shortly';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 200 });
 }
 

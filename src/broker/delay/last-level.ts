@@ -129,7 +129,7 @@ export class LastLevel implements CommitListener {
     this.#pump.stop();
     this.#partition.unlisten(this);
     this.#batches.close();
-    const error = new TaskdError(ErrorCode.DRAINING, 'this broker is stopping; ask again', { retry: Retry.OTHER });
+    const error = new TaskdError(ErrorCode.DRAINING, 'this broker is stopping; try again', { retry: Retry.OTHER });
     for (const { reject } of this.#cancels.values()) reject(error);
     this.#cancels.clear();
   }
@@ -393,12 +393,12 @@ export class LastLevel implements CommitListener {
 }
 
 function notReady(): TaskdError {
-  const message = 'this broker is still reading its delayed records after a start; ask again in a moment';
+  const message = 'this broker is still reading its delayed records after a start; try again in a moment';
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 
 function lostCancel(): TaskdError {
-  const message = 'the disk lost the cancel before it took effect; ask again';
+  const message = 'the disk lost the cancel before it took effect; try again';
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.SAME });
 }
 

@@ -46,7 +46,7 @@ export function addGroupMetrics(metrics: MetricSet, groups: GroupNumbers, topics
     'Partitions that were given to another member',
     sum(({ planner }) => planner.movesTotal),
   );
-  metrics.counter('group_commits_total', 'Commits of offsets that were received', () => groups.commitsTotal);
+  metrics.counter('group_commits_total', 'Offset commits received', () => groups.commitsTotal);
   metrics.counter(
     'group_commit_records_total',
     'Records written for commits',
@@ -59,7 +59,7 @@ export function addGroupMetrics(metrics: MetricSet, groups: GroupNumbers, topics
   );
   metrics.counter(
     'groups_expired_total',
-    'Groups that were forgotten because they were unused for too long',
+    'Groups that expired because they were unused for too long',
     sum((each) => each.expiredTotal),
   );
   metrics.gauges({

@@ -35,7 +35,7 @@ const invalid = (message: string): TaskdError => new TaskdError(ErrorCode.INVALI
  */
 export function groupNameProblem(name: string): TaskdError | undefined {
   if (name.length === 0 || name.length > nameLengthMax) {
-    return invalid(`a group's name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
+    return invalid(`a group name must have 1 to ${nameLengthMax} characters, but this one has ${name.length}`);
   }
   if (groupName.test(name)) return undefined;
   return invalid(`group ${JSON.stringify(name)}: a name may contain only letters, digits, ".", "_" and "-"`);
@@ -68,7 +68,7 @@ export function joinProblem(
   }
   const long = topics.find((topic) => topic.length === 0 || topic.length > nameLengthMax);
   if (long !== undefined) {
-    return invalid(`a topic's name must have 1 to ${nameLengthMax} characters, but one of these has ${long.length}`);
+    return invalid(`a topic name must have 1 to ${nameLengthMax} characters, but one of these has ${long.length}`);
   }
   if (assignor !== '' && !assignors.has(assignor)) {
     const names = [...assignors.keys()].join(', ');
@@ -114,7 +114,7 @@ export function tooMany(what: string, count: number): TaskdError {
 }
 
 export function groupFull(group: string): TaskdError {
-  const message = `group "${group}" has ${groupMembersMax} members already: use fewer members, each with more concurrency`;
+  const message = `group "${group}" already has ${groupMembersMax} members: use fewer members, each with more concurrency`;
   return new TaskdError(ErrorCode.QUOTA, message, { retry: Retry.AFTER, retryAfterMs: 10_000 });
 }
 
@@ -129,7 +129,7 @@ export function tooManyMemberless(group: string, clientId: string): TaskdError {
 }
 
 export function notReady(): TaskdError {
-  const message = 'the coordinator of this group is starting; ask again in a moment';
+  const message = 'the coordinator of this group is starting; try again in a moment';
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 
@@ -155,7 +155,7 @@ export function notOwned(): TaskdError {
  * already read records that were not synced.
  */
 export function beyondLog(topicId: number, partition: number, offset: number, logEnd: number): TaskdError {
-  const message = `offset ${offset} lies beyond partition ${partition} of topic ${topicId}, which ends at ${logEnd}: commit the offset after the last record that was read, or continue from an offset that exists`;
+  const message = `offset ${offset} is past the end of partition ${partition} of topic ${topicId}, which ends at ${logEnd}: commit the offset after the last record that was read, or continue from an offset that exists`;
   return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message);
 }
 

@@ -224,7 +224,10 @@ export class Groups {
   #checkShown(principal: Principal | undefined, group: Group | undefined, which: 'some' | 'every'): void {
     if (principal === undefined || group === undefined || isGroupShown(principal, group, this.#topics!, which)) return;
     const topics = which === 'some' ? 'one' : 'each';
-    throw principal.forbidden(`seeing the group "${group.name}"`, `view, or consume:TOPIC for ${topics} of its topics`);
+    throw principal.forbidden(
+      `viewing the group "${group.name}"`,
+      `view, or consume:TOPIC for ${topics} of its topics`,
+    );
   }
 
   #group(name: string): Group | undefined {

@@ -90,7 +90,7 @@ export class OffsetService {
       if (found === undefined) continue;
       bytes += offsetBytes(found.metadata);
       if (bytes > answerBytesMax) {
-        const message = `the requested offsets have more than ${answerBytesMax} bytes: name fewer partitions`;
+        const message = `the response would exceed ${answerBytesMax} bytes: request fewer partitions`;
         throw new TaskdError(ErrorCode.TOO_LARGE, message);
       }
       offsets.push({ topicId: topicIdOf(key), partition: partitionOf(key), ...found });
@@ -162,7 +162,7 @@ export class OffsetService {
         : [...new Set(request.partitions)];
     const beyond = partitions.find((partition) => partition >= topic.partitions);
     if (beyond !== undefined) {
-      const message = `topic "${request.topic}" has ${topic.partitions} partitions, and no partition ${beyond}`;
+      const message = `topic "${request.topic}" has ${topic.partitions} partitions, so there is no partition ${beyond}`;
       throw new TaskdError(ErrorCode.NOT_FOUND, message);
     }
     const changes: Change[] = [];
@@ -195,7 +195,7 @@ export class OffsetService {
       case taskd.ResetTo.RESET_TO_OFFSET:
         return within(offset);
       default:
-        throw new TaskdError(ErrorCode.INVALID, `offsets can not be reset to ${String(to)}`);
+        throw new TaskdError(ErrorCode.INVALID, `offsets cannot be reset to ${String(to)}`);
     }
   }
 }

@@ -89,7 +89,7 @@ function queryOf(request: taskd.SearchHistoryRequest, { peer }: ServerCall<unkno
   const { app, id, text } = request;
   const { principal } = peer;
   if (app !== '' && principal?.maySee(app) === false) {
-    throw principal.forbidden(`seeing the app "${app}"`, `submit:${app} or view`);
+    throw principal.forbidden(`viewing the app "${app}"`, `submit:${app} or view`);
   }
   if (text.length > textLengthMax) {
     throw new TaskdError(

@@ -164,7 +164,7 @@ export class HistoryStore {
   }
 
   #lost(logStart: number, error: TaskdError): void {
-    this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing in the history');
+    this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
     this.#caughtUp();
     if (error.code !== ErrorCode.OFFSET_OUT_OF_RANGE || logStart <= this.#open.end || this.#isStopped) return;
     this.#open.end = logStart;
@@ -250,4 +250,4 @@ export class HistoryStore {
   }
 }
 
-const damage = 'a file of the history is damaged: searches will miss its runs';
+const damage = 'a history file is damaged: searches will miss its runs';

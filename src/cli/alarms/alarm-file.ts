@@ -86,7 +86,7 @@ function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
 /** A condition of a rule. The value `false` disables that kind of alarm. */
 function condition<T>(parse: (text: string) => T): z.ZodType<T | false | undefined> {
   return z
-    .union([z.string(), z.number(), z.boolean()], { error: 'must be one value' })
+    .union([z.string(), z.number(), z.boolean()], { error: 'must be a single value' })
     .transform((value, context) => (value === false ? value : attempt(context, () => parse(String(value)))))
     .optional();
 }
@@ -109,7 +109,7 @@ const rule = z
     to: names.optional(),
   })
   .refine(({ jobs, noWorker, queueLength, queueAge }) => jobs === undefined || !(noWorker || queueLength || queueAge), {
-    error: 'noWorker, queueLength and queueAge are about whole apps: put them into a rule without jobs',
+    error: 'noWorker, queueLength and queueAge apply to whole apps: put them in a rule without jobs',
   });
 type Rule = z.infer<typeof rule>;
 type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'to'>>;
@@ -128,7 +128,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       );
   const secret = secretAs((text) => text);
   const url = secretAs(parseUrl);
-  const mailAddress = z.string().regex(/^[^\r\n]+@[^\r\n]+$/, { error: 'must be a mail address' });
+  const mailAddress = z.string().regex(/^[^\r\n]+@[^\r\n]+$/, { error: 'must be an email address' });
   const receiver = z.discriminatedUnion(
     'type',
     [
@@ -144,7 +144,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
         password: secret.optional(),
         from: mailAddress,
         to: z.union([mailAddress.transform((each) => [each]), z.array(mailAddress).min(1).max(100)], {
-          error: 'must be a mail address, or a list of up to 100',
+          error: 'must be an email address, or a list of up to 100',
         }),
       }),
     ],
@@ -161,7 +161,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       rules.forEach(({ to = [] }, at) => {
         const unknown = to.find((name) => !known.includes(name));
         if (unknown === undefined) return;
-        const message = `there is no receiver ${unknown}; there are: ${known.join(', ')}`;
+        const message = `there is no receiver ${unknown}; available: ${known.join(', ')}`;
         context.addIssue({ code: 'custom', path: ['rules', at, 'to'], message });
       });
       const settings = { receivers: known, rules: rules.flatMap((each) => rulesOf(each, known)) };
@@ -207,7 +207,7 @@ function parseSigningKey(text: string): Uint8Array {
   const key = Buffer.from(encoded, 'base64');
   if (key.toString('base64') === encoded && key.length >= 24 && key.length <= 64) return key;
   const remedy = '"echo whsec_$(openssl rand -base64 32)" prints one';
-  throw new InvalidArgumentError(`must be whsec_ and 24 to 64 bytes in base64: ${remedy}`);
+  throw new InvalidArgumentError(`must be whsec_ followed by 24 to 64 bytes in base64: ${remedy}`);
 }
 
 function lookUp(source: { env: string } | { file: string }, folder: string, environment: Environment): string {

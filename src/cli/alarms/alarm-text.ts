@@ -20,7 +20,7 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
 
 /** Returns the message title, which never contains user-supplied text. */
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
-  if (kind === 'test') return 'taskd: a trial message';
+  if (kind === 'test') return 'taskd: a test message';
   const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
   return `taskd: ${isOver ? 'over: ' : ''}${count} ${noun}`;
 }

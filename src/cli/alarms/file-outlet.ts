@@ -27,9 +27,9 @@ export class FileOutlet implements AlarmOutlet {
     try {
       this.#file = readAlarmFile(this.#path, this.#environment);
       const { receivers } = this.settings;
-      this.#logger.info({ receivers }, 'the file of --alarms was read again');
+      this.#logger.info({ receivers }, 'the --alarms file was reloaded');
     } catch (error) {
-      this.#logger.error({ error: String(error) }, 'the file of --alarms is wrong: the earlier settings stay in force');
+      this.#logger.error({ error: String(error) }, 'the --alarms file is invalid: keeping the previous settings');
     }
   }
 

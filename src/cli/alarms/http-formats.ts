@@ -60,7 +60,7 @@ export function refusalIn({ type }: HttpReceiver, status: number, text: string):
   try {
     answer = Object(JSON.parse(text)) as Record<string, unknown>;
   } catch {
-    return `the server answered ${status}, and not with the JSON of ${type}: check the URL`;
+    return `the server answered ${status}, but the body is not a ${type} JSON response: check the URL`;
   }
   const code = answer['errcode'] ?? answer['code'] ?? answer['StatusCode'];
   return isAccepted && code === 0 ? undefined : `${type} answered ${code}: ${answer['errmsg'] ?? answer['msg'] ?? ''}`;

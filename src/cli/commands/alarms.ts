@@ -51,12 +51,12 @@ export function addAlarms(program: Command, withSession: WithSession): void {
   alarms
     .command('test')
     .argument('<receiver>', 'a receiver defined in the --alarms file')
-    .description('send a trial message to a receiver')
+    .description('send a test message to a receiver')
     .addHelpText('after', '\nExample:\n  taskctl alarms test chat')
     .action((receiver: string) =>
       withSession(async ({ client, output }) => {
         await client.alarms.test(receiver);
-        output.done(`${receiver} received a trial message`, { receiver, delivered: true });
+        output.done(`${receiver} received a test message`, { receiver, delivered: true });
         return undefined;
       }),
     );

@@ -38,7 +38,7 @@ export async function appByApp<T>(
     } catch (error) {
       if (!isTaskdError(error, ...unavailable)) throw error;
       exitCode = ExitCode.FAILED;
-      output.failed(error.codeName, `shard ${shard} is missing in the output: ${error.message}`);
+      output.failed(error.codeName, `shard ${shard} is missing from the output: ${error.message}`);
     }
   };
   await Promise.all([...new Set(apps.map(({ shard }) => shard))].map(askShard));

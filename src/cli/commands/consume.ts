@@ -68,7 +68,7 @@ Examples:
       const begins = [flags.fromBeginning, flags.fromTime, flags.offset].filter((each) => each !== undefined);
       if (begins.length > 1) command.error('error: give one of --from-beginning, --from-time and --offset');
       if (group !== undefined && partition !== undefined) {
-        command.error('error: a group assigns the partitions itself: leave out --partition, or --group');
+        command.error('error: a group assigns the partitions itself: omit either --partition or --group');
       }
       await withSession((session) => printAll(session, topic, flags));
     });

@@ -162,8 +162,6 @@ function parseLetterId(text: string): string {
   try {
     return parseRunId(text);
   } catch {
-    throw new InvalidArgumentError(
-      'a dead letter is a run such as 3:1742, or a record such as dlq.billing.orders/2:17.',
-    );
+    throw new InvalidArgumentError('expected a run such as 3:1742, or a record such as dlq.billing.orders/2:17.');
   }
 }

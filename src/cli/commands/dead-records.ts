@@ -121,7 +121,7 @@ export async function purgeDeadRecords(
  */
 async function explainNothing(client: Session['client'], group: string, { ids }: DeadFilter): Promise<void> {
   if (ids === undefined) await client.groups.describe(group);
-  else throw new TaskdError(ErrorCode.CONFLICT, `${ids.join(', ')} was replayed or purged before: nothing was done`);
+  else throw new TaskdError(ErrorCode.CONFLICT, `${ids.join(', ')} was already replayed or purged: nothing was done`);
 }
 
 /** A dead letter of a group in JSON output. */

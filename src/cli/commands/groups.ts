@@ -55,12 +55,12 @@ export function addGroups(program: Command, withSession: WithSession): void {
             members: group.members
               .map(
                 ({ memberId, clientId, host, instanceId, heardAgoMs }) =>
-                  `${memberId} (${instanceId === '' ? '' : `${instanceId}, `}${clientId}, ${host}, heard ${duration(heardAgoMs)} ago)`,
+                  `${memberId} (${instanceId === '' ? '' : `${instanceId}, `}${clientId}, ${host}, last seen ${duration(heardAgoMs)} ago)`,
               )
               .join('\n'),
             lag: String(group.lag),
           });
-          output.list(group.partitions, partitionColumns, partitionJson, 'nothing was consumed yet');
+          output.list(group.partitions, partitionColumns, partitionJson, 'nothing has been consumed yet');
         }
         return undefined;
       }),
@@ -117,7 +117,7 @@ Examples:
     .action((group: string) =>
       withSession(async ({ client, output }) => {
         await client.groups.remove(group);
-        output.done(`group ${group} is deleted`, { removed: group });
+        output.done(`group ${group} was deleted`, { removed: group });
         return undefined;
       }),
     );

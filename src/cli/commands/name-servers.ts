@@ -88,13 +88,11 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
     'stop sending new requests to an instance; requests in flight finish',
     'gets no new requests',
   );
-  setMode('disable', 'disabled', 'stop all requests to an instance', 'is not called any more');
+  setMode('disable', 'disabled', 'stop all requests to an instance', 'gets no requests at all');
   setMode('enable', 'enabled', 'undo drain and disable; a weight set with "ns weight" stays', 'may be called');
 
   inScope(ns.command('weight <service> <instance> <weight>'))
-    .description(
-      'set the weight of an instance, from 1 to 10000; "reset" restores the weight that the instance registers',
-    )
+    .description('set the weight of an instance, from 1 to 10000; "reset" restores its registered weight')
     .addHelpText(
       'after',
       '\nExamples:\n  taskctl ns weight billing billing-1 10\n  taskctl ns weight billing billing-1 reset',
@@ -104,17 +102,17 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
       try {
         if (text !== 'reset') weight = parseCount(1, weightMax)(text);
       } catch {
-        command.error(`error: the weight is ${JSON.stringify(text)}: a whole number from 1 to ${weightMax}, or reset`);
+        command.error(
+          `error: the weight is ${JSON.stringify(text)}: give a whole number from 1 to ${weightMax}, or reset`,
+        );
       }
       await say(withNameServers, { ...scopeOf(flags), service, instanceId, weight }, () =>
-        weight === 0 ? 'has the weight that it registers' : `has the weight ${weight}`,
+        weight === 0 ? 'uses its registered weight' : `has the weight ${weight}`,
       );
     });
 
   ns.command('overrides')
-    .description(
-      'list the overrides set with drain, disable and weight, also for instances that are not registered now',
-    )
+    .description('list the overrides set with drain, disable and weight, including those for unregistered instances')
     .option('--namespace <name>', 'only this namespace', '')
     .addHelpText('after', '\nExample:\n  taskctl ns overrides')
     .action(({ namespace }: { readonly namespace: string }) =>
@@ -172,7 +170,7 @@ function say(withNameServers: WithNameServers, word: Word, sentence: () => strin
     const override = await overrideInstance(names, word);
     const isNothing = override.mode === 'enabled' && override.weight === 0;
     const rest =
-      word.mode === 'enabled' && override.weight > 0 ? `, with the weight ${override.weight} that was set` : '';
+      word.mode === 'enabled' && override.weight > 0 ? `, with its weight overridden to ${override.weight}` : '';
     output.done(`${service}/${instanceId} ${sentence()}${rest}`, { ...overrideJson(override), isInForce: !isNothing });
     return undefined;
   });
@@ -189,7 +187,7 @@ async function noService(names: NameServers, scope: Required<ScopeFlags>, servic
   const what = `there is no service ${JSON.stringify(service)}${place(scope)}`;
   const elsewhere = all.filter((each) => each.service === service).map((each) => place(each).trim());
   const hint = elsewhere.length === 0 ? '' : `; there is one ${elsewhere.join(', and one ')}`;
-  const there = others.length === 0 ? 'there is none' : `there are: ${listed(others.map((each) => each.service))}`;
+  const there = others.length === 0 ? 'there is none' : `available: ${listed(others.map((each) => each.service))}`;
   return new TaskdError(ErrorCode.NOT_FOUND, `${what}; ${there}${hint}`);
 }
 
@@ -207,7 +205,7 @@ function listed(names: readonly string[]): string {
 function warnIfFrozen(output: Output, isFrozen: boolean): void {
   if (isFrozen)
     output.note(
-      'this list may be out of date: the name server that sent it does not reach most of the other name servers',
+      'this list may be out of date: the name server that sent it cannot reach most of the other name servers',
     );
 }
 

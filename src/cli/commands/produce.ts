@@ -93,8 +93,8 @@ async function produceOne({ client, output, nowMs }: Session, topic: string, rec
   if (delayedId !== undefined) {
     const isDue = record.deliverAtMs !== undefined && record.deliverAtMs <= nowMs;
     const sentence = isDue
-      ? 'its time has passed: delivered immediately'
-      : `waits for its time; to cancel it: taskctl delayed cancel ${delayedId}`;
+      ? 'already due: delivered immediately'
+      : `scheduled for delivery; to cancel it: taskctl delayed cancel ${delayedId}`;
     output.done(sentence, { topic, partition, delayedId, appendTimestampMs });
     return;
   }
@@ -141,7 +141,7 @@ async function produceLines(
 
 function parseHeader(text: string, before: Record<string, string> = {}): Record<string, string> {
   const at = undamaged(text).indexOf('=');
-  if (at < 1) throw new InvalidArgumentError('a header is name=value.');
+  if (at < 1) throw new InvalidArgumentError('a header must be name=value.');
   const [name, value] = [text.slice(0, at), text.slice(at + 1)];
   if (Object.hasOwn(before, name) && before[name] !== value) {
     throw new InvalidArgumentError(

@@ -49,7 +49,12 @@ Examples:
         for await (const run of client.runs.history(filter)) if (found.push(run) >= limit) break;
         const [id, ...columns] = runColumns(nowMs).filter(([title]) => title !== 'DUE');
         const ended = ['ENDED', (run: Run) => pastDistance(run.endedMs, nowMs)] as const;
-        output.list(found, [id!, ['APP', (run) => run.app], ended, ...columns], runJson, 'no such runs in the history');
+        output.list(
+          found,
+          [id!, ['APP', (run) => run.app], ended, ...columns],
+          runJson,
+          'no matching runs in the history',
+        );
         return undefined;
       }),
     );

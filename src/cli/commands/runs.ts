@@ -111,7 +111,7 @@ Examples:
           ...(flags.state === undefined ? {} : { states: flags.state }),
           ...(flags.job === undefined ? {} : { job: (await jobNames(client, app, flags.job))[1] }),
         });
-        output.list(list, runColumns(nowMs), runJson, `no such runs in ${app}`);
+        output.list(list, runColumns(nowMs), runJson, `no matching runs in ${app}`);
         return undefined;
       }),
     );

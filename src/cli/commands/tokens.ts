@@ -132,7 +132,7 @@ export async function issueNew(
   const same = (await tokens.list()).find((each) => each.name === name && isValid(each, nowMs));
   if (same === undefined) return tokens.issue(name, rights, expiresMs);
   const remedy = 'choose another name, or replace it with "taskctl tokens rotate"';
-  throw new TaskdError(ErrorCode.ALREADY_EXISTS, `there is a token "${name}" already (${same.id}): ${remedy}`);
+  throw new TaskdError(ErrorCode.ALREADY_EXISTS, `there is already a token "${name}" (${same.id}): ${remedy}`);
 }
 
 /**

@@ -63,7 +63,7 @@ Examples:
         const others = otherSettings(topic, config);
         if (others.length > 0) {
           output.note(
-            `topic ${name} exists already, with another ${others.join(' and ')}: change it with "taskctl topics alter"`,
+            `topic ${name} already exists with a different ${others.join(' and ')}: use "taskctl topics alter"`,
           );
         }
         output.done(`topic ${topic.name} has ${plural(topic.partitions, 'partition')}`, topicJson(topic));
@@ -100,7 +100,7 @@ Examples:
     .action((name: string) =>
       withSession(async ({ client, output }) => {
         await client.topics.remove(name);
-        output.done(`topic ${name} is deleted`, { name });
+        output.done(`topic ${name} was deleted`, { name });
         return undefined;
       }),
     );
@@ -171,7 +171,7 @@ function within(text: string, minMs: number, other: string, maxMs = Number.POSIT
   const ms = parsePeriod(text);
   if (ms >= minMs && ms <= maxMs) return ms;
   const most = maxMs === Number.POSITIVE_INFINITY ? 'or more' : `to ${duration(maxMs)}`;
-  throw new InvalidArgumentError(`it is ${duration(minMs)} ${most}, or ${other}.`);
+  throw new InvalidArgumentError(`it must be ${duration(minMs)} ${most}, or ${other}.`);
 }
 
 function changeOf(flags: ConfigFlags): TopicChange {

@@ -59,7 +59,7 @@ export class HttpApi {
     } catch (error) {
       if (gone.signal.aborted) return;
       const { status, code, message, headers } = problemOf(error);
-      if (status === 500) this.#options.logger.error({ error, path: request.url }, 'a request of the HTTP API failed');
+      if (status === 500) this.#options.logger.error({ error, path: request.url }, 'an HTTP API request failed');
       if (!response.headersSent) for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
       send(response, status, { error: { code, message } });
     }
@@ -150,7 +150,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
     chunks.push(chunk);
   }
   const text = utf8Text(Buffer.concat(chunks));
-  if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: send it in this encoding');
+  if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;
   try {
     const value = parse(text, null, parseNumber);

@@ -19,7 +19,7 @@ export class EventStreams {
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     if (this.#count >= streamsMax) {
-      throw new HttpProblem(429, 'BUSY', `this server has ${streamsMax} event streams already: close some`);
+      throw new HttpProblem(429, 'BUSY', `this server already has ${streamsMax} event streams: close some`);
     }
     this.#count++;
     try {

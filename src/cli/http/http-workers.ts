@@ -52,7 +52,7 @@ export class HttpWorkers {
     checkName(id, 'the name');
     const slotsUsed = [...this.#entries.values()].reduce((sum, each) => sum + each.slots, 0);
     if (this.#entries.size >= workersMax || slotsUsed + slots > slotsMax) {
-      const limits = `${workersMax} HTTP workers with ${slotsMax} slots in all`;
+      const limits = `${workersMax} HTTP workers with ${slotsMax} slots in total`;
       throw new TaskdError(
         ErrorCode.QUOTA,
         `a server allows at most ${limits}: use another server, or log out workers`,
@@ -106,7 +106,7 @@ export class HttpWorkers {
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#entries.keys()].map((id) => this.#remove(id, 'the server of the HTTP worker stops')));
+    await Promise.all([...this.#entries.keys()].map((id) => this.#remove(id, "the HTTP worker's server is stopping")));
   }
 
   async #remove(id: string, why: string): Promise<void> {

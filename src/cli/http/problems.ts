@@ -37,7 +37,7 @@ const statuses: Readonly<Partial<Record<ErrorCode, number>>> = {
 export function problemOf(error: unknown): HttpProblem {
   if (error instanceof HttpProblem) return error;
   if (error instanceof InvalidArgumentError) return new HttpProblem(400, 'INVALID', error.message);
-  if (!isTaskdError(error)) return new HttpProblem(500, 'INTERNAL', 'a bug in taskd: see the log of the server');
+  if (!isTaskdError(error)) return new HttpProblem(500, 'INTERNAL', 'a bug in taskd: see the server log');
   const retryAfter = String(Math.max(1, Math.ceil(error.retryAfterMs / 1_000)));
   const headers = error.retry === Retry.NEVER ? {} : { 'retry-after': retryAfter };
   return new HttpProblem(statuses[error.code] ?? 503, error.codeName, error.message, headers);
@@ -47,7 +47,7 @@ export function problemOf(error: unknown): HttpProblem {
 export function checked<T>(schema: z.ZodType<T>, value: unknown, what: string): T {
   const result = schema.safeParse(value, { reportInput: true });
   if (result.success) return result.data;
-  throw new HttpProblem(400, 'INVALID', `${what} is wrong: ${result.error.issues.map(textOf).join('; ')}`);
+  throw new HttpProblem(400, 'INVALID', `${what} is invalid: ${result.error.issues.map(textOf).join('; ')}`);
 }
 
 function textOf(issue: z.core.$ZodIssue): string {

@@ -96,7 +96,7 @@ export const job: z.ZodType = z.strictObject({
   ...{ attemptsMax: count, delaysMs: z.array(count), timeoutMs: count.nullable(), priority: count },
   ...{ paused: z.boolean(), nextFire: time, fires: count, skipped: count },
   ...{ refusal: text.nullable(), warning: text.nullable() },
-  problem: text.nullable().describe('Why the job can not fire'),
+  problem: text.nullable().describe('Why the job cannot fire'),
 });
 
 export const app: z.ZodType = z.strictObject({ name: text, appId: count, shard: count });

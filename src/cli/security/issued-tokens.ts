@@ -60,7 +60,10 @@ export class IssuedTokens {
     // Drop expired tokens only when the list is full, because valid tokens look expired if the clock is ahead.
     const kept = this.#tokens.length < tokensMax ? this.#tokens : this.#tokens.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
-      throw new TaskdError(ErrorCode.QUOTA, `${tokensMax} tokens are issued already: let new ones expire`);
+      throw new TaskdError(
+        ErrorCode.QUOTA,
+        `${tokensMax} tokens have been issued, which is the limit: issue future tokens with an expiry`,
+      );
     }
     const token = { ...claims, revokedMs: undefined };
     await this.#save([...kept, token]);

@@ -80,7 +80,7 @@ export class ClusterMember {
         if (kept !== undefined) {
           runtime.logger.warn(
             { reason: error.message },
-            'the server that created the cluster does not answer: using the certificate of the last start',
+            'the server that created the cluster does not answer: using the certificate from the last start',
           );
           const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, kept);
           member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n'));
@@ -160,7 +160,7 @@ async function callKeeper<Q, A, QIn, AIn>(
   }
   if (!isTaskdError(failure, ErrorCode.UNKNOWN_METHOD)) throw failure;
   const text =
-    'a server can join only through the server that created the cluster, which is none of these: add its address to the connection string';
+    'a server can join only through the server that created the cluster, which is not listed: add its address to the connection string';
   throw new TaskdError(ErrorCode.NOT_FOUND, text, { cause: failure });
 }
 

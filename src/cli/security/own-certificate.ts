@@ -111,7 +111,7 @@ export class OwnCertificate {
     } catch (error) {
       if (!(error instanceof CertificateError)) throw error;
       if (error.message !== this.#fault) {
-        this.#logger.warn({}, `the new certificate is not used, and the old one stays: ${error.message}`);
+        this.#logger.warn({}, `the new certificate was rejected; keeping the old one: ${error.message}`);
       }
       this.#fault = error.message;
       return false;
@@ -138,7 +138,7 @@ export class OwnCertificate {
     if (!isComplete && !tls.rootCertificates.some((each) => leaf.checkIssued(new X509Certificate(each)))) {
       this.#logger.warn(
         { file: this.path, issuer: leaf.issuer.replaceAll('\n', ', ') },
-        'the file has no certificate of the issuer, so clients that do not know the issuer refuse to connect: use the ' +
+        "the file lacks the issuer's certificate, so clients that do not know the issuer refuse to connect: use the " +
           'file with the whole chain (with certbot, fullchain.pem)',
       );
     }
@@ -153,7 +153,7 @@ async function load(files: CertificateFiles): Promise<Loaded> {
   );
   if (certificates.length === 0) {
     throw new CertificateError(
-      `${files.certificate} has no certificate: are --tls-cert and --tls-key swapped, or is it only a request for one?`,
+      `${files.certificate} has no certificate: are --tls-cert and --tls-key swapped, or is it a signing request?`,
     );
   }
   if (pem === undefined) {
@@ -163,12 +163,14 @@ async function load(files: CertificateFiles): Promise<Loaded> {
   const leaf = certificates.find((each) => each.checkPrivateKey(key));
   if (leaf === undefined) {
     throw new CertificateError(
-      `the key in ${files.key} doesn't belong to the certificate in ${files.certificate}: use two files that were made together`,
+      `the key in ${files.key} doesn't belong to the certificate in ${files.certificate}: use a matching pair`,
     );
   }
   const usages = leaf.keyUsage as readonly string[] | undefined;
   if (usages !== undefined && !usages.some((each) => serverUsages.includes(each))) {
-    throw new CertificateError(`the certificate in ${files.certificate} is for clients: ask for one for a TLS server`);
+    throw new CertificateError(
+      `the certificate in ${files.certificate} is for clients: request a TLS server certificate`,
+    );
   }
   const others = certificates.filter((each) => each !== leaf);
   const identity = { certificate: [leaf, ...others].join(''), key: pem };
@@ -186,7 +188,7 @@ async function load(files: CertificateFiles): Promise<Loaded> {
 function keyIn(pem: string, path: string): KeyObject {
   if (pem.includes('ENCRYPTED')) {
     const remedy = `remove it with "openssl pkey -in ${path} -out NEW", and let only taskd read the new file`;
-    throw new CertificateError(`the key in ${path} has a pass phrase: ${remedy}`);
+    throw new CertificateError(`the key in ${path} has a passphrase: ${remedy}`);
   }
   try {
     return createPrivateKey(pem);

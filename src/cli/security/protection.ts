@@ -116,7 +116,7 @@ export class Protection {
     }
     const own = this.#own;
     if (own !== undefined && this.#ownRemainingMs() < Math.min(warningMs, warningShare * own.lifetimeMs)) {
-      this.#warn(this.#ownRemainingMs(), `renew ${own.path}: taskd reads the new file by itself`);
+      this.#warn(this.#ownRemainingMs(), `renew ${own.path}: taskd reloads the file automatically`);
     }
   }
 
@@ -124,7 +124,7 @@ export class Protection {
     const ends = new Date(this.#runtime.clock.wallMs() + remainingMs).toISOString();
     this.#runtime.logger.warn(
       { ends, remedy },
-      'the certificate of this server ends soon: after that, clients refuse to connect',
+      "this server's certificate expires soon: after that, clients refuse to connect",
     );
   }
 

@@ -64,9 +64,9 @@ export class Callbacks {
     const { onTrouble } = this.#settings.callbacks;
     const { logger } = this.#runtime;
     const fields = { group: this.#settings.group, ...topicPartition, error: error.message };
-    if (onTrouble === undefined) logger.warn(fields, 'a consumer has trouble');
+    if (onTrouble === undefined) logger.warn(fields, 'a consumer encountered a problem');
     else {
-      logger.debug(fields, 'a consumer has trouble');
+      logger.debug(fields, 'a consumer encountered a problem');
       const failed = (thrown: unknown): void =>
         logger.error({ ...fields, thrown: describeError(thrown) }, 'onTrouble failed; the consumer continues');
       try {

@@ -221,9 +221,9 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   const delays = retry ? retry.delaysMs : undefined;
   if (delays !== undefined) {
     if (!Array.isArray(delays) || delays.length > topicRetriesMax) {
-      throw invalid(`retry.delaysMs must be an array of at most ${topicRetriesMax} waits in milliseconds`);
+      throw invalid(`retry.delaysMs must be an array of at most ${topicRetriesMax} delays in milliseconds`);
     }
-    for (const delay of delays) check(delay, 'a wait in retry.delaysMs', 0, yearMs);
+    for (const delay of delays) check(delay, 'an entry of retry.delaysMs', 0, yearMs);
   }
   const count = (name: keyof ConsumerOptions, fallback: number, min: number, max: number): number =>
     check(options[name] ?? fallback, name, min, max);

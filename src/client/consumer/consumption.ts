@@ -216,7 +216,7 @@ export class Consumption {
   #stop(partition: OpenPartition, cause: Error, remedy: string): void {
     partition.reader?.close();
     const code = isTaskdError(cause) ? cause.code : ErrorCode.INTERNAL;
-    const message = `${partition.name} is not consumed any more: ${cause.message}; ${remedy}`;
+    const message = `${partition.name} is no longer being consumed: ${cause.message}; ${remedy}`;
     partition.problem = new TaskdError(code, message, { cause });
     this.#events.stopped(partition, partition.problem as TaskdError);
   }

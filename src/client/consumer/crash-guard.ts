@@ -89,7 +89,7 @@ export class CrashGuard {
       }
       if (isOver()) return;
       if (alone >= aloneMax) {
-        this.#runner.giveUp(work, `the process ended ${alone} times while this record was handled`);
+        this.#runner.giveUp(work, `the process ended ${alone} times while handling this record`);
       } else {
         const note = `alone ${alone + 1}`;
         await this.#committer.commitExactly([{ partition, offset: work.doneEnd, note }], examinationMs);

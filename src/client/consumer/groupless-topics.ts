@@ -109,7 +109,7 @@ export class GrouplessTopics {
     }
     this.#events.lost(gone);
     if (this.#settings.stopAtEnd) {
-      this.#events.failed(new TaskdError(ErrorCode.NOT_FOUND, `topic "${topic}" was deleted while it was read`));
+      this.#events.failed(new TaskdError(ErrorCode.NOT_FOUND, `topic "${topic}" was deleted while being read`));
       return;
     }
     const message = `topic "${topic}" was deleted: when it is created again, the consumer will read it from its beginning`;

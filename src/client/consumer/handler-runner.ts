@@ -234,7 +234,7 @@ export class HandlerRunner {
     handling.abort('timed-out');
     handling.timer = this.#timers.after(stopGraceMs, () => {
       const limit = `the handler ran for more than ${this.#handlerTimeoutMs} ms`;
-      const text = `${limit}, continued for ${stopGraceMs} ms after its signal was aborted, and is no longer waited for`;
+      const text = `${limit}, continued for ${stopGraceMs} ms after its signal was aborted, and was abandoned`;
       this.#events.trouble(text, handling.records[0]!);
       this.#threw(handling, new Error(text));
     });

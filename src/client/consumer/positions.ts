@@ -22,7 +22,7 @@ export function checkPosition(given: unknown, what: string): Position {
     if (others.length === 0 && name === 'timeMs') return { timeMs: instantMs(value, `${what}.timeMs`) };
     if (others.length === 0 && name === 'offset' && Number.isSafeInteger(value) && value >= 0) return { offset: value };
   }
-  throw new TaskdError(ErrorCode.INVALID, `${what} is 'earliest', 'latest', { timeMs } or { offset }`);
+  throw new TaskdError(ErrorCode.INVALID, `${what} must be 'earliest', 'latest', { timeMs } or { offset }`);
 }
 
 /**

@@ -56,7 +56,7 @@ export function registerPicker(name: string, factory: PickerFactory): void {
     );
   }
   if (factories.has(name)) {
-    throw new TaskdError(ErrorCode.ALREADY_EXISTS, `there is a picker "${name}" already; give yours another name`);
+    throw new TaskdError(ErrorCode.ALREADY_EXISTS, `there is already a picker "${name}"; choose a different name`);
   }
   if (factories.size >= registeredMax) {
     throw new TaskdError(ErrorCode.QUOTA, `${registeredMax} pickers are registered: register each name once, at start`);
@@ -75,6 +75,6 @@ export function pickerNamed(name: string, deps: PickerDeps): Picker {
   if (factory !== undefined) return factory(deps);
   throw new TaskdError(
     ErrorCode.INVALID,
-    `there is no picker "${name}"; there are ${pickerNames().join(', ')}. Add your own with registerPicker`,
+    `there is no picker "${name}"; available: ${pickerNames().join(', ')}. Add your own with registerPicker`,
   );
 }

@@ -53,7 +53,7 @@ export class SideScript {
       if (runIn === 'process' && target.pid === undefined) ended('could not be started');
     });
     target.on('exit', (code: number | null, signal?: NodeJS.Signals | null) => {
-      ended(signal ? `was ended by ${signal}` : `ended by itself, with exit code ${code}`);
+      ended(signal ? `was ended by ${signal}` : `exited with code ${code}`);
     });
     // This must come last, because a new message listener keeps this process alive.
     this.isBusy = false;

@@ -98,7 +98,7 @@ export class TlsAcceptor {
     const count = this.#open.add(host, socket);
     socket.once('close', () => this.#open.delete(host, socket));
     if (count > this.#hostConnectionsMax) {
-      const reason = `one host may have ${this.#hostConnectionsMax} connections (hostConnectionsMax)`;
+      const reason = `one host may have at most ${this.#hostConnectionsMax} connections (hostConnectionsMax)`;
       this.#warn('a connection was refused', host, reason);
       socket.resetAndDestroy();
       return;

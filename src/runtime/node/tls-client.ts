@@ -110,7 +110,7 @@ async function connectPinned(
     const socket = await handshake(address, await open(), { servername, rejectUnauthorized: false }, timeoutMs);
     certificate = authorityOf(socket, authority);
     leave(socket);
-    if (certificate === undefined) throw foreign(address, 'its certificate comes from another authority');
+    if (certificate === undefined) throw foreign(address, 'its certificate was issued by a different authority');
     authorities.set(authority, certificate);
   }
   // Skip the host name check, because the authority signs certificates only for its own cluster's servers.
@@ -203,6 +203,6 @@ function foreign(address: Address, why: string, remedy = `use ${printed}`): Task
 }
 
 function noTls(address: Address, why: string): TaskdError {
-  const text = `${formatAddress(address)} does not answer by TLS (${why}): if it listens only on loopback, use host:port`;
+  const text = `${formatAddress(address)} does not speak TLS (${why}): if it listens only on loopback, use host:port`;
   return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
 }

@@ -32,7 +32,7 @@ export interface AlarmSettings {
 export interface AlarmMessage {
   /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
-  /** `test`: a trial message without alarms. */
+  /** `test`: a test message without alarms. */
   readonly kind: AlarmKind | 'test';
   readonly isOver: boolean;
   /** When the first of the alarms began or, if `isOver` is set, ended. */

@@ -108,7 +108,7 @@ export class Alarms {
     const { settings } = this.#options.outlet;
     if (!settings.receivers.includes(receiver)) {
       const names = settings.receivers.join(', ');
-      throw new TaskdError(ErrorCode.NOT_FOUND, `there is no receiver "${receiver}"; there are: ${names}`);
+      throw new TaskdError(ErrorCode.NOT_FOUND, `there is no receiver "${receiver}"; available: ${names}`);
     }
     const atMs = this.#runtime.clock.wallMs();
     const message = { id: `test-${atMs}`, kind: 'test', isOver: false, atMs, count: 0, alarms: [] } as const;

@@ -142,7 +142,7 @@ t.test("the number of a group's members is limited", async (t) => {
     Array.from({ length: groupMembersMax }, (_, i) => codeOf(joinGroup, { ...join, credit: 1, memberId: `m${i}` })),
   );
   t.ok(codes.every((code) => code === 0));
-  t.match(await say(joinGroup, { ...join, memberId: 'one-more' }), /has 1000 members already: use fewer/);
+  t.match(await say(joinGroup, { ...join, memberId: 'one-more' }), /already has 1000 members: use fewer/);
   t.equal(peer.closed, undefined);
 });
 

@@ -201,7 +201,10 @@ t.test('an offset beyond the log end is refused, and one at the end is accepted'
   const { results } = (await answer) as taskd.CommitOffsetsResponse;
   const refused = results.filter(({ error }) => error?.code);
   t.match(refused, [{ topicId, partition: 1, error: { code: ErrorCode.OFFSET_OUT_OF_RANGE } }]);
-  t.match(refused[0]!.error?.message, /offset 1002 lies beyond partition 1 .* ends at 1001: commit the offset after/);
+  t.match(
+    refused[0]!.error?.message,
+    /offset 1002 is past the end of partition 1 .* ends at 1001: commit the offset after/,
+  );
   const stored = rig.coordinator.shard.groups.get('g')?.offsets;
   t.same(
     all.map((key) => stored?.get(key)?.offset),

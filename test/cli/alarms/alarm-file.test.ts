@@ -78,15 +78,18 @@ t.test('an error names the line and the remedy, but no secret', (t) => {
     ['receivers:\n  a: { type: slack }', /:2, receivers.a.url: (it is missing|must be text)/],
     ['receivers:\n  a: { type: slack, url: s3cret }', /:2, receivers.a.url: must be a URL that begins with https/],
     ['receivers:\n  a: { type: slack, url: { env: NONE } }', /the environment variable NONE is not set/],
-    ['receivers:\n  a: { type: slack, url: { file: /none } }', /\/none can not be read \(ENOENT\)/],
-    ['receivers:\n  a: { type: webhook, url: "http://h", secret: s3cret }', /must be whsec_ and 24 to 64 bytes/],
+    ['receivers:\n  a: { type: slack, url: { file: /none } }', /\/none cannot be read \(ENOENT\)/],
+    [
+      'receivers:\n  a: { type: webhook, url: "http://h", secret: s3cret }',
+      /must be whsec_ followed by 24 to 64 bytes/,
+    ],
     ['receivers:\n  a:\n    type: slack\n    url: @s3cret', /:4 is not valid YAML: put quotes around the value/],
     ['receivers:\n  a:\n    type: slack\n    url: *s3cret', /:4 is not valid YAML: put quotes around the value/],
     ['receivers:\n  a: { type: slack, url: abc,s3cret }', /:2 is not valid YAML: put quotes around the value/],
     [`${chat}rules:\n  - slow: 30`, /:4, rules.0.slow: 30 has no unit/],
     [`${chat}rules:\n  - dead: maybe`, /:4, rules.0.dead: must be true or false/],
-    [`${chat}rules:\n  - to: nobody`, /:4, rules.0.to: there is no receiver nobody; there are: chat/],
-    [`${chat}rules:\n  - { jobs: a, noWorker: 1m }`, /are about whole apps/],
+    [`${chat}rules:\n  - to: nobody`, /:4, rules.0.to: there is no receiver nobody; available: chat/],
+    [`${chat}rules:\n  - { jobs: a, noWorker: 1m }`, /apply to whole apps/],
     [`${chat}rules:\n  - { queueLenght: 5 }`, /there is no setting queueLenght/],
   ] as const) {
     t.throws(() => read(text), { message: expected }, text);
@@ -115,6 +118,6 @@ t.test('a wrong file is not taken over by a reload', (t) => {
   writeFileSync(path, 'receivers:\n  b: { type: slack, url: http://127.0.0.1:9/b }\n');
   outlet.reload();
   t.strictSame(outlet.settings.receivers, ['b']);
-  t.throws(() => new FileOutlet(join(folder, 'none'), {}, logger), { message: /^--alarms: .* is it there/ });
+  t.throws(() => new FileOutlet(join(folder, 'none'), {}, logger), { message: /^--alarms: .* check that it exists/ });
   t.end();
 });

@@ -85,7 +85,7 @@ t.test('DingTalk gets a signed text', async (t) => {
   server.answer = [200, '{"errcode":310000,"errmsg":"sign not match, token abcd"}'];
   await t.rejects(deliver(receiver, messageOf(1)), { message: 'dingtalk answered 310000: sign not match, token …' });
   server.answer = [200, '<html>'];
-  await t.rejects(deliver(receiver, messageOf(1)), { message: /not with the JSON of dingtalk: check the URL/ });
+  await t.rejects(deliver(receiver, messageOf(1)), { message: /not a dingtalk JSON response: check the URL/ });
 });
 
 t.test('WeCom gets a text that mentions nobody', async (t) => {

@@ -64,8 +64,8 @@ t.test('wrong requests are answered with the cause', async (t) => {
   const runs = '/apps/shop/runs';
   const wrong: [string, string, unknown, number, RegExp][] = [
     ['POST', runs, '{"processor": ', 400, /not JSON/],
-    ['POST', runs, '', 400, /the body is wrong/],
-    ['POST', runs, '[]', 400, /the body is wrong/],
+    ['POST', runs, '', 400, /the body is invalid/],
+    ['POST', runs, '[]', 400, /the body is invalid/],
     ['POST', runs, Buffer.from([0x22, 0xff, 0x22]), 400, /not UTF-8/],
     ['POST', runs, `{"processor":"p","arguments":${'['.repeat(50_000)}${']'.repeat(50_000)}}`, 400, /too deeply/],
     ['POST', runs, '{}', 400, /processor is missing/],

@@ -58,7 +58,7 @@ t.test('files that can not be used are refused with the cause and the remedy', a
     [good.chain.slice(0, -40), good.key, /cert.pem is incomplete/],
     [good.chain.replace('MII', 'MIJ'), good.key, /certificate 1 in .*cert.pem is damaged/],
     [good.chain, other.key, /key.pem doesn't belong to the certificate in .*cert.pem/],
-    [good.chain, encryptedKey(), /key.pem has a pass phrase: remove it with "openssl pkey/],
+    [good.chain, encryptedKey(), /key.pem has a passphrase: remove it with "openssl pkey/],
     [good.chain, good.key.replace('MIG', 'MIH'), /key.pem is damaged/],
     [forClients.chain, forClients.key, /cert.pem is for clients/],
   ];
@@ -79,7 +79,7 @@ t.test('a start only warns about a certificate that some clients refuse', async 
   t.match((await open(undefined, 91)).warnings(), [/expired on .*: renew it/]);
   t.match((await open(undefined, -2)).warnings(), [/valid only from .*: check this machine's clock/]);
   write(good.leaf, good.key);
-  t.match((await open()).warnings(), [/no certificate of the issuer.*fullchain.pem/]);
+  t.match((await open()).warnings(), [/lacks the issuer's certificate.*fullchain.pem/]);
 });
 
 t.test('new files are used if they are good, and otherwise announced once', async (t) => {
@@ -102,7 +102,7 @@ t.test('new files are used if they are good, and otherwise announced once', asyn
   secret('2', next.chain, good.key);
   t.notOk(await own.reload());
   t.notOk(await own.reload());
-  t.match(warnings(), [/the old one stays: the key in .* doesn't belong/]);
+  t.match(warnings(), [/keeping the old one: the key in .* doesn't belong/]);
   t.equal(own.identity.certificate, good.chain);
 
   secret('3', next.chain, next.key);
@@ -113,6 +113,6 @@ t.test('new files are used if they are good, and otherwise announced once', asyn
   const old = await authority.issue({ from: -9, to: -1 });
   secret('4', old.chain, old.key);
   t.notOk(await own.reload());
-  t.match(warnings().slice(1), [/the old one stays: .* expired on/]);
+  t.match(warnings().slice(1), [/keeping the old one: .* expired on/]);
   t.equal(own.identity.certificate, next.chain);
 });

@@ -131,7 +131,7 @@ t.test('nothing is served without TLS and a valid token, and the log says why', 
     .map(({ fields }) => fields.reason);
   t.match(reasons, [/encrypted/, /requires a token/, /damaged/, /expired/]);
   const token = await issue(['view']);
-  await t.rejects(connect(token, `sha256:${'0'.repeat(64)}`), refused(/another authority/));
+  await t.rejects(connect(token, `sha256:${'0'.repeat(64)}`), refused(/a different authority/));
   const open = { ...tester, credentials: { token, authority: undefined } };
   await t.rejects(dial(runtime, address, open), refused(/with its ca=sha256/));
 });

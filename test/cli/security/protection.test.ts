@@ -33,7 +33,7 @@ t.test('if the certificate expires soon, a warning is logged every day', async (
     t.equal(log.lines.length, lines);
   }
   t.ok(Math.abs(daysLeft() - 12.5) < 0.01, `${daysLeft()}`);
-  t.match(log.lines[0], { level: 'warn', fields: { remedy: /renews/ }, message: /ends soon/ });
+  t.match(log.lines[0], { level: 'warn', fields: { remedy: /renews/ }, message: /expires soon/ });
   protection.stop();
 });
 
@@ -71,6 +71,6 @@ t.test("the operator's certificate is read again, and announced when it should h
 
   clock.ms += 6.5 * dayMs;
   await clock.advance(0);
-  t.match(log.lines, [{ level: 'warn', fields: { remedy: /^renew \/etc\/cert.pem/ }, message: /ends soon/ }]);
+  t.match(log.lines, [{ level: 'warn', fields: { remedy: /^renew \/etc\/cert.pem/ }, message: /expires soon/ }]);
   protection.stop();
 });

@@ -105,7 +105,7 @@ t.test('outOfRange decides whether the consumer continues at another offset or e
   void latest.run((record) => got(record.text()));
   t.equal(await second, 'b');
   const error = consume({ from: { offset: 99 }, outOfRange: 'error' }).run(() => {});
-  await t.rejects(error, { code: ErrorCode.OFFSET_OUT_OF_RANGE, message: /not consumed any more.*outOfRange/ });
+  await t.rejects(error, { code: ErrorCode.OFFSET_OUT_OF_RANGE, message: /no longer being consumed.*outOfRange/ });
 });
 
 t.test('an error in a handler ends a consumer without a group', async (t) => {
@@ -293,5 +293,5 @@ t.test('stopAtEnd: deleting the topic is an error', async (t) => {
     await new Topics(network.topics).remove('orders');
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
   });
-  await t.rejects(running, { code: ErrorCode.NOT_FOUND, message: 'topic "orders" was deleted while it was read' });
+  await t.rejects(running, { code: ErrorCode.NOT_FOUND, message: 'topic "orders" was deleted while being read' });
 });

@@ -33,7 +33,7 @@ t.test('a record whose handler has crashed the process three times becomes a dea
   await rig.until(() => seen.length === 2);
   t.same(seen, ['a', 'b']);
   const [letter] = await rig.dead.list(group);
-  t.match(letter, { lastError: 'the process ended 3 times while this record was handled' });
+  t.match(letter, { lastError: 'the process ended 3 times while handling this record' });
   await consumer.close();
   t.same(
     (await notes(rig)).filter((note) => note !== ''),

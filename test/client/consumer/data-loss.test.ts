@@ -20,7 +20,10 @@ t.test('onDataLoss: the partition stops with instructions, or the loss is skippe
     await consumer.run((record) => void seen.push(record.text()));
     return seen;
   };
-  await t.rejects(consume({}), { code: ErrorCode.DATA_LOSS, message: /words\/0 is not consumed.*taskctl log inspect/ });
+  await t.rejects(consume({}), {
+    code: ErrorCode.DATA_LOSS,
+    message: /words\/0 is no longer being consumed.*taskctl log inspect/,
+  });
   const losses: LostData[] = [];
   const skip = (lost: LostData) => {
     losses.push(lost);
@@ -53,10 +56,14 @@ t.test('taskctl reads past repaired gaps, and past other losses with a flag', as
   };
   const lost = await damagedBroker(t, ['one', 'two', 'three'], spoil('two'));
   const stopped = await consume(lost);
-  t.match(stopped, { code: 1, out: 'one\n', err: /words\/0 is not consumed.*are gone.*; --skip-lost skips them/ });
+  t.match(stopped, {
+    code: 1,
+    out: 'one\n',
+    err: /words\/0 is no longer being consumed.*are gone.*; --skip-lost skips them/,
+  });
   t.notMatch(stopped.err, /onDataLoss/);
   const inGroup = await consume(lost, '--group', 'g');
-  t.match(inGroup, { code: 1, out: 'one\n', err: /words\/0 is not consumed.*--skip-lost/ });
+  t.match(inGroup, { code: 1, out: 'one\n', err: /words\/0 is no longer being consumed.*--skip-lost/ });
   t.match(await consume(lost, '--skip-lost'), { code: 0, out: 'one\nthree\n', err: /are gone/ });
 
   const mended = await damagedBroker(t, ['one', 'two', 'three'], async (path) => {
@@ -65,5 +72,5 @@ t.test('taskctl reads past repaired gaps, and past other losses with a flag', as
     t.match(await taskctl(['log', 'repair', folder!, '--partition', `${topicId}/0`, '--keep']), { code: 0 });
   });
   const gone = await consume(mended);
-  t.match(gone, { code: 0, out: 'one\nthree\n', err: /were given up with "taskctl log repair"/ });
+  t.match(gone, { code: 0, out: 'one\nthree\n', err: /were accepted as lost with "taskctl log repair"/ });
 });

@@ -228,7 +228,7 @@ t.test('autoCommit: false: only commit() commits', async (t) => {
   await t.rejects(second.commit([{ topic: 'orders', partition: 9, offset: 1 }]), { code: ErrorCode.INVALID });
   await t.rejects(second.commit([{ topic: 'orders', partition: 0, offset: 99 }]), {
     code: ErrorCode.OFFSET_OUT_OF_RANGE,
-    message: /offset 99 lies beyond/,
+    message: /offset 99 is past the end/,
   });
   t.same(await rig.committed(group), { 'orders/0': 1 });
   await rig.send('c');

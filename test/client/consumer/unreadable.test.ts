@@ -61,7 +61,7 @@ t.test('a batch in an unreadable format stops the partition with MALFORMED, or i
   };
   await t.rejects(consume({}), {
     code: ErrorCode.MALFORMED,
-    message: /words\/0 is not consumed.* can't be read.*were written in an unreadable format.*'skip'/,
+    message: /words\/0 is no longer being consumed.* can't be read.*were written in an unreadable format.*'skip'/,
   });
   const losses: LostData[] = [];
   const skip = (lost: LostData) => {

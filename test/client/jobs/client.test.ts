@@ -80,7 +80,7 @@ t.test('invalid options are refused before anything is sent', async (t) => {
     message: /160 characters/,
   });
   await t.rejects(client.runs.get('seven'), { message: /"seven" is not a run id/ });
-  await t.rejects(client.runs.list('shop', { states: ['ODD' as never] }), { message: /"ODD" is not a state/ });
+  await t.rejects(client.runs.list('shop', { states: ['ODD' as never] }), { message: /"ODD" is not a run state/ });
   t.same(network.sent, []);
   t.throws(() => new TaskdClient({ servers: [] }, network) && new TaskdClient({ servers: ['nonsense'] }), {
     code: ErrorCode.INVALID,

@@ -31,8 +31,11 @@ t.test('a program can register its own picker', (t) => {
   registerPicker('always-first', () => first);
   t.equal(pickerNamed('always-first', deps()), first);
   t.ok(pickerNames().includes('always-first'));
-  t.throws(() => registerPicker('always-first', () => first), { message: /another name/, codeName: 'ALREADY_EXISTS' });
-  t.throws(() => registerPicker('p2c', () => first), { message: /another name/, codeName: 'ALREADY_EXISTS' });
+  t.throws(() => registerPicker('always-first', () => first), {
+    message: /a different name/,
+    codeName: 'ALREADY_EXISTS',
+  });
+  t.throws(() => registerPicker('p2c', () => first), { message: /a different name/, codeName: 'ALREADY_EXISTS' });
   for (const name of ['', 'First', 'a b', '1st', 'x'.repeat(65)]) {
     t.throws(() => registerPicker(name, () => first), { message: /picker/, codeName: 'INVALID' });
   }

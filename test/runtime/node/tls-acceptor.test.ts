@@ -49,7 +49,7 @@ t.test('the number of connections of one host is limited, and other hosts are st
   const { dial, accepted, reasons } = await open(t, 2);
   const [first] = [await dial('127.0.0.2'), await dial('127.0.0.2')];
   await closed(await dial('127.0.0.2'));
-  t.same(reasons(), ['one host may have 2 connections (hostConnectionsMax)']);
+  t.same(reasons(), ['one host may have at most 2 connections (hostConnectionsMax)']);
   const other = await dial('127.0.0.3');
   other.write('plain');
   while (accepted.length === 0) await new Promise(setImmediate);

@@ -194,7 +194,7 @@ t.test('an old expression that is invalid today can be put again unchanged', (t)
   t.match(h.core.job(7, 'j'), { dialect: now });
   t.match(verdict({ name: 'odd ', dialect: old }), { accepted: true });
   t.match(verdict({ name: 'odd ', dialect: now }), { accepted: true }, 'the job exists already');
-  t.match(verdict({ name: 'other ', dialect: now }), { accepted: false, message: /white space/ });
+  t.match(verdict({ name: 'other ', dialect: now }), { accepted: false, message: /whitespace/ });
   t.end();
 });
 

@@ -295,7 +295,7 @@ export function noGroup(name: string): TaskdError {
 }
 
 export function hasMembers(name: string, count: number): TaskdError {
-  const message = `group "${name}" has ${count} members, but must have none for this: stop them, and wait for their session timeout`;
+  const message = `group "${name}" has ${count} members, but must be empty for this operation: stop them, and wait for their session timeout`;
   return new TaskdError(ErrorCode.CONFLICT, message);
 }
 

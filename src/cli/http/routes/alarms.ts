@@ -27,7 +27,7 @@ export const alarmRoutes: readonly Route[] = [
     method: 'GET',
     path: '/alarms',
     id: 'listAlarms',
-    summary: 'List the alarms that last, newest first, and the state of their receivers.',
+    summary: 'List the active alarms, newest first, and the state of their receivers.',
     status: 200,
     answer: z.strictObject({
       alarms: z.array(alarm),
@@ -43,7 +43,7 @@ export const alarmRoutes: readonly Route[] = [
     method: 'POST',
     path: '/alarms/receivers/{receiver}/test',
     id: 'testReceiver',
-    summary: 'Send a trial message to a receiver of alarms.',
+    summary: 'Send a test message to an alarm receiver.',
     status: 204,
     handle: async ({ client, path }) => client.alarms.test(path['receiver']!),
   }),

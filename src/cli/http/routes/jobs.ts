@@ -108,9 +108,7 @@ export const jobRoutes: readonly Route[] = [
     path: `${jobPath}/run`,
     id: 'runJob',
     summary: 'Run a job now, in addition to its schedule.',
-    body: z
-      .strictObject({ arguments: z.unknown().optional().describe("Instead of the job's own arguments") })
-      .optional(),
+    body: z.strictObject({ arguments: z.unknown().optional().describe("Overrides the job's arguments") }).optional(),
     status: 201,
     answer: newRun,
     handle: ({ client, path, body }) =>

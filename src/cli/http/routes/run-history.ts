@@ -26,7 +26,7 @@ export const runHistoryRoutes: readonly Route[] = [
       since: instant.optional().describe('Only runs that ended at this time or later'),
       until: instant.optional().describe('Only runs that ended before this time'),
       text: z.string().optional().describe('Part of the id, job, processor, error, arguments or result'),
-      before: z.string().optional().describe('Value of "next" of the previous page'),
+      before: z.string().optional().describe('Value of "next" from the previous page'),
       limit: z.coerce.number().int().min(1).max(historyPageMax).default(50),
     }),
     status: 200,

@@ -20,7 +20,7 @@ export const runLogRoutes: readonly Route[] = [
     id: 'getRunLogs',
     summary: 'Show what a run has logged, page by page, oldest lines first.',
     query: z.strictObject({
-      after: z.string().optional().describe('Value of "next" of the previous page'),
+      after: z.string().optional().describe('Value of "next" from the previous page'),
       waitMs: waitMs('Maximum time to wait if there are no lines yet'),
     }),
     status: 200,

@@ -135,7 +135,7 @@ export const workerRoutes: readonly Route[] = [
           worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
         } else {
           const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
-          throw new HttpProblem(400, 'INVALID', `the body is wrong: ${remedy}`);
+          throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
         }
       }),
   }),
