@@ -3,6 +3,7 @@
  *   --concurrency N   outstanding runs, for taskd and the peer; default 512
  *   --seconds S       length of the saturated phase; default 5
  *   --tls             also measures a server that demands TLS and tokens, with a client that submits through the scheduler
+ *   --history off     the server doesn't copy ended runs to the history
  *   --compute MS      each run computes for this long in a separate process (BullMQ: sandboxed processors)
  *   --peer bullmq     also measures BullMQ on Redis with appendonly, with appendfsync always and everysec
  */
@@ -42,11 +43,17 @@ async function inFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   }
 }
 
-function ours(concurrency: number, seconds: number, computeMs: number, isProtected = false): Promise<Figures> {
+function ours(
+  concurrency: number,
+  seconds: number,
+  computeMs: number,
+  history: string,
+  isProtected = false,
+): Promise<Figures> {
   return inFolder(async (folder) => {
     const security = isProtected ? 'on' : 'off';
     const flags = ['--data', folder, '--port', '0', '--admin-port', '0', '--security', security];
-    const taskd = await startTaskd(['standalone', ...flags]);
+    const taskd = await startTaskd(['standalone', ...flags, '--history', history]);
     try {
       const server = isProtected ? readFileSync(join(folder, 'security', 'admin'), 'utf8').trim() : taskd.listen;
       const script = join(root, 'build', 'scripts', 'bench', 'jobs-load.js');
@@ -99,10 +106,11 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   const concurrency = Number(args['concurrency'] ?? 512);
   const seconds = Number(args['seconds'] ?? 5);
   const computeMs = Number(args['compute'] ?? 0);
-  const mine = await ours(concurrency, seconds, computeMs);
+  const history = String(args['history'] ?? 'on');
+  const mine = await ours(concurrency, seconds, computeMs, history);
   const metrics: Record<string, number> = { ...mine };
   if (args['tls'] !== undefined) {
-    const safe = await ours(concurrency, seconds, computeMs, true);
+    const safe = await ours(concurrency, seconds, computeMs, history, true);
     metrics['tls.runsPerSec'] = safe.runsPerSec;
     metrics['ratios.tls'] = safe.runsPerSec / mine.runsPerSec;
   }
@@ -127,6 +135,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       concurrency,
       seconds,
       computeMs,
+      history,
       durability: 'fdatasync before every ack',
       peer: String(args['peer'] ?? 'none'),
     },

@@ -67,6 +67,7 @@ export interface DaemonConfig {
   /** Rate at which a broker re-reads old segments to detect corruption on disk; 0: never. */
   readonly scrubBytesPerSecond: number;
   readonly history: HistoryOptions;
+  readonly writesHistory: boolean;
   /** Where `/metrics` and the probes are served; undefined: nowhere. */
   readonly adminListen: Address | undefined;
   readonly logLevel: LogLevel;
@@ -184,6 +185,7 @@ const schema = z.object({
   fetchQuota: by(parseQuota),
   minFree: by(parseShareOrBytes),
   scrubRate: by(parseRate),
+  history: by(parseSwitch),
   historyTime: by(parsePeriod),
   historySize: by(parseBytes),
   adminListen: listenAddress.refine(({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
@@ -372,6 +374,7 @@ export function readConfig(
     space: { reserveBytesMax, ...(typeof values.minFree === 'number' ? { minFreeBytes: values.minFree } : {}) },
     ...(typeof values.minFree === 'object' ? { minFreeShare: values.minFree.share } : {}),
     scrubBytesPerSecond: values.scrubRate ?? scrubBytesPerSecond,
+    writesHistory: values.history ?? true,
     history: {
       retentionMs: values.historyTime ?? historyDefaults.retentionMs,
       retentionBytes: values.historySize ?? historyDefaults.retentionBytes,

@@ -73,6 +73,8 @@ export interface RolesOptions {
   readonly scrubBytesPerSecond?: number;
   /** How long a broker keeps ended runs. Default: see `historyDefaults`. */
   readonly history?: HistoryOptions;
+  /** Whether a scheduler copies ended runs to the history. Default true. */
+  readonly writesHistory?: boolean;
 }
 
 export type RoleState = 'starting' | 'ready' | 'draining';
@@ -209,12 +211,17 @@ class RolesProcess implements RunningRoles {
           : localLogs(runtime, this.#connections, broker, this.#listen);
       this.#logs = logs;
       const replayRules = (): Promise<number> => commonReplayRules(runtime.clock, discovery, this.nodeId);
-      const { alarms } = this.#options;
+      const { alarms, writesHistory } = this.#options;
       const deps: SchedulerDeps = {
         ...logs,
         assignment: (scheduler) => this.#probed(() => logs.assignment(scheduler)),
       };
-      starting = Scheduler.start(runtime, server, identity, address, deps, { shards, replayRules, alarms });
+      starting = Scheduler.start(runtime, server, identity, address, deps, {
+        shards,
+        replayRules,
+        alarms,
+        writesHistory,
+      });
       // `starting` is awaited below. Until then, its rejection must not be reported as unhandled.
       starting.catch(() => {});
     }

@@ -38,6 +38,7 @@ export type SettingName =
   | 'zeroCopy'
   | 'minFree'
   | 'scrubRate'
+  | 'history'
   | 'historyTime'
   | 'historySize'
   | 'adminListen'
@@ -184,6 +185,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--scrub-rate <size>',
     env: 'TASKD_SCRUB_RATE',
     help: 'bytes per second at which old segments are re-read to detect corruption on disk; 0B: never (default: 4MiB)',
+    commands: both,
+  },
+  history: {
+    flag: '--history <on|off>',
+    env: 'TASKD_HISTORY',
+    help: 'whether a scheduler copies ended runs to the history (default: on)',
     commands: both,
   },
   historyTime: {

@@ -103,6 +103,8 @@ export interface SchedulerOptions {
   readonly replayRules: () => Promise<number>;
   /** If undefined, alarms are disabled. */
   readonly alarms?: AlarmOptions | undefined;
+  /** Default true. */
+  readonly writesHistory?: boolean | undefined;
 }
 
 /** A request for a shard. The optional fields let `#driver` detect stale ids; callers may omit them or pass 0. */
@@ -298,7 +300,7 @@ export class Scheduler {
     apps.start();
     for (const driver of drivers) driver.start();
     alarms?.start();
-    history.start();
+    if (this.#options.writesHistory !== false) history.start();
     assignment.start(() => {
       for (const driver of drivers) driver.assignmentChanged();
     });

@@ -28,6 +28,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     fetchQuota: { perClient: undefined, clients: new Map() },
     space: { reserveBytesMax: 64 * 1024 * 1024 },
     scrubBytesPerSecond: 4 * 1024 * 1024,
+    writesHistory: true,
     history: { retentionMs: 30 * 24 * 3_600_000, retentionBytes: 1024 ** 3 },
     zeroCopy: 'auto',
     adminListen: { host: '127.0.0.1', port: 7401 },
@@ -54,6 +55,7 @@ t.test('a quota is a rate for every client, and rates for single clients', async
 
 t.test('the history has limits for the age of runs and for the size of an app', async (t) => {
   const { history } = readConfig('standalone', { historyTime: '90d', historySize: '512MiB' }, {}, '/');
+  t.equal(readConfig('standalone', { history: 'off' }, {}, '/').writesHistory, false);
   t.same(history, { retentionMs: 90 * 24 * 3_600_000, retentionBytes: 512 * 1024 * 1024 });
 });
 
