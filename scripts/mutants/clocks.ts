@@ -30,5 +30,9 @@ export const clockMutants: MutantList = {
       name: "from: 'latest' skips old records whose timestamps are in the future",
       edits: [['log/segment-reader.js', 'slice(lastOlder + 1)', 'slice(0)']],
     },
+    {
+      name: 'a run waits for a time that only a wrong clock has shown',
+      edits: [['scheduler/core/run-waits.js', 'Math.max(sinceMs, logMs)', 'logMs']],
+    },
   ],
 };

@@ -102,7 +102,7 @@ export const delayMutants: MutantList = {
             if (level !== undefined) {
                 fire.isBusy = true;
                 const instead = { topicId: level, partition: through, offsets: [], insteadOf: fire.offset };
-                this.#append([fireRecord(instead)], () => this.#again(fire));
+                this.#append([fireRecord(instead)], () => this.#retryLater(fire));
             }
             this.#pump.wakeIn(retryMs);`,
         ],

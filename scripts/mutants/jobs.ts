@@ -23,10 +23,6 @@ export const jobsMutants: MutantList = {
   seeds: 60,
   mutants: [
     {
-      name: 'a run waits for a time that only a wrong clock has shown',
-      edits: [['scheduler/core/run-waits.js', 'Math.max(sinceMs, logMs)', 'logMs']],
-    },
-    {
       name: 'answer before sync',
       edits: [
         [
@@ -47,7 +43,7 @@ export const jobsMutants: MutantList = {
         this.#runtime.clock.defer(() => {
             if (this.#syncedEnd >= end) return;
             this.#syncedEnd = end;
-            this.#tail.synced(end);
+            this.#tailCache.synced(end);
             this.onSynced(end);
         });
         return baseOffset;`,

@@ -32,6 +32,8 @@ interface Seen {
   readonly latest: string[];
   recordsLeft: number;
   groupsLeft: number;
+  /** A run that was delayed while the clock was wrong has started after a later restart of the server. */
+  hasLateRunStarted: boolean;
 }
 
 const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
@@ -40,7 +42,7 @@ async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
   const world = new SimWorld(1);
   const seen: Seen = {
     ...{ fires: [], firesAfter: [], retries: [], delayedRuns: [], delayedRecords: [], recordRetries: [], latest: [] },
-    ...{ recordsLeft: 0, groupsLeft: 0 },
+    ...{ recordsLeft: 0, groupsLeft: 0, hasLateRunStarted: false },
   };
   let isOver = false;
   const seconds = (sinceMs: number): Seconds => Math.round((world.nowMs - sinceMs) / 1_000);
@@ -58,6 +60,9 @@ async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
     const processors = {
       tick: (_: unknown, { dueMs }: { dueMs: number }) => void seen.fires.push(dueMs),
       delayed: ({ atMs }: { atMs: number }) => void seen.delayedRuns.push(seconds(atMs)),
+      late: () => {
+        seen.hasLateRunStarted = true;
+      },
       failing: async ({ atMs }: { atMs: number }, { attempt }: { attempt: number }) => {
         if (attempt === 1) throw new Error('the first attempt fails');
         seen.retries.push(seconds(atMs));
@@ -108,6 +113,7 @@ async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
     // The answer contains the server's time.
     await client.topics.describe('new');
     await submit();
+    await client.runs.submit('a', { processor: 'late', delayMs: 160_000 });
     await latest('wrong');
     await elapse(clock, 25_000);
     world.process(who).stepWall(-stepMs);
@@ -120,6 +126,9 @@ async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
     const { states } = await client.topics.describe('old');
     seen.recordsLeft = states[0]!.logEnd - states[0]!.logStart;
     seen.groupsLeft = (await client.groups.list()).length;
+    world.process('server').kill();
+    world.process('server').restart();
+    for (let i = 0; i < 170 && !seen.hasLateRunStarted; i++) await elapse(clock, 1_000);
   }
 
   await world.run({ untilMs: 400_000, until: () => isOver });
@@ -149,6 +158,7 @@ export async function runClockStep({ who, stepMs }: ClockStep): Promise<string> 
   assert.deepEqual(latest, ['wrong: wrong', 'right: right'], `from: 'latest' has read ${latest.length} records`);
   assert.equal(seen.recordsLeft, 34, 'records were deleted');
   assert.equal(seen.groupsLeft, 2, 'a group was deleted');
+  assert.ok(seen.hasLateRunStarted, 'after a restart, a delayed run waited for more than its whole delay');
   // Delayed records follow the clock of the broker. Those that wait while it jumps ahead are delivered early.
   const expected = who === 'client' ? [0, 0, 0] : stepMs > 0 ? [-1, -1, 0] : [-1, 0, 0];
   for (const found of [delayedRecords, recordRetries]) {
