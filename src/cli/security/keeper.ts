@@ -86,8 +86,9 @@ export class ClusterKeeper {
   /** Replaces this server's certificate if it expires soon, and returns the new one. */
   async renewed(): Promise<TlsIdentity | undefined> {
     if (!isRenewalDue(this.identity.certificate, this.#now())) return undefined;
-    this.identity = await newIdentity(this.#authority, this.#now());
-    await this.#folder.write('server.pem', textOfIdentity(this.identity));
+    const identity = await newIdentity(this.#authority, this.#now());
+    await this.#folder.write('server.pem', textOfIdentity(identity));
+    this.identity = identity;
     return this.identity;
   }
 
@@ -117,7 +118,9 @@ export class ClusterKeeper {
         (error: unknown) => call.fail(error),
       );
     };
-    server.onCall(joinCluster, (request, call) => answer(call, this.#join(request.nodeId, request.publicKey.slice())));
+    server.onCall(joinCluster, (request, call) =>
+      answer(call, this.#join(request.nodeId, Buffer.from(request.publicKey))),
+    );
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
       answer(
         call,

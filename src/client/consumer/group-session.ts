@@ -191,7 +191,11 @@ export class GroupSession<W> {
     if (json === this.#watched) return;
     this.#watched = json;
     const server = await this.#leaders.coordinatorAddress(this.#options.group).catch(() => undefined);
-    if (server === undefined || this.#isClosed || json !== this.#watched) return;
+    if (this.#isClosed || json !== this.#watched) return;
+    if (server === undefined) {
+      this.#watched = ''; // Retry with the next heartbeat.
+      return;
+    }
     this.#unwatch?.();
     this.#unwatch = watchLoop(this.#runtime, {
       memory: this.#signals.memory,
@@ -240,6 +244,7 @@ export class GroupSession<W> {
       leavesOnClose: this.#options.leavesOnClose ?? false,
     };
     this.#caller = caller;
+    this.#watched = ''; // The coordinator may have a new address.
     this.#core.opened(this.#runtime.clock.monotonicMs());
     this.#stream = caller.open(joinGroup, request, pushCredit, {
       push: (push) => this.#pushed(round, push),

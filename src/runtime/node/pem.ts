@@ -81,7 +81,7 @@ function pem(label: string, body: string): string {
   // Legacy encrypted keys contain headers. Return an empty placeholder, since encrypted keys are rejected later.
   if (body.includes('ENCRYPTED')) return `-----BEGIN ENCRYPTED PRIVATE KEY-----\n-----END ENCRYPTED PRIVATE KEY-----\n`;
   const lines = body
-    .replaceAll('\\n', '')
+    .replace(/\\[rn]/g, '')
     .replace(/[^A-Za-z0-9+/=]/g, '')
     .match(/.{1,64}/g);
   return [`-----BEGIN ${label}-----`, ...(lines ?? []), `-----END ${label}-----`, ''].join('\n');
