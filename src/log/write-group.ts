@@ -1,7 +1,10 @@
 import type { Segment } from './segment.js';
 import type { Slab } from './tail-cache.js';
 
-/** Bytes of a group, to be written at `position` of the segment. `end` is the offset after their last record. */
+/**
+ * The part of a group that is written in one call. `position` is its byte position in the segment. `end` is the log
+ * offset after its last record.
+ */
 export interface GroupPart {
   readonly chunks: readonly Uint8Array[];
   readonly position: number;

@@ -70,7 +70,7 @@ export class Catalog {
     return [...names].sort();
   }
 
-  /** The services of one namespace, or of all namespaces if it is ''. Sorted by namespace, group and name. */
+  /** Returns the services in `namespace`. Pass '' for all namespaces. Sorted by namespace, group and name. */
   services(namespace: string): ServiceName[] {
     const found = new Map<string, ServiceName>();
     for (const each of this.#core.services(namespace === '' ? undefined : namespace)) found.set(keyOf(each), each);

@@ -16,7 +16,7 @@ export class ChangeJournal {
     this.#names.push(name);
   }
 
-  /** Returns the name at this position. Names before the position of the last `trim` no longer exist. */
+  /** Returns the name at this position. The position must not have been dropped by `trim`. */
   at(position: number): string {
     return this.#names[position - this.#begin]!;
   }

@@ -1,6 +1,6 @@
 /**
- * The file that contains a name server's incarnation. It consists of two slots of 4,096 bytes. Each slot contains
- * readable text, followed by zeros.
+ * The file that contains a name server's incarnation, a number that increases with each start. It consists of two slots
+ * of 4,096 bytes. Each slot contains readable text, followed by zeros.
  *
  *     taskd name server
  *     incarnation 1764136000123
@@ -83,8 +83,8 @@ export class IncarnationFile {
     } finally {
       await handle.close();
     }
-    // Sync the folder until the first store has succeeded, because an earlier attempt may have created the file and
-    // then failed.
+    // Until a store has succeeded, always sync the folder too. A failed attempt may have created the file without
+    // syncing its directory entry.
     if (this.#newest === 0) await this.#files.syncFolder(this.#folder);
     this.#slot = slot;
     this.#newest = incarnation;

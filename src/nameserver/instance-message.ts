@@ -10,7 +10,7 @@ const healthNumbers: Readonly<Record<ServedHealth, taskd.Health>> = {
   disabled: taskd.Health.HEALTH_DISABLED,
 };
 
-/** Encodes an instance for clients, with its served weight and health. */
+/** Encodes an instance for clients, with any operator override applied to its weight and health. */
 export function servedMessage({ claim, health, weight }: ServedInstance): taskd.Instance.$Properties {
   return { ...instanceMessage(claim, 'up'), ...weightFields(weight), health: healthNumbers[health] };
 }

@@ -5,7 +5,7 @@
  *
  *   1. The core's effects are performed in order. `core/registry-effect.ts` explains each effect.
  *   2. If the input was a call, it is answered.
- *   3. Watchers get their events at the end of the turn, or 20 ms after the previous events if that is later.
+ *   3. Events are sent to watchers at the end of the event-loop turn, at most once every 20 ms.
  *
  * Registrations are only in memory. The incarnation and the overrides are on disk (`node-folder.ts`).
  *
@@ -417,9 +417,8 @@ export class NameServer {
 
   /**
    * Stores an incarnation and then lets the core use it. If a write fails, tries again. If the disk is full, the core
-   * uses the incarnation before it is stored. This is safe because the next incarnation will also be above the wall
-   * clock and above the highest one that the peers know. Resolves when the core uses the incarnation, or when this
-   * server is stopped.
+   * uses the incarnation before it is stored. The next start still picks a higher one, because it also consults the
+   * wall clock and the peers. Resolves when the core uses the incarnation, or when this server is stopped.
    */
   #store(incarnation: number): Promise<void> {
     return new Promise((resolve) => {

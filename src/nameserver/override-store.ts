@@ -6,7 +6,7 @@
  * fails, its changes don't take effect.
  *
  * A peer's change is applied and sent to watchers immediately. It is written to disk later, because the peer already
- * has it on disk. Digests of name servers contain checksums of the overrides. If two name servers have different
+ * has it on disk. Name servers periodically exchange checksums of their overrides. If two name servers have different
  * checksums, each asks the other for all of its overrides.
  */
 import type { Logger } from '../base/logger.js';

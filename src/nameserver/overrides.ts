@@ -18,7 +18,7 @@ export type OverrideMode = 'enabled' | 'draining' | 'disabled';
 
 /**
  * When a value was set, and at which name server. If the value was never set, the fields are 0 and ''. `atMs` may be
- * ahead of the real time, because each new stamp of a value must be above the previous one.
+ * ahead of the real time, because every update must increase it.
  */
 export interface Stamp {
   readonly atMs: number;
@@ -86,7 +86,7 @@ export class Overrides {
     const before = this.#entries.get(instanceKey(target));
     const { namespace, group, service, instanceId } = target;
     const { mode, modeSet, weight, weightSet } = before ?? neverSet;
-    // The new time must be above the old one, even if the old one is from a node whose clock is ahead.
+    // Keep timestamps increasing, even if the previous one came from a node with a fast clock.
     const later = ({ atMs }: Stamp): Stamp => ({ atMs: Math.max(wallMs, atMs + 1), nodeId });
     const entry: Override = {
       namespace,

@@ -37,10 +37,10 @@ export class PeerGate {
   }
 
   /**
-   * Compares the frame's connection with the sender's newest connection. `old`: the sender already uses a newer
-   * connection, so the frame must be dropped. It may be outdated, and beats and digests have no sequence numbers that
-   * would show this (rule `oldLink`). `new`: this is the first frame on a newer connection. Newer connections must have
-   * higher numbers.
+   * Compares the frame's connection with the sender's newest one. Connection numbers must increase over time.
+   * - `old`: the sender has since reconnected. Drop the frame, since it may be stale (rule `oldLink`). Beats and
+   *   digests carry no sequence numbers, so there is no other way to tell.
+   * - `new`: this is the first frame after a reconnect.
    */
   orderOf(sender: string, connection: number): 'old' | 'same' | 'new' {
     const known = this.#senders.get(sender);

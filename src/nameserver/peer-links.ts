@@ -35,8 +35,8 @@ import { registryPeer } from '../wire/methods.js';
 const firstWaitMs = 50;
 const waitMsMax = 1_000;
 /**
- * Maximum backoff when the peer accepts each connection but closes it within `lastedMs`, as it does if its
- * `--name-servers` is empty. A frame from the peer cancels the backoff.
+ * Maximum backoff when the peer keeps closing new connections within `lastedMs`. A peer with an empty `--name-servers`
+ * does this. A frame from the peer cancels the backoff.
  */
 const refusedWaitMsMax = 60_000;
 const lastedMs = 3_000;
@@ -164,7 +164,7 @@ export class PeerLinks {
 
   /**
    * Call this when a peer reports that it has heard nothing from this node for `forMs`. A link that was up during that
-   * time must be broken, so it is replaced. The other end may be an earlier process of the peer.
+   * time must be broken, so it is replaced. For example, the link may date from before the peer restarted.
    */
   unheard(nodeId: string, forMs: number, nowMs: number): void {
     if (forMs < silentMs) return;

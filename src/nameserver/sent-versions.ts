@@ -4,9 +4,9 @@ import { compareVersions, type InstanceClaim, type InstanceVersion } from './ins
 type ServiceName = Pick<InstanceKey, 'namespace' | 'group' | 'service'>;
 
 /**
- * The highest version of each instance that this name server has sent to watchers. While this node's view is
- * incomplete, it reports the end of an instance only if the tombstone has at least this version. Versions are kept only
- * for watched services, and only until the instance is removed.
+ * The highest version of each instance that this name server has sent to watchers. While this node may be missing
+ * changes, a tombstone could be stale. So a removal is reported only if its tombstone is at least as new as the version
+ * sent. Versions are kept only for watched services, and only until the instance is removed.
  */
 export class SentVersions {
   readonly #services = new Map<string, ServiceName & { readonly versions: Map<string, InstanceVersion> }>();

@@ -17,8 +17,8 @@ import { behindMs } from './watcher.js';
 
 const gatherMs = 20;
 /**
- * Maximum number of log positions in a client's vector. The vector contains one position for each name server that the
- * client has seen, including name servers that no longer exist.
+ * Maximum length of `known` in a watch request. That list holds one log position for each name server that the client
+ * has seen, including name servers that no longer exist.
  */
 const knownMax = 256;
 
@@ -123,7 +123,7 @@ export class WatchService {
     this.#flusher = this.#clock.timer(0, () => this.#flush());
   }
 
-  /** If a watcher is waiting for this node to reach the client's log positions, schedules `catchUp` in `behindMs`. */
+  /** Schedules `catchUp` in `behindMs` if any client has seen newer data than this node has. */
   #armCatchUp(): void {
     if (this.#catchUp !== undefined || !this.#watches.hasUncovered) return;
     this.#catchUp = this.#clock.timer(behindMs, () => {

@@ -8,9 +8,9 @@
  * list is resent instead. Memory use therefore depends on the number of watched instances, not on the number of
  * changes.
  *
- * While this node's view is incomplete (cold, frozen or behind), an instance that is missing from a list may still be
- * alive. So watchers get the whole list again when the view is complete. The same applies if an instance disappears
- * without a tombstone, because clients keep that instance until a complete list omits it.
+ * This node's view can be incomplete, for example just after startup or during a network partition. An instance missing
+ * from such a view may still be alive, so clients keep it. Once the view is complete, the whole list is resent to each
+ * watcher that got an incomplete list or may have missed a removal.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';
@@ -324,8 +324,8 @@ export class WatchSet {
   }
 
   /**
-   * Returns the next changes for a watcher. Watchers at the same position share one event, except those that are behind
-   * or have a selector.
+   * Returns the next changes for a watcher. Watchers at the same journal position share one event. A watcher with a
+   * selector or with `isBehind` set gets its own.
    */
   #chunkFor(watcher: Watcher): Chunk {
     if (watcher.target.selector !== undefined || watcher.isBehind) return this.#chunk(watcher);

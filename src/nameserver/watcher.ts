@@ -12,7 +12,7 @@ export interface WatchTarget {
   readonly service: string;
   /** Undefined for all instances. */
   readonly selector: Selector | undefined;
-  /** The client's vector: the log positions that it has seen at any name server. */
+  /** The latest log positions that the client has seen, possibly from a different name server. */
   readonly known: readonly OwnerPosition[];
 }
 
@@ -22,11 +22,9 @@ export interface WatchTarget {
  */
 export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
 
-/** Maximum delay of the first list while this node hasn't reached the client's log positions (rule `vector`). */
+/** If the client has seen newer data than this node, the first list is delayed by up to this long (rule `vector`). */
 export const behindMs = 500;
-/**
- * After this timeout, a node with a complete view stops waiting to reach the client's log positions (rule `behindEnd`).
- */
+/** `isBehind` is cleared after this long, provided that this node's view is complete (rule `behindEnd`). */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
 

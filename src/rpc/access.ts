@@ -123,9 +123,9 @@ export class Principal {
   }
 
   /**
-   * Returns an error if the token has no right for this method, otherwise undefined. Only the verbs of the rights are
-   * checked here. The method's handler must check whether the token has the right for the requested app, topic or
-   * service. `read` decodes the request, so that the error message can include that name.
+   * Returns an error if the token has no right for this method, otherwise undefined. Only the verb is checked here,
+   * such as `submit` in `submit:mail`. The method's handler must check whether the token has the right for the
+   * requested app, topic or service. `read` decodes the request, so that the error message can include that name.
    */
   refusal(method: Method, read: () => unknown): TaskdError | undefined {
     const wanted = verbsOf[method.role];

@@ -107,7 +107,7 @@ export class AddressCaller implements Caller {
     };
   }
 
-  /** A callback for each stream that is still queued. It is called with the connection on which the stream is sent. */
+  /** Callbacks that hand each queued stream its connection once one is available. */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
   close(): void {

@@ -39,7 +39,7 @@ export class AuditLog {
     this.#refusals = new SeldomLog(runtime);
   }
 
-  /** Returns the fields to log for an administrative call, and undefined for other calls. Pass them to `done`. */
+  /** Returns the request fields to pass to `done`, or undefined if the call isn't administrative. */
   subject(method: Method, request: object): Subject | undefined {
     return method.role === 'admin' || administrative.has(method.id) ? subjectOf(request) : undefined;
   }

@@ -65,7 +65,7 @@ export interface Caller {
   ): ClientStream;
 }
 
-/** A connection that isn't shared, for state that must end when the connection ends. */
+/** A dedicated connection. Use it for state that is tied to the connection's lifetime, such as a session. */
 export interface OwnConnection extends Caller {
   /** True if calls can be made: the connection is neither closed nor draining. */
   readonly isOpen: boolean;

@@ -98,12 +98,12 @@ export class RpcConnection implements OwnConnection {
     return this.#correlator.isDraining;
   }
 
-  /** Calls and streams that hold a slot. */
+  /** Number of calls and streams in flight. */
   get inFlight(): number {
     return this.#correlator.inFlight;
   }
 
-  /** Calls waiting for a slot. */
+  /** Number of calls queued because the in-flight limit was reached. */
   get queued(): number {
     return this.#correlator.queued;
   }

@@ -31,8 +31,8 @@ export class Connections {
   }
 
   /**
-   * Returns the shared caller for an address and kind. It connects when the first call is made, and again after a lost
-   * connection or a GOAWAY, with a random backoff. A call that could not be sent rejects with NOT_SENT.
+   * Returns the shared caller for an address and kind. It connects on the first call. After a lost connection or a
+   * GOAWAY, it reconnects with a random backoff. A call that could not be sent rejects with NOT_SENT.
    */
   to(address: Address, kind: ConnectionKind = 'calls'): Caller {
     const key = `${kind} ${formatAddress(address)}`;

@@ -284,7 +284,7 @@ export class Correlator extends Handler {
     this.#next();
   }
 
-  /** Returns the receiver for an answer's payload that arrives in parts; see `OpenPayload`. */
+  /** Returns a callback that streams an answer's payload to the call's sink, if it has one. See `OpenPayload`. */
   openPayload(frame: Frame, payloadBytes: number): TakePart | undefined {
     const call = this.#slots[slotOf(frame.correlation)];
     if (call?.sink === undefined || call.correlation !== frame.correlation || call.method.id !== frame.method) {

@@ -26,14 +26,14 @@ import type { Route, Routes } from './routes.js';
 import type { RpcStats } from './stats.js';
 
 /**
- * Maximum number of running handlers per peer. This exceeds the number of slots, because the handler of a cancelled
- * call may keep running after its slot is freed.
+ * Maximum number of running handlers per peer. This is higher than `inFlightCallsMax`, because a handler may keep
+ * running after its call was cancelled.
  */
 const runningMax = 2 * inFlightCallsMax;
 /** Rate limit for a peer's cancellations. */
 const cancelBurst = 20_000;
 const cancelsPerSecond = 2_000;
-/** Number of CREDIT frames a peer may send in addition to one per push. */
+/** A peer may send one CREDIT frame per pushed message, plus this many extra. */
 const spareCredits = 1_000;
 /** Rate limit for a peer's invalid requests. */
 const faultBurst = 200;

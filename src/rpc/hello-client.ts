@@ -1,9 +1,9 @@
 /**
- * The client's side of the hello.
+ * The client side of the hello, the handshake that opens every connection.
  *
  * States: waiting → open | refused.
  * - waiting: the hello was sent, directly after the preface. It contains the client's token, if the client has one.
- * - open: the server accepted the hello, and the next handlers are active.
+ * - open: the server accepted the hello, and frames pass through to the rest of the pipeline.
  *
  * Current servers never send an `authChallenge`. A client that receives one disconnects with UNAUTHENTICATED.
  */

@@ -1,10 +1,10 @@
 /**
- * The server's side of the hello.
+ * The server side of the hello, the handshake that opens every connection.
  *
  * States: hello → (checking →) open | refused.
  * - hello: no other method is served. The hello must arrive within `helloDeadlineMs`.
  * - checking: the token is being checked, within the same time limit. Servers without access control skip this state.
- * - open: the next handlers are active.
+ * - open: frames pass through to the rest of the pipeline.
  * - refused: an error was sent, and the peer should disconnect.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';

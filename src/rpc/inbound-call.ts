@@ -8,7 +8,7 @@ import type { Peer, ServerCall } from './service.js';
  * A call being served.
  *
  * States: running → (cancelled →) answered. `reply` and `fail` answer the call. A cancelled call counts as running
- * until its handler answers it. Otherwise a peer could exceed its limit of running calls by cancelling them.
+ * until its handler answers it. This keeps a peer from evading the concurrency limit by cancelling calls.
  */
 export class InboundCall implements ServerCall<unknown> {
   readonly peer: Peer;

@@ -9,7 +9,7 @@ import type { Peer } from './service.js';
 export class PeerConnection implements Peer {
   readonly id: number;
   readonly address: Address;
-  /** Set by the hello. */
+  /** Set during the hello handshake. */
   clientId = '';
   kind = '';
   principal: Principal | undefined;

@@ -97,9 +97,9 @@ export class RpcServer implements ServiceRegistry {
   }
 
   /**
-   * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port.
-   * Without access control, an address that other hosts can reach is rejected with INVALID, unless `isForEveryone` is
-   * set.
+   * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port. A
+   * server without access control may listen only on loopback, unless `isForEveryone` is set. Other addresses are
+   * rejected with INVALID.
    */
   async listen(address: Address, isForEveryone: boolean = false): Promise<Address> {
     if (this.#access === undefined && !isForEveryone && !isLoopback(address.host)) {

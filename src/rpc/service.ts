@@ -68,7 +68,7 @@ export interface ServerStream<A> {
 
 /**
  * Components register their handlers here. If a handler throws, the call fails. The request may contain views of the
- * receive buffer, which is reused: copy the bytes that you need after the handler has returned.
+ * receive buffer, which is reused. If you need the bytes later, copy them before the handler returns.
  */
 export interface ServiceRegistry {
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void;

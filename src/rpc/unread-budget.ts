@@ -10,8 +10,8 @@ export interface UnreadQueue {
 
 /**
  * Limits the memory for data that a server's peers have not read yet. Each connection has its own limit, but thousands
- * of slow peers together could still use up the memory. Above the limit, the peers that have been slow for longest are
- * disconnected.
+ * of slow peers together could still use up the memory. When the total exceeds `unreadBytesMax`, peers are
+ * disconnected, starting with the one that has been stalled the longest.
  */
 export class UnreadBudget implements Ticking {
   readonly #channels: Iterable<UnreadQueue>;

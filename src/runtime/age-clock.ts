@@ -1,7 +1,7 @@
 import type { Clock } from './clock.js';
 
 const hourMs = 3_600_000;
-/** The wall clock must gain more than this on the monotonic clock to count as a jump. */
+/** A jump is detected when the wall clock gets ahead of the monotonic clock by more than this. */
 const jumpMs = 60_000;
 /** How long deletion is suspended after the wall clock jumps forward. */
 export const heldAfterJumpMs: number = 24 * hourMs;
@@ -30,7 +30,10 @@ export class AgeClock {
     this.#offsetMs = clock.wallMs() - this.#sinceMs;
   }
 
-  /** True if `thenMs` was at least `ageMs` ago. Also detects clock jumps; the suspension starts on detection. */
+  /**
+   * True if `thenMs` was at least `ageMs` ago. Returns false while deletion is suspended. Each call also checks for a
+   * clock jump.
+   */
   isOlder(thenMs: number, ageMs: number): boolean {
     const monoMs = this.#clock.monotonicMs();
     const wallMs = this.#clock.wallMs();

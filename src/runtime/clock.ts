@@ -11,7 +11,7 @@ export interface Timer {
  * Contract (see test/conformance/clock.ts):
  * - A timer never fires early: when its callback runs, `monotonicMs()` is at least its due time.
  * - Timers due in the same millisecond fire in the order in which they were set.
- * - Callbacks of `defer` run in order, after the input of the current turn was handled and before any later timer.
+ * - Deferred callbacks run in order, after this event-loop turn's I/O and before any later timer.
  */
 export interface Clock {
   /** Milliseconds since an arbitrary moment, with a fraction. */

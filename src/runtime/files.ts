@@ -21,8 +21,8 @@ export interface FileHandle {
    * Writes `chunks` one after another from `position`. When it resolves, the bytes are in the page cache, but perhaps
    * not on disk.
    *
-   * With `isThrough`, these bytes are on disk when it resolves, and the file size includes them. Other bytes of the
-   * file need not be on disk.
+   * With `isThrough`, the written bytes and the resulting file size are durable once the promise resolves. The rest of
+   * the file is not necessarily synced.
    *
    * After a rejection, the file may contain any part of the bytes. After ENOSPC, the caller may write the same bytes
    * again. After any other error, the caller must stop using the file, as after a failed `dataSync`.

@@ -17,7 +17,7 @@ export interface ConnectionEvents {
    * write fails.
    */
   end(): void;
-  /** Bytes were sent, so `queuedBytes` is smaller now. Called at least when `queuedBytes` reaches 0. */
+  /** Bytes were sent, so `queuedBytes` is smaller now. Always called when it reaches 0, and possibly earlier. */
   drained(): void;
   /**
    * The connection is closed. No callback follows. `error` is set if the peer or the network broke the connection. It
@@ -39,7 +39,7 @@ export interface Connection {
   readonly queuedBytes: number;
   /** The part of `queuedBytes` that is still in files and takes no memory. Undefined means 0. */
   readonly queuedFileBytes?: number;
-  /** Call this once, in the turn in which `dial` or `listen` has passed the connection to the caller. */
+  /** Call this once, in the same event-loop turn in which you get the connection from `dial` or `listen`. */
   start(events: ConnectionEvents): void;
   /**
    * Queues `pieces` for sending. The caller must not change their bytes any more. The connection releases each region

@@ -15,10 +15,10 @@
  *   no sync is running, but at most 2 ms.
  * - *clear*: no reads begin, so that the duration of undisturbed syncs can be measured.
  *
- * The rate limit adapts to the disk. A sync in the state *beside* is late if it took over 1.5 times the 99th percentile
- * of the syncs in the state *clear*. Each late sync lowers the limit by a tenth, and each on-time sync raises it by a
- * thousandth. So the limit settles where about 1 % of the syncs are late. It never falls below a minimum, so reads
- * always make progress.
+ * The rate limit adapts to the disk. The baseline is the 99th percentile of sync latency in the *clear* state. A sync
+ * is late if it takes over 1.5 times the baseline. Each late sync lowers the limit by a tenth, and each on-time sync
+ * raises it by a thousandth. So the limit settles where about 1 % of the syncs are late. It never falls below a
+ * minimum, so reads always make progress.
  *
  * Delays can also come from busy processors or file system locks. To include them, the duration of a sync is measured
  * until its result is back in the event loop.
@@ -46,7 +46,7 @@ export const yieldMsMax = 2;
 const besideMs = 900;
 export const clearMs = 100;
 const settleMs = 20;
-/** Maximum unused time that carries over, so that reads can catch up after a late start. */
+/** Reads can save up at most this many ms of unused allowance, to make up for a late start. */
 const catchUpMs = 4;
 /** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;

@@ -2,8 +2,9 @@
 import { FileError, type Files } from './files.js';
 
 /**
- * Replaces the content of `path`, or creates the file. The new content and the name are on disk when it resolves. After
- * a rejection, the file has either the old or the new content. Don't run two calls for the same path at the same time.
+ * Replaces the content of `path`, or creates the file. Resolves once both the content and the directory entry are
+ * durable. After a rejection, the file has either the old or the new content. Don't run two calls for the same path at
+ * the same time.
  */
 export async function replaceFile(files: Files, path: string, bytes: Uint8Array): Promise<void> {
   const fresh = `${path}.new`;

@@ -13,8 +13,8 @@ export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
 /**
- * A mass disconnect is the loss, within `massMs`, of at least `massMin` sessions and more than `massPart` of all
- * sessions that hold instances (rules `massHold`, `silentMass`).
+ * Thresholds for a mass disconnect (rules `massHold`, `silentMass`). Within `massMs`, at least `massMin` sessions must
+ * be lost, and the lost fraction must exceed `massPart`. Only sessions that hold instances count.
  */
 const massPart = 0.2;
 const massMin = 3;
@@ -30,8 +30,8 @@ export class ClientSession {
   readonly id: number;
   readonly instances: Set<KnownInstance> = new Set();
   /**
-   * Claims of this session that a higher claim or a tombstone has replaced. The answer to each beat lists them, until
-   * the client registers them with a higher version or deregisters them.
+   * This session's registrations that were superseded by a higher version or a tombstone. Every heartbeat response
+   * lists them until the client re-registers or deregisters them.
    */
   readonly superseded: Map<string, SupersededClaim> = new Map();
   heardMs: number;
@@ -53,7 +53,7 @@ export class ClientSession {
 }
 
 /**
- * The sessions of this node. Decides when they end. All times are live time (see live-time.ts).
+ * The sessions of this node. Decides when they end. All times exclude process pauses (see live-time.ts).
  *
  *   OPEN ──9 s of silence──▶ SUSPECT ──12 s──▶ MARKED ──15 s, and 3 s after the mark──▶ ended
  *     ◀──────any frame──────────┴───────────────┘

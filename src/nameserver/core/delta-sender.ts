@@ -22,8 +22,8 @@ export class DeltaSender {
   }
 
   /**
-   * Returns the time at which to send the pending changes: now or later. Returns undefined if an earlier call has
-   * already returned that later time. All times are monotonic time, not live time.
+   * Returns when to send the pending changes, which may be `nowMs`. A future time is returned only once, so that the
+   * caller sets only one timer; repeated calls return undefined. Times are on the monotonic clock.
    */
   wakeMs(nowMs: number): number | undefined {
     const dueMs = this.#sentMs + gatherMs;

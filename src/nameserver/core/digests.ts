@@ -23,9 +23,9 @@ export interface LaggingLog {
 }
 
 /**
- * Creates and reads beats and digests. Both contain ages: how long ago each owner was alive (rule `ages`). A digest
- * also contains its sender's position in each log. This node has caught up with a digest when its own copies of the
- * logs have reached these positions.
+ * Creates and reads the two periodic messages between name servers: beats (heartbeats) and digests. Both say how long
+ * ago each name server was last heard from (rule `ages`). A digest also says how far its sender has replicated each
+ * log. This node has "caught up" with a digest once it has replicated every log at least as far.
  *
  * Each beat contains a time stamp. A peer's digest echoes the stamp of the last beat it received from this node. That
  * gives a lower bound for when the digest was made, however long it was in flight (rule `askGate`).
@@ -132,7 +132,8 @@ export class Digests {
   }
 
   /**
-   * Returns the age, in live time, of the beat that the digest echoes, or infinity if it echoes no beat of this node.
+   * A digest echoes the last beat that its sender received from this node. Returns how long ago that beat was sent,
+   * excluding process pauses. Returns Infinity if there is no echo.
    */
   unheardMs(digest: taskd.Digest.$Properties): number {
     return this.#time.nowMs - this.#echoed(digest.echoes ?? []);

@@ -4,10 +4,12 @@ import type { InstanceTable, KnownInstance } from './instance-table.js';
 export const ghostsMax = 200_000;
 
 /**
- * A ghost is a claim that is no longer in any log but stays visible for a while. Either its owner began a new
- * incarnation, or it was replaced by a higher claim, which may not have arrived here yet. A ghost is dropped when a
- * claim or tombstone with the same version or a higher one is known (rule `ghostTomb`), even if that claim is hidden.
- * Otherwise the ghost would appear when the log with that claim begins a new incarnation.
+ * A ghost is a claim (registration) that has left every log but stays visible for a while. This happens when its name
+ * server restarts, or when it is superseded by a newer claim that may not have arrived here yet.
+ *
+ * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`).
+ * Even a claim that is hidden from clients counts. If it didn't, the stale ghost would reappear once a restart cleared
+ * that claim from its log.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;
@@ -42,8 +44,9 @@ export class Ghosts {
   }
 
   /**
-   * Call this for each claim that is dropped when a hidden owner restarts. Neither this claim nor a lower one can
-   * become a ghost, because the instance has moved to another node since then (rule `ghostHigh`).
+   * Keeps claims older than `version` from becoming ghosts, since the instance has moved on from them (rule
+   * `ghostHigh`). When a name server restarts while its claims are hidden from clients, call this for each of those
+   * claims.
    */
   raiseFloor(instance: KnownInstance, { version }: InstanceClaim): void {
     const { ghostFloor } = instance;

@@ -66,8 +66,8 @@ export class Identity {
   }
 
   /**
-   * Handles a peer's position in this node's log. If this node's own log is behind that position, an earlier process of
-   * this node wrote the changes, and this node needs a higher incarnation (rule `hearsay`).
+   * Handles a peer's report of how far it has replicated this node's log. If the peer is ahead of this node, the extra
+   * changes came from a previous process with the same id. This node then picks a higher incarnation (rule `hearsay`).
    */
   learn(from: string, incarnation: number, sequence: number, wallMs: number): void {
     if (incarnation > hearsayMax) return;

@@ -6,8 +6,8 @@ export const askAgainMs = 100;
 /** Higher incarnations are refused. Real incarnations are start times in milliseconds, which are far lower. */
 export const incarnationMax: number = 2 ** 48;
 /**
- * Reported incarnations above this limit are ignored. Otherwise the reported node would have to choose an even higher
- * one, which might be above `incarnationMax`.
+ * Incarnations above this limit are ignored when a peer reports them. A node must exceed any incarnation reported for
+ * it, so the limit leaves headroom below `incarnationMax`.
  */
 export const hearsayMax: number = 2 ** 47;
 /**

@@ -27,8 +27,8 @@ export interface Tombstone {
   /** The log position at which the tombstone was first written, or undefined if it isn't known. */
   readonly origin: OwnerPosition | undefined;
   /**
-   * The log that contains the tombstone. Undefined if that log was replaced or is unknown to this node (a *kept*
-   * tombstone).
+   * The log that contains the tombstone. Undefined if that log was replaced or is unknown to this node. A tombstone
+   * without a log is called a *kept* tombstone.
    */
   log: OwnerLog | undefined;
   /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
@@ -95,10 +95,7 @@ export class KnownInstance implements InstanceKey {
   readonly entries: LogEntry[] = [];
   tombstone: Tombstone | undefined;
   ghost: Ghost | undefined;
-  /**
-   * The highest claim of an owner that was hidden and has restarted. No ghost may have a lower version (rule
-   * `ghostHigh`).
-   */
+  /** The lowest version that a ghost of this instance may have (rule `ghostHigh`). See `Ghosts.raiseFloor`. */
   ghostFloor: InstanceVersion | undefined;
   /** The session over which the instance is registered, if this node is its owner. */
   session: ClientSession | undefined;

@@ -4,9 +4,9 @@ export const tickMs = 500;
 const slackMs = 500;
 
 /**
- * Live time: a clock that stands still while this process is paused. `tick` is called every `tickMs`, so a longer time
- * without any input means that this process was paused, not that its clients and peers were silent. All deadlines use
- * live time, so a pause extends each of them (rule `lateComp`).
+ * Live time: a clock that stands still while this process is paused. Inputs normally arrive at least every `tickMs`,
+ * because each tick is an input. A much longer gap therefore means that the process was paused. All deadlines use live
+ * time, so a pause extends each of them (rule `lateComp`).
  */
 export class LiveTime {
   #inputMs: number;

@@ -33,9 +33,9 @@ export interface LogState {
 }
 
 /**
- * The logs of all owners. Change a log only with the methods of this class, because they also mark the changed
- * instances (`InstanceTable.touch`), so that clients see the change. The only exception is `OwnerLog.renumber`, which
- * changes nothing that clients see.
+ * One log per name server (the log's "owner"). Change a log only with the methods of this class, because they also mark
+ * the changed instances (`InstanceTable.touch`), so that clients see the change. The only exception is
+ * `OwnerLog.renumber`, which changes nothing that clients see.
  */
 export class LogTable {
   readonly own: OwnerLog;
@@ -67,9 +67,10 @@ export class LogTable {
   }
 
   /**
-   * True if this node's copy of the owner's log has reached this position. Also true if the missing changes no longer
-   * matter, because the owner is hidden (rule `goneCover`), or because the position is from an incarnation that ended
-   * at least 15 s ago.
+   * True if this node's copy of the owner's log has reached this position. Also true in two cases where the missing
+   * changes no longer matter:
+   * - The owner is considered down, and its instances are hidden from clients (rule `goneCover`).
+   * - The position belongs to an incarnation that ended at least 15 s ago.
    */
   covers({ owner, incarnation, sequence }: OwnerPosition, liveMs: number): boolean {
     const log = this.#logs.get(owner);

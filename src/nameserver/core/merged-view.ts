@@ -4,8 +4,9 @@ import type { Owners } from './owners.js';
 import type { VisibleInstance } from './view-state.js';
 
 /**
- * An instance stays visible for this long after another process has hidden it (rule `tombWait`). In this time, its
- * client learns of the conflict from the answer to a beat, and can register with a higher version.
+ * Grace period for when two client processes use the same instance id, and one would make the other's registration
+ * disappear (rule `tombWait`). The registration stays visible, so that its client can learn of the conflict from a
+ * heartbeat response and re-register with a higher version.
  */
 export const conflictGraceMs = 5_000;
 /** If a frame from an owner arrived within this time, the owner counts as reachable. */
@@ -13,8 +14,8 @@ const heardMs = 2_000;
 
 /**
  * The merge of all logs, which is what clients see. For each instance, the claim with the highest version wins. Ties go
- * to the highest owner id. A tombstone hides the claims up to its version. Old claims of a hidden owner are not shown.
- * An instance is checked again only when something about it changes.
+ * to the highest owner id. A tombstone hides the claims up to its version. If a name server has been down for long
+ * enough, its existing claims are hidden too. An instance is checked again only when something about it changes.
  */
 export class MergedView {
   readonly #self: string;
@@ -69,9 +70,9 @@ export class MergedView {
   }
 
   /**
-   * Call this if another process has hidden the instance at `atMs`. Returns the claim that stays visible for 5 s, or
-   * undefined if there is none (rule `tombWait`). If the owner of the visible claim is alive, that claim stays.
-   * Otherwise it is replaced by a healthy claim whose owner is reachable.
+   * Picks the claim to show during `conflictGraceMs`, for a conflict that version `by` caused at `atMs` (rule
+   * `tombWait`). Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a
+   * reachable name server. Returns undefined if there is neither.
    */
   #visibleForNow(
     instance: KnownInstance,

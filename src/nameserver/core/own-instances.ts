@@ -16,8 +16,8 @@ export class OwnInstances {
   readonly #logs: LogTable;
   readonly #sessions = new ClientSessions();
   /**
-   * Local instances that are hidden by another process's claim or tombstone, each with the time at which this node
-   * noticed the conflict (rule `tombWait`).
+   * Maps each local instance in conflict to the time when the conflict was noticed (rule `tombWait`). A conflict is a
+   * newer claim or tombstone from a different client process.
    */
   readonly #notifiedMs = new Map<KnownInstance, number>();
 
@@ -131,7 +131,7 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // If the other owner won a tie, report a higher version, because a client ignores versions up to its own.
+    // If a different name server won a tie, report `counter + 1`. The client reacts only to versions above its own.
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));

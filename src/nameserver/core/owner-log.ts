@@ -33,13 +33,13 @@ export class OwnerLog {
   hashA = 0;
   hashB = 0;
   readonly entries: Map<KnownInstance, LogEntry> = new Map();
-  /** The last position of this copy in the previous incarnation, and the live time at which that incarnation ended. */
+  /** How far this copy got in the owner's previous incarnation, and when that incarnation ended (see live-time.ts). */
   former: { readonly incarnation: number; readonly sequence: number; readonly endedMs: number } | undefined;
   /** True if the owner is gone, so its claims are shown as suspect. */
   isOwnerGone = false;
   /**
-   * True if the owner is hidden. In that case, clients don't see entries up to `hiddenSequence`, but they see later
-   * ones (rule `hideOld`).
+   * True if the owner was down for so long that its entries were hidden from clients. Only entries up to
+   * `hiddenSequence` are hidden; later ones are visible (rule `hideOld`).
    */
   isHidden = false;
   hiddenSequence = -1;

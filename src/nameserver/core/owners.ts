@@ -72,8 +72,8 @@ export class Owner {
   /** This node has all changes that the owner made before this time. */
   caughtUpMs: number = Number.NEGATIVE_INFINITY;
   /**
-   * More fields of the owner's latest digest. `positions`: the owner's position in each log. `coldLeftMs`: how much
-   * longer the owner is cold. `atMs` and `madeAfterMs` have the same meaning as in `digest`.
+   * More fields of the owner's latest digest. `positions`: the owner's position in each log. `coldLeftMs`: the owner's
+   * remaining warm-up time (see readiness.ts). `atMs` and `madeAfterMs` have the same meaning as in `digest`.
    */
   readiness:
     | {
@@ -332,9 +332,9 @@ export class Owners {
   }
 
   /**
-   * Returns the hidden mark to send when this node passes on a log: the sequence up to which the log is hidden, plus 1.
-   * Returns 0 if it isn't hidden. An owner also counts as hidden if it is only visible because this node was paused or
-   * frozen.
+   * Returns the `hiddenMark` field to send when relaying a log: the last hidden sequence plus 1, or 0 if nothing is
+   * hidden. A paused or isolated node may be late in hiding a silent owner. In that case, the mark covers the whole log
+   * anyway.
    */
   hiddenMark(log: OwnerLog): number {
     const owner = this.#owners.get(log.owner);
@@ -352,8 +352,7 @@ export class Owners {
 
   /**
    * Updates `caughtUpMs`. If the owner was hidden and this node has caught up with it, shows it again (rule
-   * `backCaught`). If this node doesn't hear from the owner, it is enough to catch up with a peer that has just caught
-   * up with the owner (`relayBack`).
+   * `backCaught`). Direct contact isn't required: an up-to-date copy relayed by a peer also counts (`relayBack`).
    */
   noteCaughtUp(owner: Owner): void {
     const { digest, relayed, log } = owner;

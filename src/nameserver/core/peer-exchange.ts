@@ -124,9 +124,9 @@ export class PeerExchange {
   }
 
   /**
-   * Asks a peer for the remains, which include the claims of this node's earlier incarnations. Called on an
-   * `incarnationTold` frame. That frame may be lost, so this is also called when a digest shows that the peer doesn't
-   * know the current incarnation.
+   * Asks a peer for the "remains": the claims that this node held before it restarted, plus ghosts and tombstones.
+   * Normally triggered by an `incarnationTold` frame. In case that frame is lost, a digest with the wrong incarnation
+   * for this node triggers it too.
    */
   #pullRemains(from: Owner): void {
     if (this.#receiver.mayPull(remainsOf(from), from.id, this.#parts.time.nowMs, 0)) {
@@ -206,7 +206,7 @@ export class PeerExchange {
     }
     if (incarnation > log.incarnation) {
       // Keep the claims of the old incarnation until a snapshot of the new one has arrived. Changes alone are not
-      // enough, because only a snapshot contains the kept tombstones (rule `keptShip`).
+      // enough, because only a snapshot contains the tombstones of earlier incarnations (rule `keptShip`).
       this.#pull(owner, from, true);
       return;
     }
@@ -347,8 +347,8 @@ export class PeerExchange {
   }
 
   /**
-   * Call this when a log was refused because its sender hides the owner, although the owner is alive. Pulls the log
-   * from the owner itself (rule `hidMark`).
+   * Pulls a log directly from its owner (rule `hidMark`). Used when a peer's copy was rejected because the peer wrongly
+   * considers the owner dead.
    */
   #askOwner(owner: Owner, from: Owner): void {
     this.#receiver.answered(owner.id, from.id);

@@ -1,6 +1,9 @@
 import type { KnownService } from './instance-table.js';
 
-/** Minimum number of instances for protection. In a smaller service, one suspect instance is already half or more. */
+/**
+ * Minimum number of instances for protection. With fewer, a single failure would already affect at least half of the
+ * service.
+ */
 const protectedMin = 3;
 
 /**

@@ -4,9 +4,9 @@ import type { LogTable } from './log-table.js';
 import { goneMs, hideMs, type Owners } from './owners.js';
 import type { OwnerPosition } from './view-state.js';
 
-/** A node that became ready without a ready peer is cold for this long: its answers are incomplete. */
+/** Warm-up period for a node that had no ready peer to copy from. A "cold" node marks its answers as incomplete. */
 export const coldMs: number = 2 * removalMs;
-/** The ready gate opens after this time in any case. */
+/** Timeout for catching up with the peers. */
 export const gateMs = 10_000;
 
 /**
@@ -15,9 +15,12 @@ export const gateMs = 10_000;
  *
  *   STARTING ──incarnation stored──▶ NOT_READY ──gate opens──▶ READY ──clean stop──▶ LEAVING
  *
- * The ready gate opens when this node has caught up with a ready peer (rule `readyGate`), or with all configured peers
- * if none is ready (`gateCaught`), or after 10 s. Only digests that were made after the gate shut count, because older
- * ones may be outdated (`askGate`).
+ * The "gate" keeps a node from serving a stale view as complete. It opens as soon as one of these holds:
+ * - This node has caught up with a ready peer (rule `readyGate`).
+ * - No peer is ready, and this node has caught up with all of them (`gateCaught`).
+ * - 10 s have passed.
+ *
+ * Progress is measured against the peers' digests. Digests from before the gate shut are ignored as stale (`askGate`).
  *
  * If the gate opens without a ready peer, this node is cold for 30 s. If it opens because of a cold peer, this node
  * inherits the peer's remaining cold time (`coldPass`). The gate shuts again after a pause of this process
@@ -65,7 +68,7 @@ export class Readiness {
     return this.#status === 'leaving';
   }
 
-  /** True if a peer that has caught up with this node can become ready. */
+  /** True if peers can become ready by catching up with this node. */
   get isSource(): boolean {
     return this.#status === 'ready' && !this.#isShut;
   }
@@ -86,7 +89,7 @@ export class Readiness {
   /** True if this node's answers are complete. */
   get isComplete(): boolean {
     if (!this.isSource || this.isFrozen || this.isCold || this.#owners.mayMissInstances) return false;
-    // The clients of a hidden owner need time to move to nodes that this one can reach (rule `majWait`).
+    // Give the clients of a dead name server time to move to a reachable one (rule `majWait`).
     return !this.#owners.isAnyHidden || this.#time.nowMs - this.#majoritySinceMs >= hideMs;
   }
 

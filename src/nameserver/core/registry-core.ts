@@ -3,8 +3,8 @@
  * outputs are effects. `nowMs` is monotonic time. `wallMs` is wall-clock time, which is only used to choose an
  * incarnation.
  *
- * Each node writes one log with the changes of the instances whose sessions it holds. It also has copies of the logs of
- * all other nodes. Clients see the merge of all logs. The parts:
+ * Each node keeps a log of the changes to its own clients' instances. It also has copies of the logs of all other
+ * nodes. Clients see the merge of all logs. The parts:
  *
  *   client-sessions, own-instances   the instances of this node's sessions, and when they end
  *   owner-log, log-table             all logs
@@ -198,8 +198,8 @@ export class RegistryCore {
 
   /**
    * Handles a beat and returns the answer. `superseded`: claims that the client has lost and not yet registered with a
-   * higher version. `isFrozen`: the client should move to a node that isn't frozen. `held`: number of instances that
-   * the session holds. If the client's own count differs, it re-registers all its instances.
+   * higher version. `isFrozen`: this node can't reach a majority, so the client should switch nodes. `held`: number of
+   * instances that the session holds. If the client's own count differs, it re-registers all its instances.
    */
   beat(sessionId: number, nowMs: number): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
     this.#observe(nowMs);
@@ -346,8 +346,8 @@ export class RegistryCore {
   }
 
   /**
-   * True if this node has reached these log positions, which a watcher has seen. Positions that no longer matter are
-   * ignored (see `LogTable.covers`).
+   * True if this node has reached all log positions in `known`, which come from a watcher. Positions that no longer
+   * matter are ignored (see `LogTable.covers`).
    */
   covers(known: readonly OwnerPosition[]): boolean {
     return known.every((position) => this.#logs.covers(position, this.#time.nowMs));

@@ -8,11 +8,11 @@ import { tombstonesMax } from './tombstones.js';
 /** If a pull has made no progress for this long, it can be retried with any peer. */
 export const pullMs = 1_000;
 
-/** The state of a log or of the remains, as received in a snapshot. */
+/** The contents of a snapshot: either a log, or what a peer remembers from before this node restarted. */
 export interface ReceivedState {
   readonly incarnation: number;
   readonly sequence: number;
-  /** The sender hides the owner's claims up to this sequence. -1 if it doesn't hide the owner. */
+  /** Claims up to this sequence are hidden, because the sender considers their name server dead. -1 if none are. */
   readonly hiddenSequence: number;
   readonly claims: { readonly claim: InstanceClaim; readonly health: Health }[];
   readonly tombstones: ReceivedTombstone[];
@@ -48,8 +48,8 @@ export class SnapshotReceiver {
 
   /**
    * Call this before you pull a log. Returns true if the pull must be sent, and false if an earlier pull of the same
-   * log is still making progress. `floor`: the lowest incarnation that is accepted now. An earlier pull with a lower
-   * floor doesn't count, because its answer may be refused.
+   * log is still making progress. `floor`: the lowest incarnation that is accepted now. If `floor` has risen since the
+   * earlier pull, a new pull is allowed, because the earlier answer may be rejected.
    */
   mayPull(log: string, from: string, liveMs: number, floor: number): boolean {
     const pull = this.#pulls.get(log);

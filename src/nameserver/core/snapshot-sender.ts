@@ -22,8 +22,8 @@ interface OutgoingSnapshot {
   readonly tombstones: readonly KnownInstance[];
   readonly ghosts: readonly { readonly instance: KnownInstance; readonly ghost: Ghost }[];
   /**
-   * The index at which each chunk begins, counted over entries, tombstones and ghosts. It is needed to send a chunk
-   * again.
+   * The start index of each chunk, kept for resending. Indexes treat `entries`, `tombstones` and `ghosts` as one
+   * concatenated list.
    */
   readonly begins: number[];
   usedMs: number;
@@ -53,7 +53,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Begins a snapshot of the remains of a node: the claims of its earlier incarnations, and all ghosts and tombstones.
+   * Begins a snapshot for a node that has restarted. It contains the claims that the node held before the restart, plus
+   * all ghosts and tombstones.
    */
   beginRemains(to: string, log: OwnerLog | undefined, liveMs: number): taskd.SnapshotChunk.$Properties[] {
     // Send only claims that this node shows (rule `ghostShown`).

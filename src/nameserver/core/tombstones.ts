@@ -14,8 +14,7 @@ export const tombstonesMax = 100_000;
  * A hidden claim may still arrive here, or be visible on a peer. So a tombstone is kept until all of the following is
  * true, but for at most 24 h:
  *
- * - For every owner, this node's copy of the log has reached a digest that the owner made after the tombstone (rule
- *   `tombGate`).
+ * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
  * - No log contains a claim that the tombstone hides (also `tombGate`).
  * - Every peer has received the tombstone (rule `tombAck`).
  */
@@ -83,9 +82,12 @@ export class Tombstones {
   }
 
   /**
-   * The instances whose tombstones must be in a snapshot of this log: the log's own tombstones, the kept ones (rule
-   * `keptShip`), and those that hide one of the log's entries (`hideShip`). If `log` is omitted, yields all instances
-   * with tombstones.
+   * Yields the instances whose tombstones belong in a snapshot of `log`:
+   * - tombstones in `log` itself
+   * - tombstones that belong to no log (rule `keptShip`)
+   * - tombstones of instances that have an entry in `log` (`hideShip`)
+   *
+   * If `log` is omitted, yields every instance that has a tombstone.
    */
   *toSend(log?: OwnerLog): Iterable<KnownInstance> {
     for (const instance of this.#withTombstone) {

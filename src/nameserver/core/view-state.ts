@@ -10,8 +10,8 @@ export interface VisibleInstance {
 }
 
 /**
- * A claim that a higher claim or a tombstone has replaced. To register again, the client needs a higher version than
- * `seen`.
+ * A registration that was superseded by a newer registration or a removal. To register again, the client needs a higher
+ * version than `seen`.
  */
 export interface SupersededClaim extends InstanceKey {
   readonly seen: InstanceVersion;
@@ -30,7 +30,7 @@ export interface RegistryViewState {
   /** Maximum age of the answer's data, or 0 if it is up to date. */
   readonly staleMs: number;
   readonly isCold: boolean;
-  /** True if this node knows all live instances. Only then does a missing instance mean that it has ended. */
+  /** True if this node knows all live instances. If false, an instance missing from an answer may still be alive. */
   readonly isComplete: boolean;
   /** True if this node can't reach a majority of the cluster. Clients should move to a node that can. */
   readonly isFrozen: boolean;

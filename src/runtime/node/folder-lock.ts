@@ -65,8 +65,8 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The second socket, which is a file. Exported so that it can be tested directly. Through `lockFolder`, the first
- * socket would reject a competing process in the same network namespace before this class is reached.
+ * The second socket, which is a file. Exported so that it can be tested directly. A test that used `lockFolder` would
+ * always be stopped by the first socket.
  */
 export class LockFile {
   readonly #path: string;

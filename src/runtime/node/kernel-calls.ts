@@ -1,7 +1,7 @@
 /**
  * Linux system calls that Node.js doesn't offer: sendfile(2), cachestat(2), preadv2(2) and posix_fadvise(2). They are
  * called through the library koffi, and run synchronously on the event loop's thread. Call `sendfile` only for bytes
- * that `residentBytes` has reported. Otherwise it may wait for a disk and block the event loop.
+ * that are in the page cache (see `residentBytes`). Otherwise it may wait for a disk and block the event loop.
  */
 import type koffi from 'koffi';
 

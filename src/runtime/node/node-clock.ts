@@ -5,8 +5,8 @@ import { type Due, DueHeap } from '../due-heap.js';
 const nodeDelayMaxMs = 0x7fff_ffff;
 
 /**
- * Difference between the clock of the event loop and `performance.now()`. With this offset, both reach each whole
- * millisecond at the same moment. Otherwise, timers could fire up to 1 ms early or late.
+ * Difference between the clock of the event loop and `performance.now()`. Adding it aligns the millisecond boundaries
+ * of the two clocks. Without it, timers could fire up to 1 ms early or late.
  */
 const loopOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 

@@ -7,8 +7,8 @@ import type { RegionSender } from './region-sender.js';
 import { SocketQueue } from './socket-queue.js';
 
 /**
- * Chunks with up to this many bytes in total are joined before writing. This is cheaper than a vectored write of many
- * small chunks.
+ * If a write totals at most this many bytes, its chunks are concatenated first. This is cheaper than a vectored write
+ * of many small chunks.
  */
 const joinBytesMax = 16 * 1024;
 
@@ -18,8 +18,8 @@ export type Receive = (chunk: Uint8Array) => boolean;
 /**
  * A connection over a Node.js socket.
  *
- * Sockets that read into a shared buffer (`onread`) pass their bytes to a function, which `receiveInto` registers.
- * Other sockets have no `receiveInto` and emit `data` events.
+ * If the socket reads into a shared buffer (`onread`), pass `receiveInto`, which the connection calls to register its
+ * data callback. Without `receiveInto`, the connection listens for `data` events.
  */
 export class NodeConnection implements Connection {
   readonly local: Address;

@@ -244,8 +244,8 @@ export class NodeFiles implements Files {
   }
 
   async makeFolder(path: string): Promise<void> {
-    // Don't use mkdir's `recursive` option: if the file system answers ENOENT although the parent exists, as /proc
-    // does, Node 20 retries forever.
+    // Avoid mkdir's `recursive` option, which can loop forever in Node 20. That happens on file systems such as /proc,
+    // which return ENOENT even though the parent exists.
     try {
       await makeOneFolder(path);
     } catch (error) {

@@ -1,9 +1,8 @@
 type Write = typeof process.stdout.write;
 
 /**
- * Calls `onText` with everything that this thread or process writes to its standard output and standard error with
- * `console` or `process.stdout`. The output itself doesn't change. Output of native code and of other programs is not
- * captured.
+ * Copies this thread's or process's stdout and stderr to `onText`, including `console` output. The output is still
+ * written as usual. Output of native code and of other programs is not captured.
  */
 export function watchOutput(onText: (stream: 'stdout' | 'stderr', text: string) => void): void {
   for (const name of ['stdout', 'stderr'] as const) {

@@ -51,7 +51,7 @@ async function read(path: string): Promise<Buffer> {
 function decode(bytes: Buffer, path: string): string {
   if (bytes.length === 0) throw new Error(`${path} is empty: copy the file again`);
   const [first, second] = bytes;
-  // PowerShell saves UTF-16. PEM is ASCII, so one of the first two bytes is then zero or part of the byte-order mark.
+  // Detect UTF-16, which PowerShell writes. Look for a byte-order mark, or for the zero byte of an ASCII character.
   if (first === 0xff || second === 0) return new TextDecoder('utf-16le').decode(bytes);
   if (first === 0xfe || first === 0) return new TextDecoder('utf-16be').decode(bytes);
   const text = bytes.toString('utf8');

@@ -13,7 +13,8 @@ type AcceptedSocket = net.Socket & { _handle?: object | null };
 
 /**
  * Creates connections that share one read buffer. By default, Node.js allocates 64 KiB for each read. At hundreds of
- * megabytes per second, these allocations keep the garbage collector busy. A larger buffer also splits fewer frames.
+ * megabytes per second, these allocations keep the garbage collector busy. A larger buffer also means that fewer frames
+ * span two reads.
  */
 export class ReadBuffer {
   readonly #sender: RegionSender;

@@ -31,8 +31,8 @@ export interface RegionSource {
 }
 
 /**
- * Divides two resources among the sockets that send file regions: the time of the event loop for `sendfile`, and
- * threads and memory for reads. Also counts the bytes that were sent.
+ * Schedules the sockets that send file regions. They share a `sendfile` budget per event-loop turn, and a limited
+ * number of threads and buffers for file reads. Also counts the bytes that were sent.
  */
 export class RegionSender implements RegionStats {
   readonly logger: Logger;
@@ -108,8 +108,8 @@ export class RegionSender implements RegionStats {
   }
 
   /**
-   * `source.read` may call `readDone` immediately, which calls this method again. `#isStartingReads` prevents this
-   * recursion.
+   * Starts queued reads, up to `readsMax`. `#isStartingReads` guards against re-entry, because `source.read` may call
+   * `readDone` synchronously.
    */
   #startReads(): void {
     if (this.#isStartingReads) return;

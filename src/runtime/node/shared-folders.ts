@@ -28,7 +28,7 @@ const plainBlockBytes = 4_096;
 const statMsMax = 5_000;
 
 /**
- * Returns the unit in which the file system of `path` counts its blocks. This is `frsize`, which Node.js exposes only
+ * Returns the size in bytes of the blocks that statfs counts for `path`. This is `frsize`, which Node.js exposes only
  * since version 26. `bsize` is the preferred I/O size, and can be 256 times as large. If `frsize` is unavailable and
  * might differ from `bsize`, runs stat(1) to get it.
  */

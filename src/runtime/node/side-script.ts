@@ -55,7 +55,7 @@ export class SideScript {
     target.on('exit', (code: number | null, signal?: NodeJS.Signals | null) => {
       ended(signal ? `was ended by ${signal}` : `exited with code ${code}`);
     });
-    // This must come last, because a new message listener keeps this process alive.
+    // Unref the script last, because adding a message listener would ref it again.
     this.isBusy = false;
   }
 
@@ -119,7 +119,8 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
 }
 
 /**
- * Returns the Node.js options of this program, without --eval and similar options, which contain the program itself.
+ * Returns the Node.js options for the script to inherit. Omits --eval and similar options, which would run the parent's
+ * code again.
  */
 function nodeOptions(): string[] {
   const options = process.execArgv.filter((each) => !each.startsWith('--input-type'));

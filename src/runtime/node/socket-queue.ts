@@ -144,7 +144,7 @@ export class SocketQueue implements RegionSource {
     return this.#sender.kernel !== undefined && file instanceof NodeFileHandle && !(this.#socket instanceof TLSSocket);
   }
 
-  /** Writes all pieces before the next region to the socket. */
+  /** Writes the in-memory pieces at the head of the queue, stopping at the first file region. */
   #writeBytes(): void {
     const pieces = this.#pieces;
     let count = 1;

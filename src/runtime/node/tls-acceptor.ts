@@ -1,11 +1,11 @@
 /**
- * Accepts connections with and without TLS on one port. The first byte shows whether a client uses TLS. So a client
- * without TLS can get an error message that it understands.
+ * Accepts connections with and without TLS on one port. The first byte shows whether a client uses TLS. Plaintext is
+ * accepted so that a client without TLS can be sent a readable error.
  *
  * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
- * the host with the most pending connections loses its oldest. Each host is also limited to `hostConnectionsMax`
- * connections, pending or established.
+ * the oldest one from the busiest host is dropped. Each host is also limited to `hostConnectionsMax` connections,
+ * pending or established.
  */
 import type { Socket } from 'node:net';
 import * as tls from 'node:tls';

@@ -6,9 +6,8 @@
  * picks the one with that hash, and closes. All later connections are checked against this certificate. `kubeadm join`
  * works in the same way.
  *
- * By host name, as browsers do: a server may present a certificate supplied by the operator. Once the first server is
- * verified, the client learns the cluster's authority from that server's hello and uses that authority to verify the
- * other servers.
+ * By host name, as browsers do: a server may present a certificate supplied by the operator. The first verified server
+ * tells the client the cluster's authority. The client then uses that authority to verify the other servers.
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';

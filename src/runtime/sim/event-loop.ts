@@ -1,7 +1,7 @@
 import type { Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
 
-/** The owner of an event: one incarnation of a simulated process. */
+/** The owner of an event: one run of a simulated process, from start to exit. */
 export interface EventOwner {
   readonly isAlive: boolean;
   /** The owner's events are delayed until this time. */

@@ -27,9 +27,9 @@ export interface Carrier {
  * - reset: one side has called `reset`, or its process has died. All bytes in transit are lost, and the connection is
  *   closed.
  *
- * Two details of this simulation reveal code that uses bytes at the wrong time. The bytes of a `write` are sometimes
- * copied only after it has returned, so code that changes them too early sends garbage. And the chunk that `data` gets
- * is overwritten at the end of the turn, so code that keeps the chunk sees garbage.
+ * The simulation deliberately exposes two kinds of buffer misuse:
+ * - `write` sometimes copies its bytes only after returning. Code that reuses the buffer too early sends garbage.
+ * - The chunk passed to `data` is overwritten at the end of the turn. Code that keeps the chunk reads garbage.
  */
 export class SimConnection implements Connection, Holding {
   readonly held = 1;
@@ -242,7 +242,7 @@ export class SimConnection implements Connection, Holding {
     }
   }
 
-  /** Reads the next bytes of the first piece, which is a region. They are sent before the rest of the region. */
+  /** Reads the next chunk of the file region at the head of the queue, and queues the chunk in front of the region. */
   #readRegion(region: FileRegion): void {
     const left = region.length - this.#regionSent;
     const most = Math.min(left, regionReadBytesMax);

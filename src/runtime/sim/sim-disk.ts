@@ -40,7 +40,7 @@ export class SimDisk {
   syncExtraMs = 0;
   readonly #random: Random;
   readonly #root = new SimFolder();
-  /** Name changes that are not synced yet. The changes of an inner array become durable together. */
+  /** Unsynced directory changes. Each inner array is atomic, for example the two halves of a rename. */
   #unsynced: NameChange[][] = [];
   readonly #locked = new Set<SimFolder>();
 
@@ -79,7 +79,7 @@ export class SimDisk {
     file.sync(writes);
   }
 
-  /** Completes a write in mode `through`. Only this range must be durable afterwards. */
+  /** Completes an O_DSYNC write (mode `through`). Only the given range is guaranteed to be durable. */
   syncRange(path: string, file: SimFile, position: number, length: number): void {
     this.#failSync(path, file);
     file.syncRange(position, length);

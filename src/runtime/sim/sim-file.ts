@@ -10,7 +10,7 @@ export function pagesOf(position: number, length: number): number {
 
 const zeroPage = new Uint8Array(pageBytes);
 
-/** Probability that the kernel has written some sectors of a dirty page to disk before the page is written again. */
+/** Probability that a dirty page is partly flushed to disk just before it is modified again. */
 const writebackChance = 0.03;
 
 /**
@@ -98,9 +98,7 @@ export class SimFile {
     this.#setDurableSize(this.size);
   }
 
-  /**
-   * Completes a write in mode `through`. The pages of this range become durable, and perhaps some other dirty pages.
-   */
+  /** Completes an O_DSYNC write. The pages of this range become durable, and perhaps some other dirty pages. */
   syncRange(position: number, length: number): void {
     const first = Math.floor(position / pageBytes);
     const last = Math.floor((position + length - 1) / pageBytes);

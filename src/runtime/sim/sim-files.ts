@@ -136,8 +136,8 @@ export class SimFiles implements Files, Holding {
 
   /** Calls `effect` after a random latency. A little later, the promise settles with its result or error. */
   submit<T>(effect: () => T, typicalMs: number = this.#speed.typicalMs, partly?: () => void): Promise<T> {
-    // A dead process gets a promise that never settles. Don't share one such promise between calls, because it would
-    // keep every awaiting caller in memory, even after its world has finished.
+    // A dead process gets a promise that never settles. Create a new one each time. A shared promise would keep all its
+    // waiters in memory after the simulation ends.
     if (!this.#owner.mayOperate()) return new Promise<T>(() => {});
     return new Promise<T>((resolve, reject) => {
       const operation: Operation = { effect, partly, isOver: false };
@@ -162,7 +162,7 @@ export class SimFiles implements Files, Holding {
   }
 
   /**
-   * Randomly picks the point at which a `through` write is interrupted. True means during the write itself; false means
+   * Randomly picks the point at which an O_DSYNC write is interrupted. True means during the write itself; false means
    * during the sync that follows.
    */
   isCut(): boolean {

@@ -74,7 +74,7 @@ export class SimIncarnation implements EventOwner {
     if (this.hasDeferred) this.#loop.at(turnMs, this, () => {});
   }
 
-  /** Calls `then` after `count` more file or socket operations, directly before the next one. */
+  /** Lets `count` more file or socket operations run, and calls `then` just before the following operation. */
   afterOperations(count: number, then: () => void): void {
     this.#operationsLeft = count;
     this.#onLastOperation = then;

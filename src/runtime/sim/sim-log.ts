@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.js';
 /** Maximum number of log lines that are kept for the report of a failure. */
 const linesMax = 5_000;
 
-/** The latest log lines of all processes in a world, with virtual times. */
+/** The latest log lines of all simulated processes, stamped with virtual time. */
 export class SimLog {
   readonly #lines: string[] = [];
   readonly #nowMs: () => number;

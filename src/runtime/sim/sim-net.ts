@@ -5,7 +5,7 @@ import type { SimConnection } from './sim-connection.js';
 import type { Holding, SimIncarnation } from './sim-incarnation.js';
 import type { SimNetwork } from './sim-network.js';
 
-/** The network as one incarnation of a simulated process sees it. */
+/** The `Net` of a simulated process. Each restart of the process gets a new one. */
 export class SimNet implements Net {
   readonly regions: RegionStats = noRegions;
   readonly #loop: EventLoop;

@@ -15,9 +15,8 @@ export interface NetworkSpeed {
 }
 
 /**
- * TCP retransmits lost segments at growing intervals. So a connection stays silent for a random time after a block has
- * ended. The longest possible silence is the length of the block, but at least `retransmitMs` and at most
- * `retransmitMsMax`.
+ * TCP retransmits lost segments at growing intervals. To simulate this, a connection stays silent for a random time
+ * after its link is unblocked. The upper bound is the length of the outage, clamped between these two values.
  */
 const retransmitMs = 200;
 const retransmitMsMax = 60_000;
@@ -159,7 +158,7 @@ export class SimNetwork implements Carrier {
     this.#loop.at(from.lastArrivalMs - nowMs, undefined, () => this.#arrive(from));
   }
 
-  /** If this direction is blocked, delays its segments until a retransmission after the block. */
+  /** If the link is blocked in this direction, holds the segments until a random time after it is unblocked. */
   #hold(from: SimConnection): void {
     const { nowMs } = this.#loop;
     const blockedUntilMs = this.#blockedUntil(from.owner.processName, from.peer.owner.processName);

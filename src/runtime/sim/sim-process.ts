@@ -76,8 +76,8 @@ export class SimProcess {
   }
 
   /**
-   * Class names of the objects that hold the running incarnation's sockets, file operations or locks. Tests use this to
-   * find leaks.
+   * Lists the class name of each object that still holds a socket, file operation or lock for this process. Tests use
+   * this to find leaks.
    */
   get holdings(): string[] {
     const holdings = this.isAlive ? [...this.#incarnation!.holdings] : [];

@@ -102,8 +102,8 @@ export class SimWorld {
   }
 
   /**
-   * Runs events until one of the limits in `options` is reached. Returns true if `until` has returned true. If the run
-   * fails, rejects with an error that includes the seed.
+   * Runs events until one of the limits in `options` is reached. Returns true if the `until` condition stopped the run.
+   * If the run fails, rejects with an error that includes the seed.
    */
   async run(options: RunOptions = {}): Promise<boolean> {
     const untilMs = options.untilMs ?? Number.POSITIVE_INFINITY;

@@ -2,9 +2,13 @@
 import type { taskd } from '../../wire/generated/messages.js';
 
 /**
- * `dead`: a run has failed with no retries left. `slow`: a run takes too long. `skipped`: a fire of a job created no
- * run. `noWorker`: runs are due, and no worker has their processor. `queueLength`, `queueAge`: too many runs of an app
- * are ready, or the oldest one has waited too long.
+ * The kinds of alarm:
+ * - `dead`: a run failed with no retries left.
+ * - `slow`: a run is taking too long.
+ * - `skipped`: a job was due, but no run was created.
+ * - `noWorker`: runs are due, but no worker has their processor.
+ * - `queueLength`: an app has too many ready runs.
+ * - `queueAge`: an app's oldest ready run has waited too long.
  */
 export const alarmKinds = ['dead', 'slow', 'skipped', 'noWorker', 'queueLength', 'queueAge'] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
@@ -35,7 +39,7 @@ export interface AlarmMessage {
   /** `test`: a test message without alarms. */
   readonly kind: AlarmKind | 'test';
   readonly isOver: boolean;
-  /** When the first of the alarms began or, if `isOver` is set, ended. */
+  /** When the first alarm began. If `isOver` is set, this is when the first alarm ended. */
   readonly atMs: number;
   readonly count: number;
   /** Details of the earliest alarms. `count` is the total. */

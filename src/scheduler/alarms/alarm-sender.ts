@@ -3,7 +3,7 @@ import type { taskd } from '../../wire/generated/messages.js';
 import type { AlarmMessage, AlarmOutlet } from './alarm-rules.js';
 import type { AlarmTable, Outbox } from './alarm-table.js';
 
-/** After a message, further changes of the same kind are collected for this long. */
+/** Minimum interval between messages of the same kind to one receiver. */
 const collectMs = 60_000;
 const retryMsMin = 5_000;
 const retryMsMax = 10 * 60_000;
@@ -32,8 +32,8 @@ interface Receiver {
 }
 
 /**
- * Sends the changes queued in the outboxes, one message per kind. Each receiver gets one message at a time. Failed
- * messages are retried with exponential backoff, from 5 s to 10 min.
+ * Notifies receivers when alarms start or end. Pending notices of the same kind are combined into one message. Each
+ * receiver gets one message at a time. Failed messages are retried with exponential backoff, from 5 s to 10 min.
  *
  * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the next sender
  * sends the message again.

@@ -14,7 +14,7 @@ export interface LastingAlarm {
   readonly writtenMs: number;
 }
 
-/** A change that hasn't been delivered to a receiver yet. */
+/** An undelivered notice that an alarm started or ended. */
 export interface WaitingChange {
   readonly offset: number;
   readonly atMs: number;
@@ -22,7 +22,7 @@ export interface WaitingChange {
   readonly change: AlarmChange;
 }
 
-/** The changes of one kind queued for one receiver, oldest first. They become one message. */
+/** One receiver's unsent notices for one alarm kind, oldest first. They are sent as a single message. */
 export interface Outbox {
   readonly receiver: string;
   readonly kind: AlarmKind;

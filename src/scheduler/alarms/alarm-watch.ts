@@ -40,8 +40,8 @@ export interface ShardView {
  * resulting records to taskd.alarms before it calls `check` again.
  *
  * The active alarms are stored in the topic. This object only tracks how long conditions have been true or false. These
- * durations restart when the shard changes owner, which can delay the start or end of a worker or queue alarm but never
- * duplicates it.
+ * timers reset when the shard changes owner. A worker or queue alarm may then start or end late, but is never raised
+ * twice.
  */
 export class AlarmWatch {
   readonly #shard: number;
@@ -87,7 +87,7 @@ export class AlarmWatch {
     return changes;
   }
 
-  /** Returns the reason (possibly empty) why a run or job alarm has ended, or undefined if it is still active. */
+  /** If a run or job alarm has ended, returns the reason, which may be ''. Otherwise returns undefined. */
   #endOf({ kind, run, token, appId, job }: taskd.Alarm, facts: AlarmFacts): string | undefined {
     if (kind === 'skipped') return facts.isMissed(appId, job) ? undefined : '';
     if (kind === 'dead') {

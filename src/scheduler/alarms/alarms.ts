@@ -1,7 +1,7 @@
 /**
  * Raises alarms and sends notifications. The owner of each shard compares the shard's state with the active alarms, and
- * writes a record to the topic taskd.alarms whenever an alarm starts or ends. Only the owner of the first undamaged
- * shard sends the notifications.
+ * writes a record to the topic taskd.alarms whenever an alarm starts or ends. A single scheduler sends all
+ * notifications: the owner of the first shard whose log isn't damaged.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { TopicConfig } from '../../base/topic-config.js';
@@ -28,7 +28,7 @@ const checkMs = 5_000;
 const reopenMs = 1_000;
 /** Each check reads the error messages of at most this many dead runs from the log. */
 const errorsMax = 20;
-/** Maximum total size of the alarms in one response, which must fit in the meta section of a frame. */
+/** Maximum total size of the alarms in one response. Keeps the response within the frame size limit. */
 const answerBytesMax = 512 * 1024;
 
 export interface AlarmOptions {
