@@ -36,9 +36,9 @@ export class AppTable implements Shard<BoundApp | undefined> {
   }
 
   /**
-   * Applies an `AppBind` and returns its app, which may already exist. Returns undefined for other record types, and
-   * for an `AppBind` that has no effect: it wasn't written by a scheduler, its name or shard is invalid, or there are
-   * too many apps.
+   * Applies an `AppBind` and returns its app, which may already exist. Returns undefined for other record types. Also
+   * returns undefined if the `AppBind` wasn't written by a scheduler, has an invalid name or shard, or would exceed
+   * `appsMax`.
    */
   replay(record: StoredRecord, { batchClass }: Pick<CommittedBatch, 'batchClass'>): BoundApp | undefined {
     if (record.type !== taskd.RecordType.APP_BIND || record.value === undefined) return undefined;

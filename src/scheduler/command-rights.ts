@@ -13,8 +13,8 @@ const noBytes = new Uint8Array(0);
 interface Rule {
   readonly verb: Verb;
   /**
-   * Returns the app or the run that a record is about. Decodes the whole record, because a field may occur more than
-   * once, and only its last value counts.
+   * Returns the app or the run that a record is about. Decodes the whole record instead of stopping at the id, because
+   * Protobuf allows a field to appear twice and uses the last value.
    */
   readonly about: (value: Uint8Array) => { readonly appId?: number; readonly run?: number };
 }

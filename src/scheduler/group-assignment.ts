@@ -18,8 +18,8 @@ const halfLifeMs = 5 * 60_000;
  * leases that the members have granted recently. If a scheduler dies or is paused, the coordinator of the group gives
  * its shards to the others.
  *
- * A member reports a revoked shard as released immediately, but keeps serving it until the new owner acquires it. This
- * minimises downtime for workers.
+ * When the coordinator revokes a shard, the scheduler confirms right away, but keeps serving the shard until the new
+ * owner acquires it. This minimises downtime for workers.
  */
 export class GroupAssignment implements ShardAssignment {
   readonly #network: BrokerNetwork;

@@ -2,9 +2,9 @@
  * Copies ended runs to the topic taskd.history, from all shards that this process owns.
  *
  * The broker tracks the last run written for each shard, and a new owner resumes from that run. Runs are written in the
- * order in which they ended, with one batch in flight at a time, so a scheduler crash leaves no gaps. Runs are missing
- * only if a shard must forget them before they are written: see `UnwrittenRuns.keepAfter`. If two schedulers write the
- * same run, the broker ignores the second copy.
+ * order in which they ended, with one batch in flight at a time, so a scheduler crash leaves no gaps. The history
+ * misses runs only if the writer falls so far behind that a shard evicts them first (see `UnwrittenRuns.keepAfter`). If
+ * two schedulers write the same run, the broker ignores the second copy.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { historyTopicBytes, historyTopicName } from '../base/history-limits.js';
@@ -27,7 +27,7 @@ const readMsMax = 30_000;
 const batchMax = 1_000;
 /** A round may start early once a shard has this many runs to write. */
 const earlyBatchMin = 256;
-/** How long to wait at startup for shards that can't be read, for example damaged ones, before writing without them. */
+/** Maximum wait for all shards to load at startup. After that, writing begins with the shards that are ready. */
 const startMsMax = 60_000;
 
 /** The runs of one shard that must still be written. */
@@ -89,7 +89,7 @@ export class HistoryWriter {
     this.#timer = this.#runtime.clock.timer(delayMs, this.#run);
   }
 
-  /** Under load, starts the next round right after a dispatch: the scheduler is idle while the workers are busy. */
+  /** Under load, starts the next write right after a dispatch, to use the idle time while the workers are busy. */
   #dispatched({ core }: ShardDriver): void {
     if (this.#timer === undefined || this.#hasFailed || core.unwritten.payloads.size < earlyBatchMin) return;
     this.#timer.cancel();

@@ -1,11 +1,10 @@
 /**
- * The wrapped assignment knows only which schedulers can reach the broker. This class also probes schedulers by
- * connecting as a worker would, and adds two rules:
+ * Wraps a `ShardAssignment`, which knows only whether a scheduler can reach the broker. This class also probes
+ * schedulers by connecting as a worker would, and adds two rules:
  *
- * - While the assignment is unknown, for example because its log is damaged, take over shards whose owners don't
- *   answer.
+ * - If the wrapped assignment is unavailable (its log may be damaged), take over any shard whose owner doesn't answer.
  * - If this scheduler's own advertised address stops answering, leave the shards to the others until it answers again.
- *   An address that never answered doesn't count: behind NAT, it may work only from other machines.
+ *   This rule applies only if the address has answered before, because behind NAT it may work only from other machines.
  */
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';

@@ -6,8 +6,8 @@ import type { Clock } from '../runtime/clock.js';
 /** Maximum number of records that can be requested at the same time. */
 export const requestsMax = 100_000;
 /**
- * If the next requested record is at most this many offsets away, the pass continues and skips the records in between.
- * Otherwise a new pass begins at the requested record.
+ * Largest gap between requested offsets that one sequential read (a pass) will scan across. After a larger gap, a new
+ * pass starts at the next requested offset.
  */
 const gapMax = 4_096;
 

@@ -33,7 +33,7 @@ export class RemoteLogs implements SchedulerDeps {
       } catch (error) {
         // The topic already exists with a different partition count. Use it as it is.
         if (isTaskdError(error, ErrorCode.ALREADY_EXISTS)) {
-          // Evict the cached metadata, which may come from a different data folder.
+          // Evict the cached metadata, because the broker may have restarted with a different data folder.
           this.#clients.topics.forgetNamed(name);
           return this.#clients.topics.named(name);
         }

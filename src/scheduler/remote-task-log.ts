@@ -29,8 +29,9 @@ export class RemoteTaskLog implements TaskLog {
   readonly #topicId: number;
   readonly #partition: number;
   /**
-   * The most recent reader, or undefined once it is closed. Appends carry this reader's mark, so that they fail if the
-   * records it has read have since been replaced.
+   * The most recent reader, or undefined once it is closed. Each append includes the offset and append time that this
+   * reader last saw (its `mark`). The broker rejects the append if its log no longer matches, for example after a
+   * restore from backup.
    */
   #reader: Fetcher | undefined;
 

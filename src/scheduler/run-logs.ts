@@ -210,8 +210,8 @@ function keyOf(shard: number, run: number): Uint8Array {
 }
 
 /**
- * Returns the partition for a run's lines. Never change this function, or older lines won't be found. It uses the high
- * bits of the product, because runs often have offsets that are all multiples of a small number.
+ * Returns the partition for a run's lines. Never change this function, or older lines won't be found. The hash uses the
+ * high bits of the product, because the low bits would distribute evenly spaced run ids poorly.
  */
 function partitionOf(run: number, partitions: number): number {
   return (Math.imul(run, 0x9e3779b1) >>> 16) % partitions;

@@ -53,7 +53,12 @@ export interface RunDetails {
 const report = newReportFields();
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** `origin` is the run's RunReplay, if any. `source` holds the arguments, and `cause` ended the last attempt. */
+/**
+ * Extracts a run's details from up to three log records:
+ * - `origin`: the RunReplay that created the run, if any.
+ * - `source`: the record with the run's arguments.
+ * - `cause`: the record that ended the last attempt.
+ */
 export function runDetails(
   run: RunSnapshot,
   origin: StoredRecord | undefined,

@@ -13,8 +13,8 @@ export interface SchedulerProcess {
   /** Call this if a log was restored from an older copy and has lost records that were already read. */
   readonly logReplaced: () => void;
   /**
-   * Call this if the broker can't find a shard's log. The callback `isSameFolder` runs if the broker's data folder
-   * turns out to be unchanged.
+   * Call this if the broker can't find a shard's log. If the broker has switched to a different data folder, the
+   * scheduler rebuilds its state. If not, it calls `isSameFolder`.
    */
   readonly logMissing: (isSameFolder: () => void) => void;
 }

@@ -460,7 +460,7 @@ export class Scheduler {
 
   /**
    * Returns the driver of a shard. Throws NOT_READY until the topics exist, and NOT_FOUND if there is no such shard.
-   * Throws DATA_REPLACED if the caller's ids come from a different data folder, or from records that were replaced.
+   * Throws DATA_REPLACED if the caller's ids are stale because the broker's data was swapped or restored from a backup.
    */
   #driver({ shard, jobsTopicId = 0, appId = 0, appCreatedMs = 0 }: ShardRequest): ShardDriver {
     const { apps, drivers, topics } = this.#needParts();

@@ -20,7 +20,7 @@ export interface SessionServiceDeps {
   /** The error for a call on a connection without a session. */
   noSession(): TaskdError;
   notOwner(): TaskdError;
-  /** The core has new input, so the driver must schedule a turn. */
+  /** Tells the driver that the core has new input to process. */
   changed(): void;
   /** Triggers a check for new records in the log. The core answers pings and claims only after such a check. */
   checkLog(): void;

@@ -12,7 +12,10 @@ const pushCountMax = 4_096;
 const dispatchBytes = 64;
 const pingsMax = 16;
 
-/** The last batch read from the shard's log. Workers store this mark with their leases to detect a replaced log. */
+/**
+ * Identifies the last batch read from the shard's log. Workers store it with their leases, so that they can tell if the
+ * log is later restored from an older copy.
+ */
 export interface LastRead {
   offset: number;
   appendMs: number;
@@ -59,7 +62,7 @@ export class SessionStream {
     this.#dispatches.push(dispatch);
   }
 
-  /** Tells the worker that the start of this guarded lease is on disk. */
+  /** Lets the worker start a single-attempt run, now that its LeaseBegun is on disk. */
   begin(token: number): void {
     this.#begun.push(token);
   }

@@ -8,9 +8,10 @@ export interface ShardAssignment {
   /** `changed` is called when shards were assigned to this process. */
   start(changed: () => void): void;
   /**
-   * True if this process should own the shard. Undefined if that isn't known. `sinceMs`: when this process learned
-   * about the current `owner`. An assignment that was last confirmed before that time doesn't count, because this
-   * process may have been paused while the shard was assigned to a different scheduler.
+   * True if this process should own the shard. Undefined if that isn't known.
+   *
+   * `sinceMs` is when this process learned of the current `owner`. An assignment counts only if it was confirmed after
+   * `sinceMs`, because the shard could have moved while this process was paused.
    */
   isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined;
   /** Withdraws this scheduler, so that its shards are reassigned. */

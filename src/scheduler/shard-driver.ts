@@ -13,7 +13,7 @@
  * 3. Perform the effects that the decisions caused.
  * 4. Send the collected messages of each session.
  *
- * A dispatch is an effect of replay. So a worker gets a lease only after the lease's record has been read back.
+ * A run is sent to a worker only after its lease record has been written to the log and read back.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
@@ -43,7 +43,7 @@ const rulesCheckMs = 10_000;
 
 /** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
-/** A shard without an owner is acquired after this time even if the assignment of shards is unknown. */
+/** If the shard assignment is unavailable, acquire a shard anyway once it has had no owner for this long. */
 const unassignedMs = 10_000;
 
 export type DriverState = 'reading' | 'following' | 'acquiring' | 'active' | 'lost' | 'stopped';

@@ -12,8 +12,8 @@ export interface Waiter {
 export const waitersMax = 100_000;
 
 /**
- * Callers that wait until an offset is applied, until the owner accepts or refuses a proposal, or until a run ends. The
- * methods that add a waiter return a function that removes it.
+ * Tracks callers waiting for one of three events: a log record is applied, a job change (proposal) is accepted or
+ * refused, or a run ends. The methods that add a waiter return a function that removes it.
  */
 export class Waiters {
   readonly #byOffset: Map<number, Set<Waiter>> = new Map<number, Set<Waiter>>();
@@ -29,8 +29,8 @@ export class Waiters {
   }
 
   /**
-   * Calls `done` once the record at `offset` has been applied. Also calls `done` if a log check started after
-   * `arrivedMs` finds no such record.
+   * Calls `done` once the record at `offset` has been applied. If the record doesn't exist, `done` is called once a
+   * read that began after `arrivedMs` reaches the end of the log.
    */
   awaitApplied(offset: number, arrivedMs: number, waiter: Waiter): () => void {
     if (offset < this.#lowestOffset) this.#lowestOffset = offset;
@@ -58,8 +58,8 @@ export class Waiters {
   }
 
   /**
-   * Call this after a check of the log's end, when all records up to this end have been applied. `beganMs`: when the
-   * check began.
+   * Call this when a read has reached the end of the log and all its records are applied. `beganMs` is when the read
+   * began.
    */
   logChecked(beganMs: number): void {
     for (const [offset, arrivedMs] of this.#arrivals) if (arrivedMs <= beganMs) this.#settle(this.#byOffset, offset);

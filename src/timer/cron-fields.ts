@@ -38,7 +38,7 @@ export class CronFields {
   readonly #years: ReadonlySet<number> | undefined;
   /** The first matching time of a day, in seconds. */
   readonly #firstTime: number;
-  /** The matching days for each kind of month (see `monthKind`), with bit d - 1 for day d. */
+  /** One bit mask of matching days for each kind of month (see `monthKind`). Bit 0 is the 1st of the month. */
   readonly #days: Int32Array = new Int32Array(28);
 
   constructor(rules: CronRules) {

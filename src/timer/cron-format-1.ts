@@ -5,9 +5,12 @@ import { cronMacros } from './cron-text.js';
 
 /**
  * Reads cron expressions as the first release did, for jobs that were stored under its rules. These rules are frozen:
- * the accepted expressions and their fire times must not change, even where they are odd. Two examples: if day-of-month
- * and day-of-week are both given, a day matches if either field matches, even if one of them begins with `*`. In
- * day-of-week, the steps of `a/n` continue up to 7, which is Sunday again. Only this file uses the package cron-parser.
+ * the accepted expressions and their fire times must not change, even where they are odd. For example:
+ * - If both day fields are restricted, a day only has to match one of them. This holds even for a field that starts
+ *   with `*`.
+ * - In day-of-week, steps run up to 7 (Sunday), so `1/2` means Monday, Wednesday, Friday and Sunday.
+ *
+ * Only this file uses the package cron-parser.
  */
 
 const expressionLengthMax = 256;

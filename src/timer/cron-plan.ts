@@ -119,8 +119,8 @@ class EveryMatchPlan implements CronPlan {
       if (wall === undefined) return undefined;
       const sec = wall - segment.offsetSec;
       if (sec < segment.endSec) return sec > lastSec ? undefined : sec * 1_000;
-      // The match lies after this segment, so continue with the next segment. If clocks go back there, an earlier wall
-      // time may match too. If two segments in a row lead to the same match, continue shortly before this match.
+      // A segment is a period with a constant UTC offset. The match is past the end of this segment, so search again in
+      // the next one, where the clocks may have gone back. If that gives the same match, skip ahead to just before it.
       after = segment.endSec - 1;
       if (wall === before) after = Math.max(after, wall - offsetSecMax);
       before = wall;

@@ -235,7 +235,7 @@ function refuseWhatQuartzMisreads(expression: string, days: string, months: stri
   }
 }
 
-/** Refuses a weekday number that may have been meant in the numbering of Quartz, where 1 is Sunday. */
+/** Rejects ambiguous weekday numbers in Quartz-style expressions. 1 is Monday in cron, but Sunday in Quartz. */
 function refuseAmbiguous(expression: string, text: string, isDayOfWeek: DayTest): void {
   let isQuartzDay: DayTest;
   try {

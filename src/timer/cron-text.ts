@@ -20,8 +20,8 @@ export const cronMacros: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Matches the start of a day-of-week or year field. After the fifth field, any other word belongs to the command of a
- * crontab line.
+ * Matches the start of a day-of-week or year field. If a word after the fifth field doesn't match, the user probably
+ * pasted a whole crontab line, including its command.
  */
 const fieldStart = /^(?:[\d*?,]|\/\d|(?:SUN|MON|TUE|WED|THU|FRI|SAT|L)L?(?![A-Z]))/i;
 

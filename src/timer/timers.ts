@@ -2,8 +2,8 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import { TimingWheel } from './timing-wheel.js';
 
 /**
- * Multiplexes any number of timeouts onto a single `Clock` timer. Time is monotonic. The timer is set to the next busy
- * slot of the wheel, so a timeout in the far future causes at most four wake-ups before it fires.
+ * Multiplexes any number of timeouts onto a single `Clock` timer. Time is monotonic. The timer wakes only for non-empty
+ * slots of the `TimingWheel`, so even a distant timeout causes at most four extra wake-ups.
  *
  * No timeout fires early. Due callbacks run in order of their due times, and callbacks with the same due time in the
  * order in which they were set. If a callback throws, the others still run.

@@ -51,7 +51,10 @@ const indexRange = 2 ** indexBits;
 export const armedTimersMax: number = indexRange - firstTimer;
 const generationMax = 2 ** (53 - indexBits) - 1;
 
-/** The wheel rewinds if the clock jumps back by more than this. After a smaller jump, it waits for the clock. */
+/**
+ * The wheel rewinds if the clock jumps back by more than this. After a smaller jump, it waits for the clock to catch
+ * up.
+ */
 const turnBackMs = 1_000;
 
 export class TimingWheel {
@@ -162,9 +165,9 @@ export class TimingWheel {
    * Moves the wheel's time to `nowMs` and calls `fire` for each timer that is due by then. Timers that were already due
    * when they were added come first, in insertion order. The rest follow by due time, with ties in insertion order.
    *
-   * `fire` may add and cancel timers. An added timer fires in the same call if it is due after the timer that is
-   * firing, and not after `nowMs`. Otherwise it fires in a later call, so every call terminates. If `fire` throws, the
-   * timer that threw does not fire again, and the others stay armed.
+   * `fire` may add and cancel timers. A new timer fires in the same call only if
+   * `firing timer's due time < its due time <= nowMs`. Otherwise it fires in a later call, so every call terminates. If
+   * `fire` throws, the timer that threw does not fire again, and the others stay armed.
    *
    * Time may go back. If it goes back by at most a second, the wheel waits until time has caught up. If it goes back
    * further, the wheel turns back too, which is O(size).

@@ -52,7 +52,7 @@ const shortNames: ReadonlySet<string> = new Set([
   'IRAN',
 ]);
 
-/** Cities that the IANA database lacks or spells differently, by the zone that applies to them. */
+/** Extra place names for suggestions, grouped by zone. The IANA database lacks them or spells them differently. */
 const moreCities: readonly (readonly [zone: string, names: string])[] = [
   ['Asia/Shanghai', 'China Beijing Shenzhen Guangzhou Hangzhou Chengdu'],
   ['Asia/Kolkata', 'India Kolkata Delhi New_Delhi Mumbai Bangalore Bengaluru Chennai'],
@@ -90,7 +90,7 @@ export function readZone(zone: string): NamedZone {
   }
   try {
     const offsets = ZoneOffsets.of(text);
-    // `Intl` returns old names (Asia/Calcutta for Asia/Kolkata), so use the given name for a place.
+    // `Intl` returns old names (Asia/Calcutta for Asia/Kolkata), so keep the name that the user gave.
     const isRenamed = text.includes('/') && text.toLowerCase() !== offsets.intlName.toLowerCase();
     return { name: isRenamed ? text : offsets.intlName, zone: offsets };
   } catch (error) {

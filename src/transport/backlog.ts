@@ -11,8 +11,9 @@ const pauseMsMax = 20;
  * Shares the event loop between connections that send large bursts. Each turn of the event loop handles a limited part
  * of the input of one connection, round-robin.
  *
- * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. Other peers' calls take
- * several turns each, and without the pause an expensive request could delay every one of those turns.
+ * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. The pause lets other
+ * peers finish their calls. A call takes several turns, and could otherwise wait behind an expensive request in each
+ * turn.
  */
 export class Backlog {
   readonly #clock: Clock;

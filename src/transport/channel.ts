@@ -128,12 +128,15 @@ export class Channel implements ConnectionEvents {
   get queuedBytes(): number {
     return this.out.pendingBytes + this.#connection.queuedBytes;
   }
-  /** Memory that this peer occupies, in bytes: data that it has not read yet, and its postponed requests. */
+  /** Bytes held in memory for this peer: output that it hasn't read yet, plus input that we have postponed. */
   get unreadBytes(): number {
     const { queuedBytes, queuedFileBytes = 0 } = this.#connection;
     return queuedBytes - queuedFileBytes + (this.#rest?.length ?? 0);
   }
-  /** Start of the current `StallWatch` period, or undefined if the send queue is empty. Updated by `tick`. */
+  /**
+   * When we began waiting for the peer to read more (see `StallWatch`). Undefined if the send queue is empty. Updated
+   * by `tick`.
+   */
   get unreadSinceMs(): number | undefined {
     return this.#stall.sinceMs;
   }

@@ -16,8 +16,8 @@ const framesPerLookMax = 8;
  * `helloLimits` apply.
  *
  * A server's codecs share a memory budget for unfinished frames. If a peer doesn't finish a frame within
- * `unfinishedFrameMs`, the connection is closed. Otherwise a peer could occupy the memory forever, because one byte now
- * and then satisfies the heartbeat. Time in which the channel doesn't read is not counted.
+ * `unfinishedFrameMs`, the connection is closed. Without this timeout, a peer could hold the memory forever by
+ * trickling just enough bytes to look alive. The timeout is suspended while reading is paused.
  *
  * If the channel has a backlog, a peer's frames are handled for at most `shareMs` per turn of the event loop, so that
  * they don't delay other peers. The rest of the chunk waits for a later turn.

@@ -2,7 +2,10 @@ import type { Frame } from '../wire/frame.js';
 import type { OutboundFrame } from '../wire/frame-writer.js';
 import type { Channel } from './channel.js';
 
-/** Handlers up to the frame codec read bytes, and later ones read frames. Both are valid only during `channelRead`. */
+/**
+ * The frame codec and the handlers before it receive bytes. Handlers after it receive frames. Both are valid only
+ * during `channelRead`.
+ */
 export type Inbound = Uint8Array | Frame;
 
 /** `peerEnd`: the peer sent its FIN. */
@@ -11,8 +14,8 @@ export type UserEvent = 'peerEnd';
 /**
  * How to close a channel.
  * - `end`: send the queued bytes, then our FIN.
- * - `leave`: send the queued bytes, but send our FIN only after the peer's FIN. So the peer's system keeps the
- *   connection in TIME_WAIT, not ours.
+ * - `leave`: send the queued bytes, but send our FIN only after the peer's FIN. This leaves the TIME_WAIT state on the
+ *   peer's side.
  * - `reset`: drop the queued bytes and send RST.
  */
 export type CloseMode = 'end' | 'leave' | 'reset';

@@ -42,7 +42,7 @@ export class Heartbeat extends Handler {
     this.#wroteMs = this.#heardMs;
   }
 
-  /** Call this when another connection shows that the peer is alive. It counts like a byte received here. */
+  /** Call this when another connection shows that the peer is alive. Resets this connection's idle timeout. */
   vouch(): void {
     this.#hasHeard = true;
   }

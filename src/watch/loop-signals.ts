@@ -7,7 +7,7 @@
  * the event loop sees that the session is shut, or the thread sees that the run has started.
  */
 
-/** Maximum number of starts that are announced together. */
+/** Maximum number of run starts that a worker announces to the scheduler in one message. */
 export const announcedMax = 512;
 
 const Word = { HEARTBEAT: 0, IS_SHUT: 1, CALLED: 2, SIZE: 3, IS_CALLING: 4, COUNT: 6 } as const;
@@ -19,7 +19,7 @@ export interface StalledLoop {
   readonly starts: number;
   /** Tokens of leases that were announced, but whose processors were not called. */
   readonly unstarted: readonly number[];
-  /** Token of the run whose processor was called last and has not returned, or 0. */
+  /** Lease token of the run whose processor call is blocking the event loop, or 0. */
   readonly blocking: number;
 }
 

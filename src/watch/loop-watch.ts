@@ -40,7 +40,7 @@ export interface WatchedLoop {
   readonly self: ClientIdentity;
   /** The server that holds the session. */
   readonly server: Address;
-  /** For a worker: the schedulers that may take over from this one, and where to find new ones. */
+  /** Workers only. The known fallback schedulers, and the name servers to ask for more. */
   readonly others?: {
     readonly known: readonly Address[];
     readonly nameServers: readonly Address[];

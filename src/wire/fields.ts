@@ -60,7 +60,7 @@ export class FieldReader {
   #highBits(value: number): number {
     const bytes = this.#bytes;
     for (let scale = 2 ** 28; scale <= 2 ** 49; scale *= 128) {
-      // Beyond the end, `byte` is undefined. Every comparison with it is false, so the loop runs out.
+      // Past the end of the buffer, `byte` is undefined and `byte < 128` is false, so we fall through to `malformed`.
       const byte = bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
       if (byte < 128) {

@@ -37,9 +37,9 @@ export function checkLength(length: number, method: number, limits: FrameLimits)
 export type TakePart = (part: Uint8Array, isLast: boolean) => void;
 
 /**
- * Called when the meta of an answer has arrived, but not yet its whole payload of `payloadBytes` bytes. `frame`
- * contains no payload. Returns a function that will receive the payload in parts, or undefined to get the complete
- * frame later.
+ * Called when a response's header and meta (its Protobuf message) have arrived, but its payload is still incomplete.
+ * `payloadBytes` is the full size of the payload. `frame` contains no payload. Returns a function that will receive the
+ * payload in parts, or undefined to get the complete frame later.
  */
 export type OpenPayload = (frame: Frame, payloadBytes: number) => TakePart | undefined;
 
@@ -166,8 +166,10 @@ export class FrameDecoder {
   }
 
   /**
-   * Returns how many bytes of the frame must be gathered before the next step. The steps are the header, then the meta
-   * if the payload may be passed on in parts, and finally the whole frame.
+   * Returns how many bytes must be buffered before decoding can continue. The target grows in stages:
+   * - the header;
+   * - the header and meta, if the payload may be delivered in parts;
+   * - the whole frame.
    */
   #needed(): number {
     const { length } = this.#gathered;

@@ -28,7 +28,7 @@ const copyBytesMax = 4 * 1024;
 
 /**
  * Protobuf tags of `credit` (field 14, only in requests that open a stream) and `deadline_ms` (field 15, in all
- * requests). Because the request contains the first credit, opening a stream costs no extra round trip.
+ * requests). Sending the initial flow-control credit with the request saves a round trip.
  */
 const creditTag = 14 << 3;
 const deadlineTag = 15 << 3;

@@ -7,8 +7,8 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 export const freeGatherBytes: number = 4 * 1024;
 
 /**
- * A buffer above 256 KiB is granted only if all buffers together then use at most this share of the budget. The rest is
- * reserved for smaller buffers, in case a few peers never finish their large frames.
+ * A request for more than 256 KiB is refused if it would push total usage above this fraction of the budget. The rest
+ * is reserved for smaller buffers, in case a few peers never finish their large frames.
  */
 export const largeGatherShare = 0.75;
 const largeBytes = 256 * 1024;

@@ -7,7 +7,8 @@ export const gatherBlockBytes: number = 256 * 1024;
 /**
  * Buffers a frame that spans several chunks. The memory grows with the bytes that arrive.
  *
- * With a budget, buffers are reused, but only after the event-loop turn: views of a frame may be held until then.
+ * If a `GatherBudget` is given, buffers are pooled. A buffer is never reused in the same event-loop turn, because
+ * handlers may still hold views of it.
  */
 export class GatherBuffer {
   readonly #budget: GatherBudget | undefined;
@@ -85,7 +86,7 @@ export class GatherBuffer {
     const old = this.#last;
     const length = this.#length + count;
     const isFirst = this.#full.length === 0;
-    // A spare buffer may be as large as the announced length. A new one grows only with the bytes that have arrived.
+    // Prefer a pooled buffer that fits the whole frame. Allocate new memory only as bytes actually arrive.
     const spare = isFirst && length > freeGatherBytes ? this.#budget?.spare(lengthMax) : undefined;
     const mustCopy = isFirst && (spare !== undefined || this.#length < gatherBlockBytes);
     const size = mustCopy

@@ -13,7 +13,10 @@ export type SizeClass = 'control' | 'data';
 /** `call`: one request, one answer. `stream`: one request, then pushes. `oneway`: a request without an answer. */
 export type MethodShape = 'call' | 'stream' | 'oneway';
 
-/** The right that a client needs on servers that check tokens. `member` lets it register its own instances. */
+/**
+ * The permission needed to call a method on a server that checks tokens. With `member`, a client may register its own
+ * service instances.
+ */
 export type AuthRole =
   | 'none'
   | 'observer'

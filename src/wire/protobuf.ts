@@ -5,9 +5,9 @@
  * Reading or writing a 64-bit integer throws unless the value is from 0 to 2^53 - 1. Without these settings, protobufjs
  * would silently round large values, write 0 for a bigint, and use the package `long` if it happens to be installed.
  *
- * These settings apply to a whole instance of protobufjs. So the build copies its code to `generated/protobufjs/`, and
- * a program that uses protobufjs itself isn't affected. The types are declared here, so that users of this package can
- * compile without protobufjs.
+ * These settings apply to a whole instance of protobufjs. The build therefore makes a private copy in
+ * `generated/protobufjs/`, so that an application's own protobufjs isn't affected. The types are declared here, so that
+ * users of this package can compile without protobufjs.
  */
 
 import privateInstance from './generated/protobufjs/minimal.js';

@@ -22,7 +22,7 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
 export class AttemptLog {
   readonly run: number;
   readonly attempt: number;
-  /** The data folder that the run is from. */
+  /** Identifies the broker's data folder at the time of the lease. Run ids are unique only within one folder. */
   readonly folder: object | undefined;
   /** Size of the lines that wait to be sent. */
   waitingBytes = 0;
@@ -93,7 +93,7 @@ export class AttemptLog {
   }
 
   #refusal({ cut, timeMs = 0 }: LogLine, bytes: number, hasRoom: boolean): string | undefined {
-    // Notes about lines that were cut elsewhere are always kept.
+    // Always keep "lines are missing" notes, such as those from a processor's own thread or process.
     if (cut) return undefined;
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {

@@ -42,7 +42,7 @@ export class AttemptRunner {
     this.#timers = new Timers(runtime.clock);
   }
 
-  /** Calls the processor of an attempt that the core allows to start. */
+  /** Calls the attempt's processor. `LeaseCore` must have approved the start. */
   start(attempt: Attempt, now: number): void {
     attempt.startedMs = now;
     if (attempt.timeoutMs > 0) {

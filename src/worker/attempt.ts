@@ -23,7 +23,7 @@ export class Attempt extends HeldLease implements RunContext {
   readonly job: string;
   readonly dueMs: number;
   readonly traceparent: string;
-  /** The dispatch number, which the worker sends back to announce the start. 0 if no announcement is needed. */
+  /** The worker sends this number to the scheduler when it starts the attempt. 0 if the scheduler doesn't expect it. */
   readonly number: number;
   /** 0 means no timeout. */
   readonly timeoutMs: number;

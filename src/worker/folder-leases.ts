@@ -14,6 +14,6 @@ export class FolderLeases<L> {
   epochMax = -1;
   /** The latest position in the shard's log that a scheduler has reported to this worker. */
   mark: LogMark | undefined;
-  /** True if the log no longer has these leases. Their reports and log lines are never sent. */
+  /** True if these leases were lost in a restore from backup. Their reports and log lines are never sent. */
   isReplaced = false;
 }

@@ -66,7 +66,7 @@ export class HeldLease {
   readonly slotQueue: SlotQueue | undefined;
   /** The data folder that this lease is from. */
   folder: FolderLeases<HeldLease> | undefined;
-  /** The value of `folder.mark` when the lease arrived. */
+  /** The last known log position when the lease arrived. Used to detect a log restored from an older copy. */
   mark: LogMark | undefined;
   /** When the worker last asked for a confirmation of the start. Monotonic clock. */
   requestedMs: number | undefined;
@@ -341,7 +341,7 @@ export class LeaseCore<L extends HeldLease> {
     return true;
   }
 
-  /** Forgets a lease if the session ended after `next` or `begun` approved it but before its attempt started. */
+  /** Forgets a lease that was cleared to start, but whose session ended before the processor was called. */
   drop(lease: L): void {
     if (lease.phase === LeasePhase.RUNNING) this.#forgetUnstarted(lease);
   }

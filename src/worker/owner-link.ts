@@ -25,7 +25,7 @@ export interface AppLocation {
   readonly appId: number;
   readonly shard: number;
   readonly jobsTopicId: number;
-  /** See `App.mark`. */
+  /** Identifies the record that created the app, so that a restore from backup can be detected. See `App.mark`. */
   readonly mark?: LogMark | undefined;
   readonly owner: Address;
 }

@@ -5,8 +5,8 @@
  * `close`, no new session is opened. If the cluster rejects the token of a worker that has never had a session,
  * `refused` is called and the worker doesn't retry.
  *
- * A new session sends, in this order on one connection: attach, ping, claim, and then the worker's other messages. A
- * reconnecting worker first checks that the log still contains its leases.
+ * A new session begins with three messages: attach, ping, and claim (the list of leases that the worker still holds).
+ * Before sending them, a reconnecting worker checks that its leases weren't lost in a restore from backup.
  */
 
 import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';

@@ -93,8 +93,8 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     this.#idle.delete(host);
     host.script.isBusy = true;
     const { attempt, leaseToken, job, runId, dueMs, deadline, signal, traceparent = '' } = context;
-    // If OpenTelemetry is set up without a tracer, the active span is still the submitter's. Don't pass it on as the
-    // attempt's span.
+    // If OpenTelemetry has no tracer, no span was created for this attempt, and the active span belongs to the client
+    // that submitted the run. Send no span in that case.
     const active = activeTraceparent();
     const span = active === traceparent ? '' : active;
     let kill: Timer | undefined;

@@ -3,9 +3,11 @@ import { FolderLeases } from './folder-leases.js';
 import { type HeldLease, LeasePhase } from './lease-core.js';
 
 /**
- * Removes the started leases that were lost when the broker was restored from an older copy, because their tokens will
- * be reused. Resolves with the removed leases, or with undefined if the log is intact. Call this before each session.
- * Leases that haven't started are dropped when the session opens.
+ * Call this before each session. If the broker was restored from an older copy, some leases may no longer be in its
+ * log. The worker must forget them, because their tokens will be reused.
+ *
+ * Resolves with the removed leases, or with undefined if the log is intact. Only started leases are removed here. The
+ * rest are dropped anyway when the session opens.
  */
 export async function removeReplaced<L extends HeldLease>(
   folder: FolderLeases<L>,

@@ -13,7 +13,7 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 /** Where to send log lines. */
 export interface LogTarget {
   readonly shard: number;
-  /** The target accepts an attempt's lines only if its lease comes from this data folder. */
+  /** Identifies the broker's current data folder. Lines of runs from a different folder are held back. */
   readonly folder?: object;
   /** Stores the lines. Rejects if the write failed or its outcome is unknown. */
   readonly store: (request: taskd.StoreRunLogsRequest.$Properties) => Promise<unknown>;

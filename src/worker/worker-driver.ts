@@ -38,12 +38,13 @@ const reportsCountMax = 1_024;
 /** Maximum size of the reports in one frame. */
 const reportsBytesMax = 512 * 1_024;
 /**
- * How long a draining worker waits for servers to confirm its last guarded starts, or to acknowledge its last reports.
+ * How long a draining worker waits for each kind of server reply: permission to start its remaining single-attempt
+ * ("guarded") runs, and acknowledgement of its last reports.
  */
 const serverGraceMs = 5_000;
 /**
- * If a processor calls `drain` on its own worker and is still running after this long, assume that it is awaiting the
- * result.
+ * If a processor calls `drain` on its own worker and is still running after this long, assume that it is waiting for
+ * `drain` to resolve.
  */
 const callerGraceMs = 500;
 
@@ -373,8 +374,8 @@ export class WorkerDriver {
     if (!signals.announce(attempts)) return false;
     // Schedulers of the first release don't number their dispatches.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // Don't use `send` and `flush` here. `send` would schedule the connection's next write before the processors run.
-    // Their reports would then be sent ahead of any runs they submit, which would delay those runs.
+    // Use `sendNow`, because `send` would schedule this connection's next write before the processors run. If a
+    // processor submitted a new run, that submission would then have to wait behind the reports.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }

@@ -97,8 +97,8 @@ export class WorkerEmitter {
   }
 
   /**
-   * Logs a failed attempt if the program has no listener for `failed`. Because failed runs are tried again, it might
-   * otherwise take hours until an operator notices that every attempt fails.
+   * Logs a failed attempt if the program has no listener for `failed`. Without this warning, retries could hide a
+   * broken processor for hours.
    */
   #logFailure(attempt: Attempt, error: Error): void {
     const { processorName: processor, runId: run } = attempt;

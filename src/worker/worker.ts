@@ -79,8 +79,8 @@ const workerOptions: OptionNames<WorkerOptions> = {
 const workerRemedies = { concurrency: 'did you mean slots?', clientId: 'did you mean workerId?' };
 
 /**
- * Runs an app's processors in this process. Call `start` once, and later `drain` or `stop` once. With a map of tasks as
- * type parameter, the compiler checks the names, arguments and results of processors.
+ * Runs an app's processors in this process. Call `start` once, and later `drain` or `stop` once. If you pass a
+ * `TaskMap` as `T`, the compiler checks the names, arguments and results of processors.
  */
 export class Worker<T extends TaskMap<T> = AnyTasks> {
   readonly workerId: string;

@@ -24,7 +24,7 @@ export interface RunFact {
   readonly isWaiting: boolean;
 }
 
-/** The ready runs of an app for one processor. */
+/** A summary of one ready queue. Each app has one such queue per processor. */
 export interface QueueFact {
   readonly appId: number;
   readonly processor: string;
@@ -87,7 +87,10 @@ export class AlarmFacts {
     return found;
   }
 
-  /** Yields the jobs whose latest fire created no run. Skips jobs with no next fire, such as paused jobs. */
+  /**
+   * Yields the jobs that recently missed or skipped a scheduled run. Omits jobs with nothing scheduled, such as paused
+   * jobs.
+   */
   *missedJobs(): IterableIterator<Job> {
     for (const job of this.#state.jobs.missed) if (job.nextFireMs !== undefined) yield job;
   }

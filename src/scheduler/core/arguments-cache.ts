@@ -2,7 +2,7 @@
  * The arguments of runs that haven't ended, copied one after another into chunks of 256 KiB. A chunk is freed when the
  * last run in it has ended. If the cache exceeds its maximum size, the oldest chunk is dropped, and the arguments in it
  * must be read from the log. The run table stores the position of each run's arguments, so the cache needs no object
- * per run. A position is a byte offset into the sequence of all chunks ever allocated.
+ * per run. A position is `chunk number * chunkBytes + offset within the chunk`.
  */
 import type { StoredRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';

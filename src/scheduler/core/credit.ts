@@ -5,7 +5,8 @@ const windowMs = 100;
  * Limits how many leases a worker, or one of its processors, may have at the same time. The limit is one lease per
  * slot, plus one lease for each attempt that ended in the last 100 ms or so. So if runs are short, the worker already
  * has its next runs when a slot becomes free. If runs are long, they wait at the scheduler, which can give them to any
- * worker. A lease stops counting when its report arrives, not when the report is on disk.
+ * worker. A lease stops counting toward the limit as soon as the worker's report arrives, before that report is on
+ * disk.
  */
 export class Credit {
   readonly #slots: number;

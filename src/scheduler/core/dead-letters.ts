@@ -1,8 +1,8 @@
 import type { RunTable } from './run-table.js';
 
 /**
- * Maximum number of dead letters in a shard. It must never change, because RunReplay records in existing logs would
- * then see a different set of dead letters.
+ * Maximum number of dead letters in a shard. Never change it. With a different limit, rereading an existing log would
+ * evict different dead letters, and could change the outcome of its RunReplay records.
  */
 export const deadLettersMax = 100_000;
 

@@ -137,7 +137,7 @@ export class Decider {
     }
   }
 
-  /** Writes LeaseBegun for guarded leases that workers want to start. See starts.ts. */
+  /** Writes LeaseBegun for each single-attempt run that a worker has asked permission to start. See starts.ts. */
   #begin(): void {
     const { runs } = this.#state;
     for (const [run, token] of this.#owner.starts.requested) {
@@ -170,9 +170,9 @@ export class Decider {
     } else {
       runs.setMark(row, Mark.HUNG);
       const holder = runs.holder.get(row);
-      // The worker may still start this attempt, so the lease can't be ended before it expires. To let it expire, fence
-      // the session: its pings are no longer answered. This affects all leases of the session. A new session of the
-      // worker can still claim them, except the lease of this attempt.
+      // The worker may still start this attempt, so we must wait for the lease to expire. Fence the session (stop
+      // answering its pings), so that none of its leases are renewed. The worker can reconnect and reclaim every lease
+      // except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
     }
   }

@@ -1,9 +1,9 @@
 import type { Session } from './session.js';
 
 /**
- * Decisions on runs whose records have not been read back yet, oldest first. They are part of the pending overlay (see
- * decider.ts). The records are read back in the order of this list, because they are appended in this order and no
- * other process writes records with our epoch.
+ * A FIFO queue of decisions about runs. A decision stays here from when it is made until its record is read back from
+ * the log. Records come back in queue order, because we append them in that order and no other process writes with our
+ * epoch.
  */
 export class DecisionsInFlight {
   #runs: number[] = [];
@@ -14,7 +14,7 @@ export class DecisionsInFlight {
     return this.#runs.length - this.#first;
   }
 
-  /** `session`: for a RunLeased, the session whose credit the lease uses. */
+  /** If the decision is a RunLeased, `session` is the worker session that gets the lease. */
   add(run: number, session: Session | undefined): void {
     this.#runs.push(run);
     this.#sessions.push(session);

@@ -7,7 +7,7 @@ export type Effect =
   | DispatchEffect
   /** Ask the worker to stop the attempt with this token. */
   | { readonly kind: 'cancel'; readonly sessionId: number; readonly token: number }
-  /** The start of this guarded lease is on disk, so the worker may call the processor. */
+  /** Permission to start a single-attempt run. Its LeaseBegun is on disk, so the worker may call the processor. */
   | { readonly kind: 'begun'; readonly sessionId: number; readonly token: number }
   /** The report for the lease with this token is on disk, at `offset` or before it. */
   | { readonly kind: 'acknowledged'; readonly sessionId: number; readonly token: number; readonly offset: number }
@@ -19,18 +19,17 @@ export type Effect =
   | { readonly kind: 'notOwner'; readonly sessionId: number }
   /** Our Acquire record was read back from the log and is valid, so this process owns the shard. */
   | { readonly kind: 'active'; readonly epoch: number }
-  /**
-   * This process doesn't own the shard: our Acquire record is void, because another process wrote one with the same
-   * generation before it.
-   */
+  /** We lost the race for the shard. Another process wrote its Acquire record first, so ours had no effect. */
   | { readonly kind: 'notAcquired' }
   /** Another process acquired the shard. Our sessions and pending decisions have been dropped. */
   | { readonly kind: 'deposed'; readonly owner: string; readonly host: string; readonly port: number }
   /** A run for which `watchRun` was called has ended, or doesn't exist. */
   | { readonly kind: 'ended'; readonly run: number }
   /**
-   * Something that the person on call may want to know. `lost`: the lease of a run ended because its worker is gone.
-   * `dead`: a run became a dead letter. `skipped`: a fire of a job created no run, because an earlier run hadn't ended.
+   * An event to log for the operator:
+   * - `lost`: a run's lease ended because its worker is gone.
+   * - `dead`: a run became a dead letter.
+   * - `skipped`: a job skipped a scheduled run because an earlier run hadn't ended.
    */
   | { readonly kind: 'notice'; readonly notice: Notice; readonly run: number; readonly job: string }
   /** A job stopped firing, because this process can't parse the job's cron expression or time zone. */

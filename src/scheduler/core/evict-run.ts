@@ -21,8 +21,8 @@ export function freeArguments({ runs, arguments: cache, traces }: ShardState, ro
 }
 
 /**
- * Adds a run to the ended runs. Over the limit, evicts the oldest runs once they are stored in the history. At twice
- * the limit, evicts them even if they aren't stored yet.
+ * Adds a run to `state.ended`, and evicts the oldest runs if that buffer is over its limit. A run that hasn't been
+ * written to the history yet is evicted only when the buffer reaches twice its limit.
  */
 export function rememberEnded(state: ShardState, row: number): void {
   const { runs, ended, keptAfter } = state;

@@ -7,9 +7,9 @@ interface Period {
 }
 
 /**
- * The periods in which every planned fire of a job has already created a run or been skipped. The job fires only
- * outside these periods. As a result, setting the wall clock back never repeats a fire, and a temporary forward jump
- * doesn't stall the job.
+ * The periods of a job's schedule that are already handled. Every scheduled time ("fire") in them has either created a
+ * run or been skipped. The job fires only outside these periods. As a result, setting the wall clock back never repeats
+ * a fire, and a temporary forward jump doesn't stall the job.
  *
  * Example: a job fires every hour, and at 03:00 the clock jumps ahead by a day, then is corrected a few minutes later.
  * The handled periods are now 00:00 to 03:00 today and the single instant 03:00 tomorrow, so the next fire is at 04:00

@@ -1,7 +1,7 @@
 /**
- * A fast Protobuf codec for the records that every run needs: RunSubmit, RunLeased and RunReport. With the generated
- * codec, one such record would take longer than all the scheduler's other work on the run. The read functions fill a
- * reusable object to avoid allocations.
+ * A fast Protobuf codec for the records that every run needs: RunSubmit, RunLeased and RunReport. The generated codec
+ * would cost more per record than all the scheduler's other work on a run. The read functions fill a reusable object to
+ * avoid allocations.
  */
 import { clear, FieldReader, FieldWriter, fieldBytesMax, type Range, range, textBytesMax } from '../../wire/fields.js';
 

@@ -21,8 +21,8 @@ const accepted = { accepted: true, code: 0, message: '' };
 export const liveRunsMax = 100_000;
 
 /**
- * Returns true if the overlap rule forbids another run of the job. The rule allows at most two runs per job that are
- * either leased or waiting for their first attempt. Runs that wait for a retry count only towards `liveRunsMax`.
+ * The overlap rule. Returns true if the job has too many runs to create another. A job may have two active runs, where
+ * "active" means leased or waiting for the first attempt. Runs that wait for a retry count only towards `liveRunsMax`.
  */
 export function overlaps(job: Job): boolean {
   return job.occupancy >= 2 || job.live.size >= liveRunsMax;
@@ -74,8 +74,8 @@ export class JobMachine {
     }
     this.#disarm(job);
     const wasInForce = job.isInForce;
-    // Cancel the newest run first. Otherwise each cancellation would pass the job's turn to a run that is about to be
-    // cancelled.
+    // Cancel the newest run first. In the opposite order, each cancellation would needlessly make the job's next run
+    // READY.
     for (const id of [...job.live].reverse()) this.#runs.cancelWaiting(id, offset, appendMs);
     if (wasInForce) {
       queues.release(job.queue);

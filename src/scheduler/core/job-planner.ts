@@ -28,9 +28,11 @@ export type Plan =
   | { readonly accepted: false; readonly code: number; readonly message: string };
 
 /**
- * `fireMs`: the fire that is due now. `nextFireMs`: the fire after it, or undefined if there is none. `merged`: number
- * of missed fires that are replaced by the due one. `isVoid`: the fire was planned while the clock was behind, so it
- * creates no run.
+ * One occurrence in a job's schedule, now due.
+ * - `fireMs`: the scheduled time.
+ * - `nextFireMs`: the next scheduled time, or undefined if there is none.
+ * - `merged`: the number of missed fires that were merged into this one.
+ * - `isVoid`: true if the fire was planned while the clock was behind. Such a fire creates no run.
  */
 export interface Fire {
   readonly fireMs: number;
@@ -114,7 +116,8 @@ export class JobPlanner {
 
   /**
    * Plans a new version of the job. If the current cron rules reject an unchanged expression from the first release,
-   * falls back to the old rules. Programs put their jobs again at every start, and that must not fail after an upgrade.
+   * falls back to the old rules. Applications resubmit their job definitions at startup, and an upgrade must not make
+   * that fail.
    */
   #firstOf(job: Job, put: taskd.JobPut, afterMs: number): Plan {
     const plan = this.#first(job, put, afterMs, put.dialect);

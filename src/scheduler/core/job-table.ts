@@ -47,9 +47,9 @@ export class Job {
   refusedVersion: number | undefined;
   /** Ids of its unfinished runs, oldest first. */
   readonly live: Set<number> = new Set<number>();
-  /** Id of the only run that may be leased, or -1 if no run has the turn. See job-turns.ts. */
+  /** A job's runs take turns to execute (see job-turns.ts). This is the id of the run whose turn it is, or -1. */
   turn = -1;
-  /** Runs that are due and wait for the turn. */
+  /** Runs that are due but are waiting their turn. */
   readonly parked: RunList = new RunList();
   /**
    * Number of runs that are leased or wait for their first try. Used by the overlap rule (`overlaps` in
@@ -60,7 +60,7 @@ export class Job {
   isDeleted = false;
   /** Number of runs that refer to this job. */
   references = 0;
-  /** True if a decision on this job has not been read back yet. */
+  /** True while a decision about this job is in flight, until its record is read back from the log. */
   isPending = false;
   /** Why this process can't compute the next fire, or empty. */
   problem = '';

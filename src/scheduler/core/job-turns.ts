@@ -3,7 +3,7 @@
  * run may be leased. Other runs that are due are parked: they wait in the list `Job.parked` and have the flag PARKED.
  *
  * A run that must wait for its next try releases the turn, so that it doesn't block the job. It requests the turn again
- * when that try is due. Under the first replay rules, the run keeps the turn instead.
+ * when that try is due. In logs written under `replayRulesFirst`, the run keeps the turn while it waits.
  *
  * The log doesn't say when a run became due, because the owner's clock decides this. So a process that only replays the
  * log may give the turn to a different run than the owner did. `take` corrects this when a RunLeased shows which run
@@ -42,8 +42,8 @@ export class JobTurns {
   }
 
   /**
-   * Gives the turn to a run that was leased according to the log. If this process had given the turn to another run,
-   * returns the row of the other run, which must request the turn again. Otherwise returns 0.
+   * Gives the turn to `row` when its RunLeased is replayed. Returns the row of the waiting run that loses the turn as a
+   * result, or 0. That run must request the turn again.
    */
   take(row: number): number {
     const { runs, jobs } = this.#state;

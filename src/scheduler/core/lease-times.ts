@@ -1,6 +1,6 @@
 /** How long leases last, and how long workers may take to stop an attempt. */
 
-/** A lease expires this long after the last answered ping of a session that held it. */
+/** A lease expires this long after the scheduler last answered a ping from the worker holding it. */
 export const leaseMs = 10_000;
 /**
  * After this long without reading the log, the process counts as paused or cut off. Leases don't expire in that state,

@@ -15,7 +15,8 @@ export function noteTrouble({ type }: StoredRecord, state: ShardState, replayer:
   const { decidedRun, decidedJob } = replayer.target;
   let run = decidedRun;
   if (type === RecordType.FIRE_SKIPPED) {
-    // Without an overlap, FireSkipped only reschedules the fire after a clock change, which needs no notice.
+    // FireSkipped is also used to correct the schedule after a clock change. Emit a notice only if the job's unfinished
+    // runs caused the skip.
     const isSkipped = decidedJob !== undefined && overlaps(decidedJob);
     if (isSkipped) effects.add({ kind: 'notice', notice: 'skipped', run: 0, job: decidedJob.name });
     return;

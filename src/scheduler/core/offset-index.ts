@@ -1,6 +1,7 @@
 /**
- * Finds the row of a run by its offset. Row numbers are stored in pages of 4,096 offsets each. When a page contains
- * only a few runs, for example old dead letters, they are moved to a hash table to save memory. Row 0 means "no run".
+ * Finds the row of a run by its offset. Row numbers are stored in pages of 4,096 offsets each. When only a few runs
+ * remain in a page (old dead letters, for example), they move to a hash table and the page is freed. Row 0 means "no
+ * run".
  */
 const pageShift = 12;
 const pageOffsets = 1 << pageShift;

@@ -33,7 +33,7 @@ import { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { RunState } = taskd;
 
-/** How long a claim waits for its acknowledged offset. A log check sees every record older than this. */
+/** How long a claim may wait for replay to reach its `acknowledgedOffset`. Any stored record is readable by then. */
 const behindMsMax = 5_000;
 /** Maximum number of pings per session that wait for a check of the log. */
 const pingsMax = 16;
@@ -420,7 +420,7 @@ export class Owner implements Observer {
 
   // Leases and sessions.
 
-  /** Moves the lease to this session. The lease doesn't expire earlier than it would have on its previous session. */
+  /** Moves the lease to this session. The move never shortens the lease. */
   #assign(row: number, session: Session): void {
     const { runs, workers } = this.#state;
     // The worker may start the run now, so the lease can't be returned any more.

@@ -3,7 +3,7 @@ import type { Job, JobTable } from './job-table.js';
 
 /** The jobs are reviewed after the wall clock was set back by more than this. */
 const setBackMs = 1_000;
-/** A job that fires within this time is left alone. */
+/** The review skips jobs that are due within this time. */
 const soonMs = 60_000;
 /** Maximum number of jobs per call of `corrections`. */
 const jobsMax = 100;
@@ -14,9 +14,9 @@ export interface Correction {
 }
 
 /**
- * Finds jobs whose next fire was planned with a wrong clock. A clock that was two years ahead for a moment would
- * otherwise stop all jobs for two years. All jobs are reviewed when this process acquires the shard, and when the wall
- * clock was set back.
+ * Finds jobs whose next fire was planned with a wrong clock. Without this review, a clock that briefly jumped two years
+ * ahead would stop all jobs for two years. All jobs are reviewed when this process acquires the shard, and when the
+ * wall clock was set back.
  */
 export class PlanReview {
   readonly #jobs: JobTable;

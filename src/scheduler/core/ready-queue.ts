@@ -17,9 +17,9 @@ export class App {
   /** Number of runs by state. Dead letters that were replayed or dropped are not included. */
   readonly counts: Float64Array = new Float64Array(statesMax + 1);
   readonly dead: RunList = new RunList();
-  /** The queues with ready runs, except runs that must be tried alone. */
+  /** Queues with at least one ready run. Runs in `suspects` don't count. */
   readonly busy: ReadyQueue[] = [];
-  /** Used within `Decider.decide`: the busy queues for which workers may still have credit. */
+  /** Scratch list for `Decider.decide`: the queues from `busy` whose workers may still have room for a run. */
   open: ReadyQueue[] = [];
   submittedTotal = 0;
   succeededTotal = 0;
@@ -32,11 +32,11 @@ export class App {
    * whatever its priority.
    */
   picks = 0;
-  /** The queues with runs that must be tried alone. */
+  /** Queues whose `suspects` list is not empty. */
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
-  /** True if a session of this app is reserved for runs that must be tried alone. */
+  /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
-  /** The key of the session that was chosen last. See `SessionTable.useCredit`. */
+  /** The load-balancing key of the most recently chosen worker session. See `SessionTable.useCredit`. */
   pickedKey = 0;
 
   constructor(id: number) {
@@ -45,8 +45,8 @@ export class App {
 }
 
 /**
- * The ready runs of one app for one processor. Each priority has a FIFO list, and runs that must be tried alone have a
- * list of their own. There is one queue per processor, so that runs without a suitable worker don't block other runs.
+ * The ready runs of one app for one processor. There is one FIFO list per priority, plus `suspects`. There is one queue
+ * per processor, so that runs without a suitable worker don't block other runs.
  */
 export class ReadyQueue {
   readonly index: number;
@@ -58,7 +58,7 @@ export class ReadyQueue {
   #size = 0;
   /** Index in `app.busy`, or -1. */
   #busyIndex = -1;
-  /** Runs that must be tried alone, because they have lost too many leases. */
+  /** Runs suspected of crashing their workers (see `lostTogetherMax`). Each gets a worker to itself. */
   readonly suspects: RunList = new RunList();
   /** Sessions whose workers have this processor and can accept more runs. Only the shard's owner sets this field. */
   sessions: SessionHeap | undefined;

@@ -25,7 +25,7 @@ export class RecentPayloads {
     return this.#size;
   }
 
-  /** `given`: the run's arguments. `result` is a range of `report`. */
+  /** `given` holds the run's arguments. The run's result is the bytes of `report` from `start` to `end`. */
   add(cause: number, given: Uint8Array, report: Uint8Array, { start, end }: Range): void {
     if (given.length + end - start > bytesMax) return;
     if (this.#size === countMax) this.#shift();

@@ -4,7 +4,7 @@
  * does, add a number here, and describe it at `Acquire` in scheduler-records.proto.
  */
 
-/** The rules of the first release. They also apply if the Acquire contains no number. */
+/** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
 /** Adds cron dialects and the state TIMED_OUT, and changes pauses and retries of jobs. */
 export const replayRulesDialects = 2;

@@ -214,7 +214,7 @@ export class Replayer {
   /**
    * Makes the record's writer the owner of the shard. The Acquire must contain the next generation, which is the
    * current generation + 1. A lower number means that another process has acquired the shard in the meantime. A higher
-   * number is refused too, because it could use up all generations, and then no process could acquire the shard again.
+   * number is refused too, because a jump to the maximum value would leave no generation for the next owner.
    */
   #acquired(message: taskd.Acquire | undefined, offset: number): boolean {
     const { ownership } = this.#state;
@@ -245,8 +245,8 @@ export class Replayer {
   }
 
   /**
-   * Refuses a proposal with an invalid job name. Replay does this itself, because a JobRefused record of the owner
-   * would write the invalid name to the log again.
+   * Refuses a proposal with an invalid job name. The refusal happens here, without a JobRefused record, because that
+   * record would copy the invalid name into the log again.
    */
   #misnamed(offset: number, name: string): boolean {
     const message = `a job's name must have 1 to ${nameLengthMax} characters, not ${name.length}`;

@@ -1,6 +1,6 @@
 /**
- * Maximum number of request ids that a shard remembers. It must never change, because every replay of a log must forget
- * the same ids.
+ * Maximum number of request ids that a shard remembers. Never change it. Every scheduler that replays a log must evict
+ * the same ids, or they would disagree about which commands are duplicates.
  */
 export const requestIdsMax = 65_536;
 

@@ -1,8 +1,8 @@
 import { taskd } from '../../wire/generated/messages.js';
 
 /**
- * Default number of tries: the first try, and one retry for each level of the default ladder. The waits add up to about
- * 8 hours.
+ * Default number of attempts: the first attempt, plus one retry for each delay in `ladderDefaultMs`. The waits add up
+ * to about 8 hours.
  */
 export const attemptsDefault = 14;
 const second = 1_000;
@@ -61,10 +61,10 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
 }
 
 /**
- * Returns the wait before the next try, after `attempts` failed tries. The base is the ladder's level for this try, or
- * the last level if the ladder is shorter. Jitter of up to 10 % is added, so that runs that failed together are not all
- * tried again at the same moment. The jitter is a hash of the run and the attempt, because each replay must compute the
- * same wait.
+ * Returns the wait before the next try, after `attempts` failed tries. Retry n uses the nth entry of `delaysMs`, or the
+ * last entry once the list runs out. Jitter of up to 10 % is added, so that runs that failed together are not all tried
+ * again at the same moment. The jitter is a hash of the run and the attempt, because each replay must compute the same
+ * wait.
  */
 export function retryDelayMs(spec: RunSpec, run: number, attempts: number): number {
   const { delaysMs } = spec;

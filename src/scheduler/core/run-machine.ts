@@ -294,13 +294,13 @@ export class RunMachine {
     if (row !== 0 && runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
   }
 
-  /** Makes a due run READY, or parks it if another run has the job's turn. Only the owner calls this. */
+  /** Makes a due run READY, or parks it (queues it behind another run of its job). Only the owner calls this. */
   due(row: number): void {
     this.#state.runs.timer.set(row, 0);
     if (this.#turns.request(row)) this.#makeReady(row);
   }
 
-  /** Call this on upgrading from `replayRulesFirst`. Runs in RETRY_WAIT then lose their turn: see job-turns.ts. */
+  /** Call this on upgrading from `replayRulesFirst`. Runs in RETRY_WAIT then stop blocking their job's other runs. */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
     for (const job of jobs.all()) {
@@ -337,7 +337,7 @@ export class RunMachine {
     job.references++;
   }
 
-  /** Schedules `next`, a parked run that now has the turn of its job. Does nothing if `next` is 0. */
+  /** Makes `next` READY after it has waited for another run of its job. Does nothing if `next` is 0. */
   #scheduleNext(next: number): void {
     if (next !== 0) this.#startSoon(next, this.#state.runs.due.get(next));
   }

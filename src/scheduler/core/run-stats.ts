@@ -28,9 +28,9 @@ export class JobStats {
   readonly job: Job | undefined;
   /** Number of ended runs by state. */
   readonly ended: Float64Array = new Float64Array(RunState.REFUSED + 1);
-  /** How long the last attempts of these runs took. */
+  /** Duration of each ended run's last attempt. */
   readonly durations: Times = new Times();
-  /** How long the last attempts waited for a worker after they were due. */
+  /** How long each ended run's last attempt waited for a worker. */
   readonly delays: Times = new Times();
   /** Number of attempts whose workers disappeared. */
   lost = 0;
@@ -61,7 +61,7 @@ export class RunStats {
 
   *all(): IterableIterator<JobStats> {
     yield* this.#byApp.values();
-    // A new job may have the name of a deleted one, and each name may appear only once in the metrics.
+    // Skip deleted jobs. A new job may reuse the name, which would produce duplicate metrics.
     for (const [job, stats] of this.#byJob) if (!job.isDeleted) yield stats;
   }
 

@@ -6,7 +6,7 @@ const { RunState } = taskd;
 
 /** Properties of a run that replay computes from the log, so that they are the same in each process. */
 export const Flag = {
-  /** The run is due, but another run of its job has the turn: see job-turns.ts. */
+  /** The run is due, but is queued behind another run of the same job. See job-turns.ts. */
   PARKED: 1,
   /** The run is invalid, and the owner will refuse it. */
   INVALID: 2,
@@ -22,7 +22,7 @@ export const Flag = {
   UNLISTED: 40,
   /** The run is counted in `Job.occupancy`. */
   OCCUPIES: 64,
-  /** The lease is guarded (see starts.ts) and has no LeaseBegun yet, so the attempt can't have started. */
+  /** The attempt can't have started, because it needs a LeaseBegun record and has none yet. See starts.ts. */
   UNBEGUN: 128,
 } as const;
 
@@ -65,13 +65,17 @@ export class RunTable {
   /** Offset of the record that ended the run or its last attempt, or -1. */
   readonly cause: DoubleColumn = new DoubleColumn();
   /**
-   * Location of the arguments. Above 0: position in the arguments cache. 0: the run has no arguments. Below 0:
-   * `-offset - 1`, where `offset` is the offset of the record that contains them.
+   * Location of the arguments:
+   * - Positive: a position in the arguments cache.
+   * - 0: the run has no arguments.
+   * - Negative: in the log record at `offset`, encoded as `-offset - 1`.
    */
   readonly arguments: DoubleColumn = new DoubleColumn();
   /**
-   * The run's timer handle, or 0. A waiting run's timer is in `ShardState.wheel` (in `ShardState.waits` if `waitsSince`
-   * is set), and a leased run's is in `Owner.wheel`. Once the run has ended, this column holds its end time instead.
+   * The meaning depends on the run's state. 0 means no timer.
+   * - Waiting: a timer handle in `ShardState.waits` if `waitsSince` is set, otherwise in `ShardState.wheel`.
+   * - Leased: a timer handle in `Owner.wheel`.
+   * - Ended: the run's end time.
    */
   readonly timer: DoubleColumn = new DoubleColumn();
   readonly queue: WordColumn = new WordColumn();

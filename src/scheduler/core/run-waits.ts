@@ -19,7 +19,8 @@ export class RunWaits {
 
   /**
    * Arms a timer for the remainder of each wait when this process acquires the shard. `logMs` is the append time of the
-   * Acquire record. A wait stamped later than `logMs` began while the clock was ahead, so it restarts in full.
+   * Acquire record. If a wait appears to have begun after `logMs`, the clock has since been set back, so the wait
+   * starts over.
    */
   activate(monoMs: number, logMs: number): void {
     const runs = this.#runs;
@@ -44,7 +45,7 @@ export class RunWaits {
     });
   }
 
-  /** Call this for each input. */
+  /** Updates the current time, from which `begin` measures its waits. */
   observeTime(monoMs: number): void {
     this.#monoMs = monoMs;
   }

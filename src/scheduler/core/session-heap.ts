@@ -5,8 +5,8 @@ const closedMin = 16;
 
 /**
  * The sessions that can accept runs of a queue, in a binary heap. The session with the lowest key is at the top: it has
- * received the fewest runs relative to its weight. Each lease raises the key of its session. The heap has its own copy
- * of each key, and updates this copy only when the session reaches the top.
+ * received the fewest runs relative to its weight. Each lease raises the key of its session. The heap caches the keys,
+ * and refreshes a stale key only when its session reaches the top.
  */
 export class SessionHeap {
   #sessions: Session[] = [];

@@ -142,8 +142,9 @@ export class SessionTable {
   }
 
   /**
-   * Charges a lease to the session's credit, and raises the session's key. The new key is always above `app.pickedKey`.
-   * Otherwise a session that is new or was idle would have a very low key, and would get all of the next runs.
+   * Counts a lease against the session's limit, and raises the session's key (the lowest key gets the next run). The
+   * key first catches up to `app.pickedKey`. Without that step, a new or idle session would lag far behind and get all
+   * of the next runs.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
     const { app } = queue;
@@ -162,9 +163,9 @@ export class SessionTable {
   }
 
   /**
-   * Returns a session without leases, for a run that must be tried alone. If there is none, returns undefined and
-   * reserves the session with the fewest leases, which then gets no new leases until it is idle. At most half of the
-   * app's sessions (but at least one) may be reserved for such runs or busy with them.
+   * Returns an idle session, to isolate a run that may be crashing its workers. If no session is idle, returns
+   * undefined and reserves the least busy one, which gets no new leases until it is idle. Reserving stops once half of
+   * the app's sessions are set aside for such runs, but one reservation is always allowed.
    */
   pickIdle(queue: ReadyQueue, monoMs: number): Session | undefined {
     let responsive = 0;

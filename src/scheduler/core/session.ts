@@ -28,7 +28,7 @@ export interface SessionInfo {
    * processor.
    */
   readonly processorSlots?: readonly number[];
-  /** True if the worker announces each start, and waits for permission to start a guarded lease: see starts.ts. */
+  /** True if the worker announces each start, and asks permission to start single-attempt runs. See starts.ts. */
   readonly announces?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
   readonly weight: number;
@@ -48,7 +48,7 @@ export interface Claim {
 
 export type Report = taskd.RunReport | taskd.IRunReport;
 
-/** What a worker had announced and started when its event loop became blocked. */
+/** A worker's progress at the moment its event loop became blocked. */
 export interface Stall {
   /** Number of starts that the worker has announced on this session. */
   readonly starts: number;
@@ -94,9 +94,11 @@ export class Session {
   stall: Stall | undefined;
   /** Number of announced starts that have arrived. */
   startsTotal = 0;
-  /** True if the session is reserved for a run that must be tried alone. It gets no new leases until it is idle. */
+  /**
+   * True if the session is reserved for a run suspected of crashing workers. It gets no new leases until it is idle.
+   */
   isReserved = false;
-  /** The session has a run that is being tried alone. */
+  /** True while the session executes a suspect run in isolation. */
   isAlone = false;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;

@@ -227,8 +227,8 @@ export class ShardCore {
   }
 
   /**
-   * The worker wants to start guarded leases. For each of them, the effect `begun` follows once its LeaseBegun is on
-   * disk.
+   * The worker asks permission to start single-attempt runs (see starts.ts). For each run, the effect `begun` follows
+   * once its LeaseBegun is on disk.
    */
   begin(sessionId: number, runs: readonly number[], tokens: readonly number[]): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -240,8 +240,9 @@ export class ShardCore {
   }
 
   /**
-   * Queues a claim. The effect `claimed` follows once `claim.acknowledgedOffset` has been replayed and a log check has
-   * confirmed that this process still owns the shard. The check must begin after `arrivedMonoMs`.
+   * Queues a claim, the list of leases that a connecting worker still holds. The effect `claimed` follows once
+   * `claim.acknowledgedOffset` has been replayed and a log check has confirmed that this process still owns the shard.
+   * The check must begin after `arrivedMonoMs`.
    */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);

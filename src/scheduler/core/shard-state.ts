@@ -26,7 +26,7 @@ export interface Observer {
   leaseEnds(row: number): void;
   /** The run's attempt must be stopped. */
   cancelling(row: number): void;
-  /** The start of a guarded lease is on disk. */
+  /** The run's LeaseBegun is on disk, so its worker may call the processor. */
   begun(row: number): void;
   ended(row: number): void;
   /** The proposal at `offset` was accepted or refused. */
@@ -58,7 +58,7 @@ export class ShardState {
   readonly verdicts: Verdicts = new Verdicts();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
-  /** Ended runs stay in memory if the record that ended them is after this offset: see unwritten-runs.ts. */
+  /** Runs that ended after this log offset stay in memory until they are in the history. See unwritten-runs.ts. */
   keptAfter: number = Number.POSITIVE_INFINITY;
   readonly recentPayloads: RecentPayloads = new RecentPayloads();
   readonly deadLetters: DeadLetters;

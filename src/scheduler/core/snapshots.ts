@@ -59,8 +59,8 @@ export interface JobSnapshot {
   readonly nextFireMs: number | undefined;
   readonly fires: number;
   /**
-   * Number of fires that created no run: the overlap rule forbade the run, or the fire was missed and merged into
-   * another one.
+   * Number of scheduled times that created no run, either because earlier runs hadn't ended or because the time was
+   * missed.
    */
   readonly skipped: number;
   /** The reason for the most recent refusal of a change to the job, or empty. Cleared when a JobPut is accepted. */

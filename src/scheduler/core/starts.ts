@@ -46,9 +46,9 @@ export class Starts {
   }
 
   /**
-   * True if a leased run can't have started. This is certain if the lease is guarded and has no LeaseBegun. For a run
-   * with several attempts, it is also enough that the worker closed the connection itself and hadn't announced the
-   * start.
+   * True if a leased run is known not to have started. There are two cases:
+   * - The lease is guarded and has no LeaseBegun.
+   * - The run allows several attempts, and the worker closed the connection without announcing the start.
    */
   isNeverStarted(row: number, session: Session | undefined): boolean {
     const { runs, specs } = this.#state;

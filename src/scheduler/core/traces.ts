@@ -3,7 +3,7 @@ const lengthMax = 200;
 const runsMax = 100_000;
 const fromUtf8 = new TextDecoder();
 
-/** Trace contexts of unfinished runs. While `runsMax` contexts are stored, new ones are dropped. */
+/** Trace contexts of unfinished runs. Holds at most `runsMax` contexts, and ignores new ones when full. */
 export class Traces {
   readonly #byRun: Map<number, string> = new Map<number, string>();
 

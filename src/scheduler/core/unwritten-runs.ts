@@ -40,7 +40,7 @@ export class UnwrittenRuns {
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
-      // Don't stop at a former dead letter: it is ordered by when it was replayed or dropped, not by when it ended.
+      // Keep going past replayed or dropped dead letters. They were added to `ended` late, so they are out of order.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);
     };
     ended.walkBack(visit);

@@ -2,7 +2,7 @@ import type { Verdict } from './snapshots.js';
 
 const verdictsMax = 10_000;
 
-/** Verdicts on the most recent job changes, keyed by the offset of each change. Clients wait for these verdicts. */
+/** Remembers whether recent job changes were accepted or refused, for waiting clients. Keyed by log offset. */
 export class Verdicts {
   readonly #verdicts: Map<number, Verdict> = new Map<number, Verdict>();
 

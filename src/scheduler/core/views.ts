@@ -47,8 +47,8 @@ export class Views {
       if (queues.at(runs.queue.get(row)).app.id !== filter.appId) return true;
       if (filter.states.length > 0 && !filter.states.includes(this.#stateOf(row))) return true;
       if (filter.job !== '' && (runs.job.get(row) === 0 || jobs.at(runs.job.get(row)).name !== filter.job)) return true;
-      // Runs that are no longer dead letters still have the state DEAD or TIMED_OUT. A filter for these states must not
-      // find them.
+      // When filtering by state, skip dead letters that were replayed or dropped, even though their state is still DEAD
+      // or TIMED_OUT.
       if (filter.states.length > 0 && runs.hasFlag(row, Flag.UNLISTED)) return true;
       found.push(this.#run(row));
       return true;

@@ -4,8 +4,8 @@ import type { ShardState } from './shard-state.js';
 
 /**
  * Heartbeats of workers without a session. They keep the leases of running attempts from expiring. A worker that can't
- * reach the owner appends WorkerAlive records to the log. If its event loop is blocked, so that it can't open a new
- * session, another thread of the worker sends the heartbeats to the owner.
+ * reach the owner appends WorkerAlive records to the log. A worker whose event loop is blocked can't open a session
+ * either, so its watchdog thread sends heartbeats to the owner.
  */
 export class WorkerHeartbeats {
   readonly #state: ShardState;

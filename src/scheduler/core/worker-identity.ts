@@ -10,8 +10,8 @@ export interface WorkerIdentity {
   readonly bytes: Uint8Array;
   readonly incarnation: number;
   /**
-   * Leases that no session holds. For example, a previous owner of the shard granted them, and the worker hasn't
-   * claimed them yet.
+   * This worker's leases that aren't attached to a session. This happens, for example, when the shard has moved to a
+   * new scheduler and the worker hasn't reconnected yet.
    */
   readonly unclaimed: RunList;
 }
