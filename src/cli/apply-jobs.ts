@@ -29,8 +29,8 @@ export async function applyJobs(client: ControlClient, entries: readonly JobFile
     try {
       jobs.push(await step.apply());
     } catch (error) {
-      // If the server has rejected this job, it is unchanged. After any other error, it may have been changed, so
-      // restore it too.
+      // Roll back the jobs applied so far. Include the job that failed, since the change may have been stored anyway.
+      // The exception is a definite rejection by the server.
       const changed = steps.slice(0, jobs.length + (exitCodeOf(error) === ExitCode.REFUSED ? 0 : 1));
       const outcome = await restore(client, changed);
       return await at(step.place, outcome, () => Promise.reject(error));

@@ -37,7 +37,9 @@ export interface DaemonConfig {
   readonly join?: ClusterEntry;
   /** Absolute path. */
   readonly dataFolder: string;
-  /** All name servers of the cluster. A name server may omit itself. If its list is empty, it is the only one. */
+  /**
+   * All name servers of the cluster. A name server need not list its own address, and runs alone if the list is empty.
+   */
   readonly nameServers: readonly Address[];
   readonly shards: number;
   /** If undefined, the id is made from the host name and the port. */
@@ -49,7 +51,7 @@ export interface DaemonConfig {
    * (`freeze`) or removes them after a while (`expire`).
    */
   readonly onPeerLoss: 'freeze' | 'expire';
-  /** Absolute path of the file with static instances, which a name server lists although they never register. */
+  /** Absolute path of the static instances file. These instances are listed without having to register. */
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file in which a broker or scheduler stores the last known servers. */
   readonly discoveryCacheFile?: string;
@@ -82,9 +84,7 @@ export type ZeroCopyMode = 'off' | 'auto' | 'on';
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
 export type LogFormat = 'auto' | 'json' | 'pretty';
 
-/**
- * Disk space that a broker reserves for its own records, which it must write even when other programs fill the disk.
- */
+/** Maximum disk space to reserve, so that the broker can still write its own records when the disk is full. */
 const reserveBytesMax = 64 * 1024 * 1024;
 const scrubBytesPerSecond = 4 * 1024 * 1024;
 
@@ -105,7 +105,7 @@ function refuse(context: z.RefinementCtx, message: string): never {
   return z.NEVER;
 }
 
-/** Turns a parser for taskctl's flags into one for settings. Adds `remedy` to its error messages. */
+/** Wraps a command-line flag parser in a zod schema. Adds `remedy` to its error messages. */
 function by<T>(parse: (text: string) => T, remedy = ''): z.ZodType<T, string> {
   return z.string().transform((text, context) => {
     try {
@@ -340,7 +340,7 @@ export function readConfig(
   }
   if (faults.length > 0) throw new ConfigError(faults);
   const data = values.data ?? 'taskd-data';
-  // A process that is only a scheduler stores nothing but this cache, so it uses a folder only if --data names one.
+  // A scheduler-only process needs a data folder only for the discovery cache. It gets no folder by default.
   const hasFolder = values.data !== undefined || roles.some((role) => role !== 'scheduler');
   const cache = values.discoveryCache ?? (hasFolder ? `${data}/discovery-cache` : undefined);
   return {

@@ -67,7 +67,7 @@ Exit codes:
 export interface ControlWorld {
   readonly sink: Sink;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The connection string that a server on this machine has stored for local administrators, if there is one. */
+  /** The admin connection string from the local server's data folder, if present. */
   readonly adminString?: string | undefined;
   readonly nowMs: number;
   /** The lines of standard input, with their original bytes. */
@@ -195,9 +195,9 @@ function usageError(text: string): string {
 }
 
 /**
- * Rejects empty values of flags and arguments, because they usually come from an unset variable: `--cron "$CRON"` would
- * remove a job's schedule. Only these values may be empty: the key and value of a record, the group of a service, and
- * flags that are empty by default.
+ * Rejects empty flag and argument values, which usually come from an unset shell variable. For example,
+ * `--cron "$CRON"` could remove a job's schedule by accident. Only these values may be empty: the key and value of a
+ * record, the group of a service, and flags that are empty by default.
  */
 function refuseEmpty(command: Command): void {
   const isServices = command.parent?.name() === 'ns';

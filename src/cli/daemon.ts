@@ -159,8 +159,10 @@ export class Daemon {
   }
 
   /**
-   * Returns the cluster's certificates and tokens, from this machine or from the cluster being joined. Undefined if
-   * the server needs no TLS and tokens.
+   * Sets up TLS and tokens. Returns:
+   * - a `ClusterKeeper` if this server creates the cluster, or created it earlier;
+   * - a `ClusterMember` if this server joins a cluster with --join;
+   * - undefined if security is off.
    */
   async #joinOrCreate(runtime: Runtime): Promise<ClusterKeeper | ClusterMember | undefined> {
     const { listen, isProtected, dataFolder, join, roles, nodeId, discoveryCacheFile } = this.#config;

@@ -9,8 +9,8 @@ export interface HangupListener {
 }
 
 /**
- * Handles SIGHUP, which means either that the terminal has closed or that a reload is requested. A process whose
- * standard streams aren't attached to the terminal, as with `nohup`, keeps running after the terminal closes.
+ * Handles SIGHUP, which means either that the terminal has closed or that a reload is requested. If no standard stream
+ * is attached to the terminal (as with `nohup`), every SIGHUP counts as a reload request.
  */
 export function onHangup({ closed, received }: HangupListener): void {
   const usesTerminal = [0, 1, 2].some((descriptor) => isatty(descriptor)) && hasTerminal();

@@ -149,8 +149,8 @@ function offsetMs(text: string): number {
 }
 
 /**
- * Checks that Node.js understands the time zone in TZ. `Date` silently uses UTC for unknown names, and for some
- * abbreviations that `toLocaleString` knows.
+ * Checks that Node.js understands the time zone in TZ. `Date` silently falls back to UTC for an unknown zone. It does
+ * the same for some abbreviations that `toLocaleString` accepts, so this check compares the results of both.
  */
 function checkLocalZone(): void {
   const name = process.env['TZ']?.replace(/^:/, '');

@@ -1,6 +1,6 @@
 /**
- * Reads the files of `taskctl jobs put --file`. A setting may have its short name (`timeout: 10m`) or the name that
- * `taskctl --json jobs get` prints (`timeoutMs: 600000`), so the output of that command is a valid file.
+ * Reads the files of `taskctl jobs put --file`. Settings can be written in short form (`timeout: 10m`) or as
+ * `taskctl --json jobs get` prints them (`timeoutMs: 600000`). That command's output is therefore a valid job file.
  */
 import { InvalidArgumentError } from 'commander';
 import { type JobDefinition, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
@@ -15,8 +15,8 @@ export interface JobFileEntry {
   readonly name: string;
   readonly job: JobDefinition;
   /**
-   * True for a job that was created by the first release of taskd. Its cron expression keeps the rules of that release
-   * until someone changes the expression.
+   * True for a job that was created by the first release of taskd. Such a job uses the legacy cron dialect, `format-1`,
+   * until its cron expression is changed.
    */
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */

@@ -70,8 +70,8 @@ export function jobJson(job: Job): Record<string, unknown> {
 }
 
 /**
- * True if the printed value is enough to restore the arguments. False for non-JSON arguments, and for JSON null, which
- * is indistinguishable from missing arguments.
+ * True if the arguments survive a round trip through the JSON output. Non-JSON arguments don't. Neither does JSON null,
+ * because null also means "no arguments".
  */
 function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;

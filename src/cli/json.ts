@@ -10,8 +10,8 @@ import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
 
 /**
- * Characters that can change the state of a terminal, or that some programs treat as line breaks. In JSON, they can
- * only occur inside strings, so they can be escaped.
+ * Characters that can change the state of a terminal, or that some programs treat as line breaks. `jsonText` escapes
+ * them, which is safe because JSON allows them only inside strings.
  */
 const unsafe: RegExp = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
@@ -38,8 +38,8 @@ export function utf8Text(bytes: Uint8Array): string | undefined {
 }
 
 /**
- * Converts the bytes of arguments or a result for JSON output: to a JSON value if possible, otherwise to text,
- * otherwise to base64. Null if there are no bytes.
+ * Decodes a run's arguments or result for JSON output. Tries JSON first, then UTF-8 text, and falls back to base64.
+ * Returns null for empty input.
  */
 export function payloadValue(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return null;

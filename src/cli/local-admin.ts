@@ -26,8 +26,8 @@ export class LocalAdmin {
   }
 
   /**
-   * Re-reads the connection string and updates `cluster`, provided that `use` was called. On a server's first start,
-   * taskctl may begin waiting before the server has written the string.
+   * Re-reads the connection string and updates `cluster` if the string has changed. This is needed because taskctl may
+   * start before a new server has written the file. Does nothing unless `use` was called.
    */
   async refresh(cluster: ClusterEntry): Promise<void> {
     if (!this.#isUsed) return;

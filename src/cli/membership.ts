@@ -4,8 +4,9 @@
  *   CHECKING ──no rival answers──▶ REGISTERED ──another process takes the node id──▶ DISPLACED
  *                                       ▲────────────────that one has stopped────────────┘
  *
- * If no name server answers, but the discovery cache lists the other servers, a role can be used before it is
- * registered.
+ * A rival is a server with the same node id, or a second broker (see `rivals.ts`).
+ *
+ * If no name server answers, a role can start from the cached list of servers and register later.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { NewInstance } from '../discovery/instance.js';

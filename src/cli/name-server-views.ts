@@ -24,7 +24,7 @@ export interface NameServerView {
   readonly isFrozen: boolean;
   readonly isCold: boolean;
   readonly sessions: number;
-  /** Number of instances in its merged view. */
+  /** Number of instances that this name server knows, including those registered with its peers. */
   readonly instances: number;
   readonly watchers: number;
   readonly overrides: number;

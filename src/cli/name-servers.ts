@@ -39,8 +39,7 @@ export interface NodeAnswer {
 }
 
 /**
- * A list from a name server. The list may be stale if `isFrozen` is true, which means that the name server can't reach
- * most of the other name servers.
+ * A list from a name server. If `isFrozen` is true, the server can't reach most of its peers and the list may be stale.
  */
 export interface Listed<T> {
   readonly items: readonly T[];
@@ -98,7 +97,10 @@ export class NameServerClient implements NameServers {
   readonly #connections: Connections;
   #registry: Registry | undefined;
 
-  /** `patience` may change `cluster` while it waits. Default: don't wait for a server that is starting. */
+  /**
+   * `patience` retries requests while a server is starting, and may update `cluster` between attempts. By default, the
+   * client doesn't wait for a starting server.
+   */
   constructor(cluster: ClusterEntry, patience: Patience = noPatience) {
     this.#cluster = cluster;
     this.#patience = patience;
@@ -232,8 +234,8 @@ export class NameServerClient implements NameServers {
   }
 
   /**
-   * Tries the name servers in order and returns the first answer from a server that isn't frozen. Falls back to the
-   * first answer from a frozen server. Rejects with the first error if no name server answers.
+   * Tries the name servers in order and returns the first answer. An answer from a frozen server (one that is cut off
+   * from most peers) is used only as a last resort. Rejects with the first error if no name server answers.
    */
   #first<T extends object>(ask: (address: Address) => Promise<T>): Promise<T> {
     return this.#patience(() => this.#tryEach(ask));

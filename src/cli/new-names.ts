@@ -55,8 +55,10 @@ export async function jobNames(client: ControlClient, app: string, name: string)
 }
 
 /**
- * Looks up a job by its exact app and name, then by their NFC forms. Returns undefined if neither exists. Also returns
- * undefined on FORBIDDEN, so that the command's next request fails and reports the right that is actually needed.
+ * Looks up a job by its exact app and name, then by their NFC forms. Returns undefined if neither exists.
+ *
+ * FORBIDDEN is treated as not found. The command's main request then fails instead, and its error tells the user which
+ * permission the command needs.
  */
 export async function findJob(client: ControlClient, app: string, name: string): Promise<Job | undefined> {
   const composed = [app.normalize('NFC'), name.normalize('NFC')] as const;

@@ -78,8 +78,8 @@ export class Output {
   }
 
   /**
-   * Prints how taskctl interpreted a value, so that the user notices a mistake. With JSON output, prints nothing,
-   * because the output contains the value.
+   * Prints how taskctl interpreted a value, so that the user notices a mistake. Does nothing with --json, where the
+   * result already includes the value.
    */
   understood(message: string): void {
     if (!this.isJson) this.note(message);

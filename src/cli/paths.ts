@@ -46,8 +46,8 @@ export function parsePath(text: string): string {
   }
   if (text === '~' || text.startsWith('~/')) {
     const path = homedir() + text.slice(1);
-    // The first release did not expand `~` and created a folder literally named `~`. If that path exists, make the user
-    // choose, so that the data doesn't appear to vanish after an upgrade.
+    // The first release did not expand `~` and created a folder literally named `~`. If such a folder exists, ask the
+    // user which path is meant. Silently switching to the home folder would look like data loss.
     if (!existsSync(text)) return path;
     throw new InvalidArgumentError(`there is also a folder named ~ here: write ./${text} for that one, or ${path}.`);
   }

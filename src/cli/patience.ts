@@ -32,7 +32,10 @@ export function newPatience(clock: Clock, note: (text: string) => void): Patienc
   };
 }
 
-/** Returns the reason if the server may be starting: it refuses or resets connections, or says that it isn't ready. */
+/**
+ * Returns the error message if `error` suggests that the server is still starting: ECONNREFUSED, ECONNRESET or
+ * NOT_READY. Returns undefined otherwise.
+ */
 function whyNotYet(error: unknown): string | undefined {
   if (!isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.NOT_READY)) return undefined;
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {

@@ -55,8 +55,8 @@ function toMs(text: string): number {
 }
 
 /**
- * Rejects ambiguous numbers: those with a comma, and those whose point could be a thousands separator, as matched by
- * `thousands`.
+ * Rejects numbers whose meaning depends on the locale, such as `1,5` or `1.500`. The `thousands` pattern matches
+ * numbers in which the point could be a thousands separator.
  */
 function refuseUnclear(plain: string, thousands: RegExp): void {
   const number = thousands.exec(plain)?.[1] ?? /\d+,\d+/.exec(plain)?.[0];

@@ -1,8 +1,8 @@
 import type { Address, Connection, Listener, Net, ServerIdentity } from '../runtime/net.js';
 
 /**
- * An address that is bound before the roles start. So if the port is in use, the start fails before anything on disk
- * has changed. If the system chooses the port, all roles know it from the beginning.
+ * An address that is bound before the roles start. If the port is in use, startup then fails before anything on disk
+ * changes. With port 0, binding early also tells the roles which port the system assigned.
  *
  * The server then listens through `net`: its first `listen` on this address uses the socket that is already open.
  * Connections that arrive before this call are reset, and their clients connect again.

@@ -6,10 +6,10 @@
  * - Another broker. If there were two, clients would send some records to one and some to the other, and consumers would
  *   not find all of them.
  *
- * Name servers may list a server that has ended, so a server counts only if it answers. If a listed broker doesn't
- * answer, but its port is open, it may only be paused. In that case, a new broker waits until the name servers have
- * removed the unresponsive broker. If two rivals register within two minutes of each other, the one that started first
- * keeps running.
+ * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
+ * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for it to leave the registry.
+ *
+ * If two rivals register within two minutes of each other, the one that started first keeps running.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { LoggedReasons } from '../base/logged-reasons.js';

@@ -105,10 +105,9 @@ const probeMsMax = 2_000;
 const outageCheckMs = 1_000;
 
 /**
- * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit. If
- * no name server answers, but the discovery cache lists the other servers, doesn't wait for the registration.
- * If a step fails, closes everything and rejects with the error of that step, for example from `Net.listen` or
- * `LogStore.open`.
+ * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit.
+ * If no name server answers, a role can start from the discovery cache and register later. If a step fails, closes
+ * everything and rejects with the error of that step, for example from `Net.listen` or `LogStore.open`.
  */
 export async function startRoles(runtime: Runtime, options: RolesOptions, metrics: MetricSet): Promise<RunningRoles> {
   const reserved = await reservePort(runtime.net, options.listen, options.protection?.identity);
@@ -338,8 +337,8 @@ class RolesProcess implements RunningRoles {
   }
 
   /**
-   * Returns the name servers with which this process registers. A process that is only a name server uses itself. A
-   * name server with other roles uses itself first, and the others if that fails.
+   * Returns the name servers with which this process registers. If the process runs a name server, its own address
+   * comes first. The other name servers follow as fallbacks, but only if the process also runs a broker or scheduler.
    */
   get nameServers(): readonly Address[] {
     const { roles, nameServers } = this.#options;

@@ -19,8 +19,8 @@ export interface SchedulerLogs extends SchedulerDeps {
 }
 
 /**
- * Uses the logs of the broker in the same process, which listens on `listen`. The address that the broker advertises may
- * be reachable only from other machines, so it isn't used here.
+ * Uses the logs of the in-process broker. Connections go to `listen`, because the broker's advertised address may not
+ * be reachable from this machine.
  */
 export function localLogs(runtime: Runtime, connections: Connections, broker: Broker, listen: Address): SchedulerLogs {
   const callers: CallerSource = { to: (_advertised, kind) => connections.to(listen, kind) };

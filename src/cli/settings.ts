@@ -232,8 +232,8 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
 };
 
 /**
- * Settings that only apply to members of a cluster. `taskd standalone` rejects them with an explanation, because
- * ignoring them would start a separate cluster instead of joining the intended one.
+ * Settings that only apply to members of a cluster. `taskd standalone` rejects them. If it ignored them, a user who
+ * meant to join a cluster would silently start a new one.
  */
 export const partsOfClusters: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers']);
 

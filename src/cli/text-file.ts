@@ -40,8 +40,8 @@ export function decodeText(bytes: Uint8Array, name: string): string {
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /**
- * Detects the encoding from the byte-order mark. If there is none, uses the first character, which is ASCII in YAML and
- * JSON files.
+ * Detects the encoding from the byte-order mark. Without a mark, a zero in the first two bytes indicates UTF-16, since
+ * YAML and JSON files start with an ASCII character.
  */
 function encodingOf([first, second]: Uint8Array): Encoding {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';

@@ -46,8 +46,8 @@ export class TokenClient implements TokenManager {
   }
 
   async issue(name: string, rights: readonly string[], expiresMs: number | undefined): Promise<NewToken> {
-    // Get the addresses first. If this failed after the token was issued, there would be no connection string, and the
-    // token would be useless.
+    // The connection string needs these addresses. Look them up before issuing the token, so that a failed lookup
+    // doesn't leave an unusable token behind.
     const servers = await this.#nameServers();
     const request = { name, rights: [...rights], expiresMs: expiresMs ?? 0 };
     const { token, view } = await this.#askKeeper(issueToken, request);
@@ -86,7 +86,7 @@ export class TokenClient implements TokenManager {
 
   #noKeeper(asked: readonly string[], failures: readonly TaskdError[]): TaskdError {
     const others = failures.filter(({ code }) => code !== ErrorCode.UNKNOWN_METHOD);
-    // Report a lost answer first, because that request may have been carried out.
+    // Prefer to report a timeout or lost connection, because that request may have taken effect.
     const lost = others.find((error) => isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.CONNECTION_LOST));
     if (lost !== undefined) return lost;
     if (others.length === failures.length) return failures[0]!;

@@ -8,7 +8,8 @@ const foreign: ReadonlySet<string> = new Set(['TASKD_SERVER']);
 
 /**
  * If a Kubernetes namespace has a Service named `taskd`, these variables are set in all its containers. Kubernetes also
- * sets TASKD_PORT, which collides with a taskd setting. `serviceUrl` tells the two apart by value.
+ * sets TASKD_PORT, which collides with a taskd setting. Its value is then a URL such as `tcp://10.0.0.1:7400`, which
+ * `serviceUrl` matches.
  */
 const serviceLinks =
   /^TASKD_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/;

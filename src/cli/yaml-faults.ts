@@ -32,7 +32,7 @@ export function misreading(document: Document, text: string): Problem | undefine
     Scalar(key, { type, source = '', range }, path) {
       if (type !== Scalar.PLAIN) return undefined;
       if (/^[\u201c-\u201f]/.test(source)) return stop(range?.[0], quotesProblem);
-      // YAML joins a JavaScript comment with the text on the next line.
+      // Detect JavaScript-style comments. YAML would read them as text and join them with the next line.
       const isFlow = path.some((node) => isCollection(node) && node.flow === true);
       const isComment =
         (/^\/[/*]/.test(source) && (isJson || key === 'key' || /\s/.test(source))) ||
@@ -57,7 +57,10 @@ function offsetOf(node: unknown): number | undefined {
   return isScalar(node) || isCollection(node) ? node.range?.[0] : undefined;
 }
 
-/** Returns a note on how taskd interprets an unquoted value, if other programs would interpret it differently. */
+/**
+ * Returns a warning for an unquoted value such as `yes`, `None` or `1_000`. taskd reads these as strings, but other
+ * programs may not.
+ */
 export function doubtAbout(source: string): string | undefined {
   const asText = `${source} is the text "${source}"`;
   if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a boolean, or add quotes`;

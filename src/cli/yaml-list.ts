@@ -1,7 +1,7 @@
 /**
  * Reads YAML files that contain a list of jobs or static instances. JSON files work too, because JSON is valid YAML.
- * Each value is parsed from its original text, with the same parser as the flag of that name. So the version 1.10 stays
- * "1.10", and the name 007 does not become 7.
+ * Values are parsed from their source text, like command-line flags, without YAML's type conversion. For example, 1.10
+ * stays "1.10" and 007 stays "007".
  */
 import { InvalidArgumentError } from 'commander';
 import { LosslessNumber } from 'lossless-json';

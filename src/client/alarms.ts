@@ -15,7 +15,13 @@ export interface Alarm {
   readonly processor: string;
   /** The run's id, or empty. */
   readonly run: string;
-  /** When the run failed or started, when the skipped fire was planned, or when the oldest ready run was due. */
+  /**
+   * The meaning depends on `kind`:
+   * - `dead`: when the run failed.
+   * - `slow`: when the run started.
+   * - `skipped`: when the job should have fired.
+   * - Other kinds: when the oldest ready run was due.
+   */
   readonly sinceMs: number;
   /** The beginning of the run's error, or empty. */
   readonly error: string;
@@ -32,7 +38,7 @@ export interface AlarmReceiver {
   readonly error: string;
   /** 0 if `error` is empty. */
   readonly failingSinceMs: number;
-  /** Number of unsent notifications (an alarm started or ended). */
+  /** Number of unsent notifications. Each one announces the start or end of an alarm. */
   readonly waiting: number;
 }
 

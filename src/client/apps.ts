@@ -11,7 +11,7 @@ export interface AppPlacement {
 export interface AttachedWorker {
   readonly workerId: string;
   readonly incarnation: number;
-  /** Maximum number of leases at a time. */
+  /** Maximum number of runs that can be leased to this worker at once. */
   readonly capacity: number;
   /** Current number of leases. */
   readonly leases: number;

@@ -19,8 +19,8 @@ export interface BatchStreamEvents {
    */
   batch(header: BatchHeader, bytes: Uint8Array): boolean;
   /**
-   * The header of the last batch has arrived, so the next fetch starts at `nextOffset`. The batch's body is not checked
-   * yet.
+   * Called when the header of the payload's last batch arrives, before that batch's body is checked. `nextOffset` is
+   * where the next fetch should start.
    */
   ending(nextOffset: number): void;
 }

@@ -73,8 +73,10 @@ export class BrokerClock {
   }
 
   /**
-   * Returns the base time for a delay that starts at `moment`. Falls back to the local clock if the brokers' clock is
-   * more than `aheadMsMax` ahead. Otherwise the record could wait for years after their clock is corrected.
+   * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
+   *
+   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. A due time based on such a clock
+   * could still be years away after the clock is corrected.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

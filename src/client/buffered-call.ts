@@ -17,7 +17,10 @@ export class BufferedCall {
   readonly bytes: number;
   /** When the call was made. */
   readonly sinceMs: number;
-  /** If set, the call's records may be stored only if the record identified by this mark is still in its log. */
+  /**
+   * Identifies an earlier record that this call depends on. If that record is gone, for example because its log was
+   * restored from a backup, the call's records must not be stored.
+   */
   readonly mark: LogMark | undefined;
   /** Set by `SendBuffer` while the call is pending; otherwise undefined. */
   group: FlushGroup | undefined;

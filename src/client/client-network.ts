@@ -31,7 +31,7 @@ export interface ClientOptions {
   readonly logger?: AnyLogger;
   /** Clock, network and files. Tests replace them. */
   readonly runtime?: Runtime;
-  /** The name under which brokers log this program and apply quotas to it. Default: a random name. */
+  /** Identifies this client in broker logs and for quotas. Default: a random name. */
   readonly clientId?: string;
   /**
    * Time limit for storing a submission or a change, in milliseconds. Until then the client retries, for example while

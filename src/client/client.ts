@@ -67,8 +67,9 @@ export type { TopicProducer } from './topic-producer.js';
 export type { PartitionInfo, TopicChange, TopicDescription, TopicInfo, TopicOptions } from './topics.js';
 
 /**
- * As a value: how to react to an error, as in `error.retry === Retry.AFTER`. As a type: the option `retry` of jobs and
- * runs.
+ * `Retry` has two meanings:
+ * - The constant lists the ways to react to an error, as in `error.retry === Retry.AFTER`.
+ * - The type describes the `retry` option of jobs and runs.
  */
 export const Retry: typeof ErrorRetry = ErrorRetry;
 export type Retry = RetryPolicy;
@@ -162,7 +163,10 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   /**
    * Closes the consumers and producers, then the connections. Consumers wait for their handlers, up to
    * `closeTimeoutMs`. Pending records and submissions get up to 5 seconds to be stored. Pending queries reject with
-   * CANCELLED. If a consumer's handler calls this method, the promise resolves before that handler has ended.
+   * CANCELLED.
+   *
+   * A consumer's handler may await this method without deadlocking: the promise resolves even though that handler is
+   * still running.
    */
   async close(): Promise<void> {
     const caller = callingHandler();

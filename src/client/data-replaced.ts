@@ -1,8 +1,8 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
 /**
- * The error for an id that was not issued from the broker's current data folder. `Schedulers.using` handles it by
- * looking the app up again.
+ * Returns the error for an id that is stale because the broker's data folder was replaced or restored.
+ * `Schedulers.using` handles it by looking the app up again.
  */
 export function dataReplaced(cause?: unknown): TaskdError {
   const message =

@@ -1,5 +1,6 @@
 /**
- * Marks are records in a dead-letter partition. They say what happened to the dead letters of this partition:
+ * Stored dead letters can't be modified, so their status is tracked by *marks*: extra records appended to the same
+ * partition. Each mark changes the status of the dead letters that it lists:
  * ```
  *   WAITING ── replaying ──► (in doubt) ── replayed ──► GONE          WAITING ── purged ──► GONE
  * ```

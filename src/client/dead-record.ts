@@ -10,8 +10,8 @@ export interface DeadRecord extends Failure {
   readonly deadAtMs: number;
   readonly key: Buffer | undefined;
   /**
-   * Undefined if the record had no value, or if `isValueLeftOut` is set. If `isValueLeftOut` is set, only the original
-   * record has the value.
+   * Undefined if the record had no value. Also undefined if the value was too large to copy (`isValueLeftOut`); read
+   * the original record in that case.
    */
   readonly value: Buffer | undefined;
   readonly headers: RecordHeaders;

@@ -44,7 +44,7 @@ export class DeadRecords {
 
   /**
    * Dead letters that were neither replayed nor purged, oldest first. If there are more than `limit`, the newest ones
-   * are returned. Default 1,000, at most 10,000.
+   * are returned. `limit` defaults to 1,000 and is capped at 10,000.
    */
   async list(group: string, filter: DeadFilter = {}, limit = 1_000): Promise<readonly DeadRecord[]> {
     const most = Math.min(countLimit(limit, 'limit'), listedMax);

@@ -2,9 +2,8 @@
  * Replays dead letters: copies them to their group's retry topic, where they are due immediately. Each dead letter is
  * replayed once. These are the steps for dead letters of one partition:
  *
- * 1. Write a *replaying* mark to disk (see `dead-mark.ts`).
- * 2. Read the marks of other replays that come before this mark. Skip dead letters that another replay has marked
- *    first.
+ * 1. Claim the dead letters by writing a *replaying* mark, a record that lists their offsets (see `dead-mark.ts`).
+ * 2. Read all earlier marks, and skip any dead letter that another replay claimed first.
  * 3. If an earlier replay was interrupted, search the retry topic for the copies that it stored.
  * 4. Copy the remaining dead letters, and wait until the copies are on disk.
  * 5. Write a *replayed* mark to disk.

@@ -42,7 +42,11 @@ export function checkFilter(filter: DeadFilter): void {
   if (beforeMs !== undefined && beforeMs !== Number.POSITIVE_INFINITY) instantMs(beforeMs, 'beforeMs');
 }
 
-/** A dead-letter topic. Its marks say which dead letters were replayed or purged (see `dead-mark.ts`). @internal */
+/**
+ * A dead-letter topic. Besides dead letters, it holds *marks*: records that list which dead letters were replayed or
+ * purged (see `dead-mark.ts`).
+ * @internal
+ */
 export class DeadTopic {
   readonly name: string;
   readonly #network: BrokerNetwork;

@@ -22,8 +22,8 @@ export interface AppByApp<T> {
 }
 
 /**
- * Calls `ask` for each app. Shards are queried in parallel, and the apps within a shard sequentially. If a
- * shard doesn't answer, reports this once on standard error, and skips the remaining apps of that shard.
+ * Calls `ask` for each app. Apps on the same shard are queried one at a time; different shards are queried in parallel.
+ * If a shard doesn't answer, one error is printed and the shard's remaining apps are skipped.
  */
 export async function appByApp<T>(
   { client, output }: Session,

@@ -6,7 +6,7 @@ import type { ControlClient } from '../control-client.js';
 import { appByApp } from './app-by-app.js';
 import type { WithSession } from './session.js';
 
-/** How often, and for how long, to check whether an app has moved. */
+/** `moveApp` polls for the new owner every `lookMs`, at most `looksMax` times. */
 const lookMs = 250;
 const looksMax = 20;
 

@@ -75,8 +75,8 @@ Examples:
 }
 
 /**
- * Prints records until the consumer ends. Returns FAILED if a consumer in a group has ended because errors stopped all
- * its partitions.
+ * Prints records until the consumer ends. With --group, returns FAILED once every assigned partition has stopped with
+ * an error.
  */
 async function printAll(
   { client, output, nowMs, onStop }: Session,
@@ -95,7 +95,7 @@ async function printAll(
     onTrouble: (error) => {
       const { partitions } = consumer.stats;
       const stopped = partitions.filter(({ problem }) => problem !== undefined);
-      // Without a group, such an error ends the consumer, and `run` rejects with it.
+      // Avoid printing the error twice. Without a group, `run` also rejects with any error that stops a partition.
       if (group === undefined && stopped.some(({ problem }) => problem === error)) return;
       output.note(forPeople(error).message);
       if (stopped.length < partitions.length || stopped.length === 0) return;

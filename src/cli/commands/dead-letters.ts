@@ -142,8 +142,8 @@ Examples:
 }
 
 /**
- * Checks that the user has given either `other` or --group, and ends the command with an error if not. Returns the
- * group, or undefined if `other` was given.
+ * Requires exactly one of --group and `other`, which is an app name or a dead letter id. `what` describes `other` in
+ * the usage error. Returns the value of --group, if given.
  */
 function oneOf(command: Command, other: string | undefined, flags: DeadFlags, what: string): string | undefined {
   if ((other === undefined) === (flags.group === undefined)) command.error(`error: give ${what}, or --group <group>`);

@@ -116,8 +116,8 @@ export async function purgeDeadRecords(
 }
 
 /**
- * Finds out why a command has found no dead letters. Rejects if the dead letters in `ids` were replayed or purged
- * before, or if the group doesn't exist.
+ * Called when no dead letters matched. If the user gave ids, rejects with CONFLICT, because those dead letters were
+ * already replayed or purged. Otherwise checks that the group exists.
  */
 async function explainNothing(client: Session['client'], group: string, { ids }: DeadFilter): Promise<void> {
   if (ids === undefined) await client.groups.describe(group);

@@ -210,8 +210,8 @@ async function putOne(
 /** Returns the settings that the user has given. */
 function changeOf(flags: PutFlags, { attemptsMax, delaysMs }: Pick<Job, 'attemptsMax' | 'delaysMs'>): JobChange {
   const { processor, cron, dialect, zone, args, timeout, attempts, delays, priority, paused, ifVersion } = flags;
-  // `attempts` and `delays` are both part of the setting `retry`, which can only be replaced as a whole. So if the user
-  // has given only one of them, take the other from the job.
+  // An update replaces the whole `retry` setting. If the user gave only --attempts or only --delays, keep the job's
+  // current value for the omitted flag.
   const retry = {
     ...(attempts === 'none' || (attempts ?? attemptsMax) === 0 ? {} : { attemptsMax: attempts ?? attemptsMax }),
     ...(delays === 'none' || (delays ?? delaysMs).length === 0 ? {} : { delaysMs: delays ?? delaysMs }),

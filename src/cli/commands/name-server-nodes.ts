@@ -11,7 +11,7 @@ import type { WithNameServers } from './registry-session.js';
  * servers at different times.
  */
 export interface Difference {
-  /** The name server that the value describes. Empty for a total over all name servers. */
+  /** Node id of the name server that the disagreement is about. Empty if it is about a cluster-wide total. */
   readonly owner: string;
   readonly what: 'instances' | 'overrides' | 'state' | 'incarnation';
   /** The value that each name server reports, by its node id. */

@@ -124,7 +124,10 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
     );
 }
 
-/** Lists instances with their overrides, by instance id. Rejects with NOT_FOUND if there is no such service. */
+/**
+ * Lists the instances of a service. In the result, `said` maps instance ids to operator overrides. Rejects with
+ * NOT_FOUND if there is no such service.
+ */
 export async function instancesOf(
   names: NameServers,
   scope: Required<WatchScope>,

@@ -20,7 +20,7 @@ const namedRights: readonly (readonly [verb: Verb, what: string, help: string])[
   ['register', 'service', 'register instances of a service'],
 ];
 
-/** Adds the commands for the tokens with which other machines connect. */
+/** Adds the `taskctl tokens` commands, which manage access tokens for remote clients, workers and servers. */
 export function addTokens(program: Command, withNameServers: WithNameServers): void {
   const tokens = program
     .command('tokens')
@@ -136,8 +136,8 @@ export async function issueNew(
 }
 
 /**
- * Issues a token with the name and the rights of an old one. `periodMs` is the new token's lifetime, and defaults to
- * the old token's lifetime. Also returns the old tokens that are still valid.
+ * Rotates the token `name` by issuing a new token with the same name and rights. `periodMs` is the new token's
+ * lifetime, and defaults to the old token's lifetime. Also returns the old tokens that are still valid.
  */
 export async function issueAgain(
   tokens: TokenManager,

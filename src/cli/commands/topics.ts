@@ -123,8 +123,8 @@ Examples:
 }
 
 /**
- * Returns the names of the settings in which an existing topic differs from the request. The command must report them,
- * because `create` doesn't change an existing topic.
+ * Returns the names of the settings whose current values differ from `wanted`. `create --if-absent` leaves an existing
+ * topic unchanged, so the command warns about these differences.
  */
 function otherSettings({ config }: TopicInfo, wanted: TopicConfig): string[] {
   const names: Record<TopicSetting, string> = {

@@ -25,14 +25,14 @@ export interface ApiOptions {
   /** Creates a client with the rights of the token. */
   connect(token: string | undefined): ApiClient;
   readonly createDriver: CreateDriver;
-  /** See `HttpWorkers`. */
+  /** An HTTP worker is considered lost after this long without a request. */
   readonly workerSilentMs?: number;
   readonly logger: Logger;
   nowMs(): number;
 }
 
 /**
- * The HTTP API. Each request is checked, carried out by a client with the request's token, and answered with JSON.
+ * The HTTP API. Validates each request, runs it against the cluster using the caller's token, and responds with JSON.
  * Error responses have the form `{ "error": { "code", "message" } }`.
  */
 export class HttpApi {

@@ -9,7 +9,10 @@ import { NameServerClient } from '../name-servers.js';
 import type { Protection } from '../security/protection.js';
 import { HttpApi } from './api.js';
 
-/** Creates the HTTP API of a server. It uses the cluster like any other client, with the token of each request. */
+/**
+ * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the
+ * HTTP caller's token.
+ */
 export function clusterApi(
   runtime: Runtime,
   nameServers: readonly Address[],

@@ -5,8 +5,8 @@ import { HttpProblem } from './problems.js';
 const localHost = /^(?:localhost|[\w-]+\.localhost|127(?:\.\d{1,3}){3}|\[::1\])(?::\d+)?$/i;
 
 /**
- * Rejects cross-site requests (CSRF). Without tokens, every page that a user visits could otherwise
- * submit runs to a taskd on the user's machine.
+ * Rejects cross-site requests (CSRF). Without this check, any web page could submit runs to a local taskd that doesn't
+ * require tokens.
  *
  * - `Host` must be this machine, if there are no tokens. This prevents DNS rebinding, where an attacker points a domain
  *   at 127.0.0.1 so that a page on that domain counts as same-origin.

@@ -28,8 +28,10 @@ export interface HttpFailure {
 
 /**
  * A worker that takes runs over HTTP. The server runs a `WorkerDriver` on its behalf. The driver's processors just wait
- * for the HTTP worker's reports. Runs start only while a poll is open. So a run that was never sent to the HTTP worker
- * can go to another worker, even if it is limited to one attempt.
+ * for the HTTP worker's reports.
+ *
+ * The driver starts runs only while the HTTP worker is polling. A run that is still waiting has not used an attempt and
+ * can still be reassigned, even if it allows only one attempt.
  *
  * ```
  *            poll                 answer of the poll             report
@@ -45,7 +47,7 @@ export class HttpWorker {
   #poll: { end(): void } | undefined;
   #lostWhy: string | undefined;
 
-  /** `create` returns a driver that calls `processorOf(name)` for the processor `name`, and obeys `mayStart`. */
+  /** `create` builds the driver, which must use this worker's `processorOf` and `mayStart`. */
   constructor(id: string, create: (worker: HttpWorker) => WorkerDriver) {
     this.id = id;
     this.#driver = create(this);
@@ -63,8 +65,10 @@ export class HttpWorker {
 
   /**
    * Resolves with new runs as soon as any are available. Resolves with an empty list if `waitMs` elapses, `gone` is
-   * aborted, or a newer poll replaces this one. `running` holds the lease tokens of the worker's runs in progress. Any
-   * other run sent to the worker counts as lost, since the worker either never received it or has forgotten it.
+   * aborted, or a newer poll replaces this one.
+   *
+   * `running` lists the lease tokens of the runs that the worker is still executing. If an earlier poll returned a run
+   * that is neither listed nor reported, the run counts as lost. The worker either never received it or forgot it.
    */
   async take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
     for (const [token, run] of this.#runs) {

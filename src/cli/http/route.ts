@@ -18,7 +18,10 @@ export interface ApiCall<Q = unknown, B = unknown> {
   readonly traceparent: string | undefined;
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;
-  /** For routes with `event`: sends the result of `read` now, and whenever it has changed. See `EventStreams`. */
+  /**
+   * Polls `read` and streams its results as server-sent events: the first result, then each change. Only for routes
+   * that define `event`.
+   */
   follow(name: string, read: () => Promise<unknown>): Promise<void>;
   /** The variable parts of the path: `{app}` is `path.app`. */
   readonly path: Readonly<Record<string, string>>;

@@ -5,7 +5,7 @@ import { runStates } from '../commands/runs.js';
 /** Long-poll limit. Browsers and proxies often abort requests that take longer than a minute. */
 export const waitMsMax = 30_000;
 
-/** The query field `waitMs`. `what` says what the request waits for. */
+/** Schema of the `waitMs` query parameter. `what` is its description in the OpenAPI document. */
 export function waitMs(what: string): z.ZodType<number> {
   return z.coerce.number().int().min(0).max(waitMsMax).default(0).describe(what);
 }

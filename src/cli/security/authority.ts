@@ -104,7 +104,8 @@ export function validToMs(pem: string): number {
 }
 
 /**
- * True if this certificate expires soon, or if its expiry is so far off that the issuer's clock must have been ahead.
+ * True if the certificate expires within `renewDays`. Also true if it has more time left than a new certificate would,
+ * which means that the issuer's clock was ahead.
  */
 export function isRenewalDue(pem: string, nowMs: number): boolean {
   const leftDays = (validToMs(pem) - nowMs) / dayMs;

@@ -10,8 +10,10 @@ import { authorityHash } from './authority.js';
 import { SecurityFolder } from './security-folder.js';
 
 /**
- * True if the cluster to join was created by the name server with this data folder. Rejects if that name server created
- * a different cluster, or if this process is not a name server but was given the name server's folder.
+ * True if this server itself created the cluster that `join` refers to. Only the creator has `authority.pem` in its
+ * data folder. Rejects with CONFLICT if that file exists but:
+ * - this process is not a name server, or
+ * - `join` refers to a different cluster.
  */
 export async function hasCreatedCluster(
   dataFolder: string,

@@ -45,12 +45,12 @@ export class IssuedTokens {
       .map((each) => (each.isRevoked ? { ...each, revokedMs: Math.min(each.revokedMs!, nowMs) } : each));
   }
 
-  /** Ids of revoked tokens. Includes expired ones, because they may be valid by the clock of another server. */
+  /** Ids of revoked tokens. Includes expired tokens, because a server whose clock is behind may still accept them. */
   revoked(nowMs: number): string[] {
     return this.#tokens.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
   }
 
-  /** Marks all due revocations as final. */
+  /** Sets `isRevoked` on every token whose `revokedMs` has passed, and saves the list. */
   async settle(nowMs: number): Promise<void> {
     if (!this.#tokens.some((each) => isDue(each, nowMs))) return;
     await this.#save(this.#tokens.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));

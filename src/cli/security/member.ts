@@ -1,8 +1,9 @@
 /**
- * A server that joins a cluster with a connection string whose token has the right `node`. It gets its certificate from
- * the server that created the cluster, and asks that server every few seconds which tokens were revoked. While the
- * creator is unreachable, the member uses its last certificate and list of revoked tokens. With a data folder it can
- * even restart in the meantime.
+ * A server that joins an existing cluster, using a token with the `node` right. The member gets its certificate from
+ * the server that created the cluster (the creator), and polls the creator for revoked tokens every few seconds.
+ *
+ * While the creator is unreachable, the member keeps using its last certificate and revocation list. If the member has
+ * a data folder, both survive a restart.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';

@@ -3,8 +3,9 @@
  * certbot replace them. If a new certificate is unusable, a warning is logged once and the old certificate stays in
  * use.
  *
- * Startup fails only if the files are unusable. An expired or not yet valid certificate only causes a warning: refusing
- * to start would also lock out clients that trust the cluster's CA, and the clock may be wrong after a boot.
+ * Startup fails only if the files are unusable. A certificate outside its validity period causes just a warning,
+ * because the clock may be wrong after a boot. Also, clients that trust the cluster's CA don't need this certificate,
+ * and should not be locked out.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';

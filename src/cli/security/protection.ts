@@ -12,10 +12,7 @@ import type { ClusterMember } from './member.js';
 import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
-/**
- * Interval between renewal checks. It is short because a certificate issued while the clock was behind may expire as
- * soon as the clock is corrected.
- */
+/** Interval between renewal checks. Kept short, because a clock correction can make a certificate expire suddenly. */
 const renewalLookMs = 5_000;
 const refreshMs = 2_000;
 /** How often the files of the operator's certificate are read. */
@@ -64,7 +61,7 @@ export class Protection {
     await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port });
   }
 
-  /** Adds the handlers with which other servers join, if this server created the cluster. */
+  /** Registers the handlers for join and token requests. Does nothing unless this server created the cluster. */
   register(server: ServiceRegistry): void {
     if (this.#cluster instanceof ClusterKeeper) this.#cluster.register(server);
   }

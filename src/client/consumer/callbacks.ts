@@ -25,8 +25,8 @@ export class Callbacks {
   }
 
   /**
-   * Calls `onAssigned` and waits up to `releaseTimeoutMs`, so that a callback that never resolves can't block its
-   * partitions.
+   * Calls `onAssigned` and waits up to `releaseTimeoutMs` for it. The timeout keeps a hung callback from blocking
+   * consumption.
    */
   async assigned(partitions: readonly OpenPartition[]): Promise<void> {
     const { clock } = this.#runtime;

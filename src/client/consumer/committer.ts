@@ -14,7 +14,7 @@ import type { OpenPartition } from './open-partition.js';
 export interface Progress {
   readonly partition: OpenPartition;
   readonly offset: number;
-  /** Stored with the offset; see `crash-guard.ts`. */
+  /** Crash-detection marker, stored with the offset. See `crash-guard.ts`. */
   readonly note?: string;
 }
 
@@ -75,8 +75,8 @@ export class Committer {
       const { work } = partition;
       if (work === undefined || partition.isOver) continue;
       const offset = work.doneEnd;
-      // Committing without a note clears the stored note (see `crash-guard.ts`). Once no records are left to handle,
-      // commit to clear the note even if the offset is unchanged.
+      // A leftover note would look like a crash to the next consumer (see `crash-guard.ts`). Any normal commit clears
+      // the note. So if no records are left to handle, commit even if the offset hasn't changed.
       const isNoteOver = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
       if (offset === partition.committedEnd && !isNoteOver) continue;
       moved.push({ partition, offset });
@@ -98,7 +98,7 @@ export class Committer {
     try {
       answer = await this.#leaders.askCoordinator(this.#group, commitOffsets, request, deadlineMs);
     } catch (error) {
-      // If the epoch has changed, the error concerns an earlier membership.
+      // If the epoch changed while the request was in flight, UNKNOWN_MEMBER is stale and must not trigger a rejoin.
       const isOurs = memberEpoch === this.#events.epoch();
       if (isOurs && isTaskdError(error, ErrorCode.UNKNOWN_MEMBER)) this.#events.unknown();
       throw error;

@@ -43,7 +43,7 @@ export type ConsumerState = 'new' | 'running' | 'closing' | 'closed';
 const positionsMs = 10_000;
 /** Delay before retrying a failed lookup. */
 const againMs = 500;
-/** Minimum time limit for leaving the group, and for a commit while a partition is released. */
+/** Final commits and leaving the group each get at least this long, even if the deadline has passed. */
 const commitLeastMs = 500;
 
 /** @internal */
@@ -383,8 +383,8 @@ export class ConsumerDriver {
   #refused(partition: OpenPartition, error: TaskdError): void {
     this.#callbacks.trouble(error, partition);
     const { holding } = partition;
-    // The log has lost its tail, but this member still owns the partition, so keep it. The reader gets the same error
-    // and applies the `outOfRange` option.
+    // OFFSET_OUT_OF_RANGE means that the log was truncated, not that the partition was reassigned. Keep the partition.
+    // The reader gets the same error and applies the `outOfRange` option.
     if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE) return;
     if (holding === undefined || holding.isGone) return;
     this.#core.refused(holding, this.#network.runtime.clock.monotonicMs());

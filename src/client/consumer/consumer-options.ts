@@ -80,9 +80,11 @@ export interface ConsumerOptions {
    */
   readonly handlerTimeoutMs?: number;
   /**
-   * In a group, a record whose handler throws is delivered again after each delay in the topic's `retryDelaysMs`. After
-   * the last attempt it becomes a dead letter. `delaysMs` replaces the delays of the topic. With false, or without a
-   * group, there are no retries: `run` rejects with the thrown error.
+   * What happens when a handler throws:
+   * - By default, the record is retried once for each delay in the topic's `retryDelaysMs`. If the last attempt
+   *   fails too, the record becomes a dead letter.
+   * - `{ delaysMs }` uses these delays instead of the topic's.
+   * - `false` disables retries, so `run` rejects with the error. Consumers without a group never retry.
    */
   readonly retry?: false | { readonly delaysMs: readonly number[] };
   /**

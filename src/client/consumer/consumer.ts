@@ -149,7 +149,8 @@ export class Consumer {
 
   /**
    * Starts no more handlers for these partitions until `resume` is called. Without `partitions`, pauses the whole
-   * consumer. Running handlers continue. An individually paused partition loses its paused state when it is revoked.
+   * consumer. Running handlers continue. If a partition in `partitions` is revoked and later reassigned, it is no
+   * longer paused.
    */
   pause(partitions?: readonly TopicPartition[]): void {
     this.#pause(partitions, true);
@@ -189,9 +190,10 @@ export class Consumer {
 
   /**
    * Stops reading, waits up to `closeTimeoutMs` for running handlers, commits, and leaves the group, so that its other
-   * members can take over immediately. Never rejects. It may be called at any time, and more than once. If a handler
-   * calls `close`, the promise resolves before that handler has ended, and the handler's record is committed
-   * afterwards.
+   * members can take over immediately. Never rejects. It may be called at any time, and more than once.
+   *
+   * A handler may await `close` without deadlocking. The promise then resolves early, and the handler's record is
+   * committed after the handler returns.
    */
   async close(): Promise<void> {
     const caller = callingHandler();
@@ -210,8 +212,8 @@ export class Consumer {
   }
 
   /**
-   * If `caller` is a running handler of this consumer, returns a promise that resolves once all remaining handlers are
-   * waiting for `close`. For any other `caller`, returns undefined.
+   * Lets a handler await `close` without deadlocking. The promise resolves once every other handler has finished or has
+   * also called `close`. Returns undefined if `caller` is not a running handler of this consumer.
    * @internal
    */
   othersEnd(caller: object | undefined): Promise<void> | undefined {

@@ -108,8 +108,8 @@ export class Consumption {
   }
 
   /**
-   * Stops reading the partition. A queued record is still handled only if a later record has already started. Resolves
-   * once all of the partition's handlers have finished.
+   * Stops reading the partition. Queued records below the highest started offset are still handled, so that no gap
+   * blocks the commit. The rest are dropped. Resolves once all of the partition's handlers have finished.
    *
    * After half of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
    */
@@ -172,7 +172,10 @@ export class Consumption {
     }
   }
 
-  /** Discards the queued records and restarts at `offset`. Used when the log has lost its tail and reuses offsets. */
+  /**
+   * Discards the queued records and restarts at `offset`. Used after the log was truncated, because new records then
+   * reuse old offsets.
+   */
   #reopen(partition: OpenPartition, work: PartitionWork<ConsumerRecord>, offset: number): void {
     this.#byWork.delete(work);
     this.#queue.close(work);

@@ -2,8 +2,9 @@
  * Finds records whose handler crashes the process. If a handler throws, its record is copied to a retry topic. If the
  * process crashes, this doesn't happen: the next consumer would start with the same record and crash, too.
  *
- * So when a consumer takes a partition, it commits a note with the partition's offset. Its next commit removes the
- * note. If the next consumer still finds the note, the process may have crashed.
+ * To detect crashes, a consumer commits a short text (a *note*) along with the offset when it takes over a partition.
+ * Its next commit clears the note. A leftover note therefore suggests that the previous consumer crashed. After two
+ * such crashes in a row, the partition is *examined* to find the record that causes them.
  * ```
  *   (no note) ── taken ──► "began 1" ── process ended, taken again ──► "began 2" ── again ──► examined
  * ```

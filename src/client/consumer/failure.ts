@@ -2,8 +2,8 @@ import { describeThrown } from '../../base/thrown.js';
 
 /**
  * The history of a failed record: where it was first stored, and its errors. Its copies in retry and dead-letter topics
- * carry this history as JSON, in the header `taskd.failure`. Using a single header leaves 63 for the record's own
- * headers.
+ * carry this history as JSON, in the header `taskd.failure`. A record can have 64 headers, so this leaves 63 for the
+ * application.
  */
 export const failureHeader = 'taskd.failure';
 

@@ -2,8 +2,8 @@
  * Maintains a member's session with the coordinator of its group: opens the stream, sends heartbeats, and rejoins after
  * interruptions. `member-core.ts` makes the decisions.
  *
- * In each turn, the effects of the core come first (join, lost partitions, partitions to release, new partitions), and
- * the heartbeat last. So a heartbeat never reports a partition as released while one of its handlers still runs.
+ * The core's effects run in order: join, drop lost partitions, release partitions, take new ones. The heartbeat is sent
+ * last, so it never reports a partition as released while one of its handlers is still running.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { Backoff } from '../../rpc/backoff.js';
@@ -41,7 +41,7 @@ export interface SessionEvents<W> {
   /** Release these partitions. When one is released, pass it to `core.released` and call `perform`. */
   release(holdings: readonly Holding<W>[]): void;
   lose(holdings: readonly Holding<W>[]): void;
-  /** Handlers may start: the member has joined, or its session is no longer in doubt (see `member-core.ts`). */
+  /** Called when handlers may start or resume, because the coordinator has confirmed this member's session. */
   mayStart(): void;
   /** An error from which the session recovers by itself. */
   trouble(error: TaskdError): void;
@@ -85,7 +85,7 @@ export class GroupSession<W> {
   #retry: Timer | undefined;
   #beat: Timer | undefined;
   readonly #signals = new LoopSignals();
-  /** The heartbeat that another thread sends while this event loop is blocked, as JSON (see `#watch`). */
+  /** The last heartbeat passed to `#watch`, as JSON. Used to detect changes. */
   #watched = '';
   /** Stops the heartbeats of the other thread. */
   #unwatch: (() => void) | undefined;

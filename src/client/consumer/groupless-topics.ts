@@ -51,8 +51,8 @@ export class GrouplessTopics {
   /** With `stopAtEnd`: the end offset of each partition when reading began. */
   readonly #ends = new Map<OpenPartition, number>();
   /**
-   * Offsets to resume from, by partition key, if a topic disappears and returns with the same id. That happens when the
-   * broker temporarily runs with a different data folder.
+   * Resume offsets for partitions that have disappeared, by partition key. A topic can come back with the same id, if
+   * the broker was temporarily running with a different data folder.
    */
   readonly #left = new Map<number, number>();
 

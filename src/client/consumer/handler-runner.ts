@@ -47,8 +47,8 @@ export interface RunnerEvents {
 /** How long the runner waits for a handler after aborting its signal at the time limit. */
 const stopGraceMs = 10_000;
 /**
- * A handler timeout that fires late by more than this indicates a blocked event loop. The timeout is then extended by
- * that delay.
+ * If a handler's timer fires more than this many ms late, the event loop was blocked. The handler then gets the lost
+ * time back, up to `extensionsMax` times.
  */
 const blockedMs = 100;
 const extensionsMax = 10;
@@ -126,8 +126,8 @@ export class HandlerRunner {
   }
 
   /**
-   * For a handler that closes its own consumer. First waits until every other handler has ended or is closing the
-   * consumer too. Then gives `caller` half a second to end.
+   * Used when the handler `caller` closes its own consumer. First waits until every other handler has ended or is
+   * closing the consumer too. Then gives `caller` half a second to end.
    */
   async othersEnd(caller: Handling): Promise<void> {
     const { clock } = this.#runtime;
@@ -153,13 +153,13 @@ export class HandlerRunner {
     this.#limit(handling, this.#handlerTimeoutMs);
   }
 
-  /** Handles one record of a reserved partition; see `WorkQueue.nextOf`. */
+  /** Handles the partition's next record in isolation. `CrashGuard` uses this to find a record that causes crashes. */
   startOne(work: PartitionWork<ConsumerRecord>): void {
     const tasks = this.#queue.nextOf(work);
     if (tasks.length > 0) this.#start(tasks, this.#runtime.clock.monotonicMs());
   }
 
-  /** Makes one record of a reserved partition a dead letter, without handling it. */
+  /** Moves the partition's next record to the dead-letter topic without calling the handler. Used by `CrashGuard`. */
   giveUp(work: PartitionWork<ConsumerRecord>, reason: string): void {
     const tasks = this.#queue.nextOf(work);
     if (tasks.length === 0) return;

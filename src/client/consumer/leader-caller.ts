@@ -115,7 +115,10 @@ export class LeaderCaller {
     }
   }
 
-  /** The topic that stores the groups. The leader of a partition coordinates the groups in this partition. */
+  /**
+   * Returns the internal topic for group state. Each group maps to one partition, whose leader is the group's
+   * coordinator.
+   */
   groups(): Promise<TopicMetadata> {
     return this.#network.topics.named(groupsTopic);
   }

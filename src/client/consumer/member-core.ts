@@ -83,8 +83,8 @@ const heartbeatMsMin = 50;
 /** The member shortens the session timeout by this fraction to allow for clock drift. */
 const clockMargin = 0.02;
 /**
- * No handler starts once the stream has been lost for this long. The coordinator waits twice as long, because it may
- * notice the loss earlier.
+ * After a disconnect, new handlers may start only for this long. The coordinator waits twice as long before it removes
+ * the member. The margin is needed because the coordinator may notice the disconnect first.
  */
 const strandedMs = 500;
 /**
@@ -287,10 +287,7 @@ export class MemberCore<W> {
     if (taken.length > 0) this.#effects.push({ kind: 'take', holdings: taken });
   }
 
-  /**
-   * Sends a heartbeat. If the session is in doubt, for example because the process was paused, it is too late for a
-   * heartbeat, so the member joins again.
-   */
+  /** Sends a heartbeat. Rejoins instead if the session may have expired, for example after the process was paused. */
   #beatNow(nowMs: number): void {
     if (this.#state !== 'in') return;
     if (!this.mayStart(nowMs)) {

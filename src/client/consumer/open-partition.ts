@@ -11,7 +11,7 @@ export interface TopicPartition {
 
 /** The consumer's state for one partition. @internal */
 export class OpenPartition implements TopicPartition {
-  /** Name of the topic. For a retry topic, this is the name of the retry topic itself. */
+  /** Name of the topic. For retries, this is `retry.GROUP.TOPIC`, not the original topic. */
   readonly topic: string;
   readonly topicId: number;
   readonly partition: number;
@@ -22,7 +22,7 @@ export class OpenPartition implements TopicPartition {
   reader: PartitionReader | undefined;
   /** The group's committed offset (the next record to consume); -1 if there is none. */
   committedEnd = -1;
-  /** The note that is stored with the committed offset (see `crash-guard.ts`). */
+  /** Crash-detection marker stored with the committed offset (see `crash-guard.ts`). */
   note = '';
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;

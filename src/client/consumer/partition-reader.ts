@@ -20,11 +20,11 @@ export interface ReaderEvents {
   /** The log has no record at `offset`. Its first record is at `logStart`. */
   outOfRange(offset: number, logStart: number, error: TaskdError): void;
   /**
-   * The records from `from` up to but excluding `to` can't be read. With DATA_LOSS they were lost; `isGivenUp` is true
-   * if an operator has accepted the loss. With MALFORMED their format is invalid.
+   * The records in [`from`, `to`) can't be read, because they are lost (DATA_LOSS) or invalid (MALFORMED). `isGivenUp`
+   * is true if an operator has accepted the loss with `taskctl log repair`.
    */
   dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
-  /** The log was restored from an older copy that contains every record read so far. New records begin at `offset`. */
+  /** The log was restored from a backup, but no record read so far was lost. New records begin at `offset`. */
   rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;

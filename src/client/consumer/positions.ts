@@ -38,8 +38,9 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
 }
 
 /**
- * Where a consumer starts in a partition without a committed offset. 'latest' stands for the time at which the consumer
- * started, even for partitions assigned later. So partitions that are created later are read from their beginning.
+ * Where a consumer starts in a partition without a committed offset. 'latest' means the first record stored after the
+ * consumer started, no matter when the partition is assigned. A partition created after that time is therefore read in
+ * full.
  * @internal
  */
 export class StartPosition {

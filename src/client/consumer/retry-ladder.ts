@@ -24,9 +24,10 @@ export function deadTopicName(group: string, topic: string): string {
 }
 
 /**
- * Returns the names of all topics that may hold the group's retries for `topic`. New retries go to the first one. If
- * the group's name has dots, there is a second topic, named as in the first release of taskd. Two groups can share this
- * second topic, so each group ignores the other's records.
+ * Returns the names of all topics that may hold the group's retries for `topic`. New retries go to the first one.
+ *
+ * If the group name contains dots, the list also includes the legacy topic name from taskd's first release. Legacy
+ * names can collide between groups, so consumers skip records that belong to a different group.
  */
 export function retryTopicNames(group: string, topic: string): readonly string[] {
   const name = retryTopicName(group, topic);
@@ -44,8 +45,8 @@ export function deadTopicNames(group: string, topic: string): readonly string[] 
 
 /**
  * Encodes a group name for use in topic names. A name that contains N dots gets the prefix `.N.`, so group a.b and
- * topic c give `retry..1.a.b.c`. Without this number, group a.b with topic c and group a with topic b.c would share a
- * topic. Don't change this format, because the names of existing topics depend on it.
+ * topic c give `retry..1.a.b.c`. Without the prefix, `retry.a.b.c` could also mean group a and topic b.c. Don't change
+ * this format, because the names of existing topics depend on it.
  */
 function namePart(group: string): string {
   const dots = group.split('.').length - 1;

@@ -83,7 +83,7 @@ export class RetryTopics {
     return { topic: dead, failure: note, dueMs: undefined };
   }
 
-  /** Stores the record. Returns false if the record itself was refused. */
+  /** Stores the record. Returns false if it is too large or invalid. Other errors are thrown. */
   async #tryStore(topic: string, record: OutgoingRecord): Promise<boolean> {
     try {
       await this.#producer.send(topic, record);
@@ -96,8 +96,8 @@ export class RetryTopics {
   }
 
   /**
-   * Returns the number of partitions of the topic `name`. Creates the topic if it does not exist, if possible with as
-   * many partitions as `origin`.
+   * Returns the number of partitions of the topic `name`. A missing topic is created with as many partitions as
+   * `origin`, or with one partition if that would exceed the quota.
    */
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;

@@ -78,7 +78,7 @@ class Fifo<T> {
 export class PartitionWork<R> {
   readonly topicId: number;
   readonly partition: number;
-  /** Offset after the last record that was added, or that is known not to exist. */
+  /** The next offset to fetch. Every lower offset was either added or skipped. */
   fetchedEnd: number;
   /** Highest offset whose handling has started; -1 if there is none. */
   startedMax = -1;
@@ -202,8 +202,8 @@ export class WorkQueue<R> {
   }
 
   /**
-   * Reserves a partition: `next` returns nothing, and only `nextOf` hands out records. This ends once `release` was
-   * called for every reserved partition.
+   * Suspends normal dispatch for all partitions, so that `CrashGuard` can take records one at a time with `nextOf`.
+   * `next` returns nothing until every reserved partition has been passed to `release`.
    */
   reserve(work: PartitionWork<R>): void {
     this.#reserving.add(work);

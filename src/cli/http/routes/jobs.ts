@@ -15,8 +15,8 @@ const page = z.strictObject({
 });
 
 /**
- * Converts a PATCH body to a job change for the client library. In both, null resets a setting. `attemptsMax` and
- * `delaysMs` are merged into the library's single `retry` setting.
+ * Converts a PATCH body to a job change for the client library. Null values, which reset a setting, are passed through.
+ * `attemptsMax` and `delaysMs` are merged into the library's single `retry` setting.
  */
 function changeOf(body: JobChangeBody, before: { attemptsMax: number; delaysMs: readonly number[] } | undefined) {
   const { arguments: args, attemptsMax, delaysMs, ...rest } = body;

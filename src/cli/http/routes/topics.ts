@@ -78,7 +78,7 @@ function recordOf({ key, value, headers, deliverAt, ...rest }: z.infer<typeof ne
   });
 }
 
-/** Each client has one producer, which is closed with it. */
+/** One cached producer per client. Closing the client also closes its producer. */
 const producers = new WeakMap<ControlClient, ReturnType<ControlClient['producer']>>();
 
 async function produce(client: ControlClient, name: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {

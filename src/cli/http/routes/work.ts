@@ -9,7 +9,10 @@ export interface WorkOptions {
   readonly priority?: number;
 }
 
-/** Omits settings that are null. Arguments are passed on as JSON text, so that large numbers stay exact. */
+/**
+ * Converts the settings in a job or run request to client options, omitting null values. Arguments are passed on as
+ * JSON text, so that large numbers stay exact.
+ */
 export function workOf({ arguments: given, attemptsMax, delaysMs, timeoutMs, priority }: WorkBody): WorkOptions {
   const retry = { ...(attemptsMax == null ? {} : { attemptsMax }), ...(delaysMs == null ? {} : { delaysMs }) };
   return {
