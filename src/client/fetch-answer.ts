@@ -4,7 +4,7 @@ import { fromErrorInfo } from '../rpc/error-info.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { BatchStream, type BatchStreamEvents } from './batch-stream.js';
 
-/** Callbacks for the answer to one fetch, called while it arrives. */
+/** Callbacks that are invoked as a fetch response streams in. */
 export interface FetchAnswerEvents extends BatchStreamEvents {
   /** The answer has begun to arrive. Return false to ignore it and skip the remaining callbacks. */
   begins(found: taskd.IFetchedPartition, startId: number): boolean;

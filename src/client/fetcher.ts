@@ -37,12 +37,14 @@ export interface FetchEvents {
    * this callback returns. The first batch may begin before the requested offset.
    */
   batch(header: BatchHeader, bytes: Uint8Array): void;
-  /** Every record that consumers could read at `beganMs` (monotonic time) has been delivered. */
+  /** The fetcher has delivered every record that was readable at `beganMs` (monotonic time). */
   caughtUp?(nextOffset: number, beganMs: number): void;
   /**
-   * Reading can't continue from the current offset; the log now begins at `logStart`. For DATA_LOSS, `error.lost` is
-   * the lost range, if the broker knows it. If an older copy of the log was restored, the error is OFFSET_OUT_OF_RANGE.
-   * If that copy contains all delivered records, reading can continue at `intactEnd`. No callbacks follow.
+   * Reading can't continue from the current offset. `logStart` is where the log now begins. No callbacks follow.
+   *
+   * - If records were lost, the error is DATA_LOSS. `error.lost` gives their range, if the broker knows it.
+   * - If the log was restored from an older copy, the error is OFFSET_OUT_OF_RANGE. `intactEnd` is set if the copy
+   *   still has every record delivered so far. Reading can resume at that offset.
    */
   lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
@@ -101,8 +103,8 @@ export class Fetcher {
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * The oldest and the newest pending log end offsets reported by the broker. `caughtUp` is called as reading reaches
-   * each of them.
+   * Log end offsets that `poke` has fetched but reading hasn't reached yet. Only the oldest and the newest are kept.
+   * Reaching either offset triggers `caughtUp`.
    */
   #endCheck: EndCheck | undefined;
   #laterEndCheck: EndCheck | undefined;

@@ -110,7 +110,10 @@ export class Groups {
     return found.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Rejects with NOT_FOUND if the group never had a member, or has been removed or has expired. */
+  /**
+   * Returns the group's members and offsets. Rejects with NOT_FOUND if the group was removed, has expired, or never had
+   * a member.
+   */
   async describe(name: string): Promise<GroupDescription> {
     checkName(name, 'the group');
     const members: taskd.IGroupMember[] = [];

@@ -24,7 +24,10 @@ export interface JobChange {
   readonly expectedVersion?: number;
 }
 
-/** A `JobChange` for a map of tasks. Without `processor`, the arguments may be those of any processor in the map. */
+/**
+ * A `JobChange` whose `arguments` are type-checked against the task map `T`. If `processor` is omitted, the argument
+ * type of any processor in `T` is accepted.
+ */
 export type JobChangeFor<T extends TaskMap<T>, P extends ProcessorName<T>> = Omit<
   JobChange,
   'processor' | 'arguments'
@@ -61,9 +64,10 @@ export function jobChange(change: JobChange): {
 }
 
 /**
- * Applies a change to `job` and returns the complete definition that replaces its current version. A job with the
- * dialect `format-1` is sent with the dialect `cron`. If its expression and zone are unchanged, the scheduler still
- * applies the old rules.
+ * Applies a change to `job` and returns the complete definition that replaces its current version.
+ *
+ * The legacy dialect `format-1` is sent as `cron`. The scheduler keeps using the legacy rules for such a job until its
+ * cron expression or time zone changes.
  */
 export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;

@@ -127,7 +127,7 @@ function invalid(message: string): TaskdError {
   return new TaskdError(ErrorCode.INVALID, message);
 }
 
-/** Throws INVALID if `name` is not a valid name. `what` is the subject of the message. */
+/** Throws INVALID if `name` is not a valid name. `what` starts the error message, for example "the job". */
 export function checkName(name: unknown, what: string): asserts name is string {
   if (name === undefined || name === '') throw invalid(`${what} is empty: give it a name`);
   if (typeof name !== 'string') throw invalid(`${what} is ${shown(name)}: give its name as a string`);
@@ -223,9 +223,9 @@ export function jobPut(appId: number, name: string, job: JobDefinition): taskd.J
 }
 
 /**
- * The record that submits a single run. Throws INVALID, or TOO_LARGE with the limit that was exceeded. With `clock`, it
- * also throws INVALID for a run that is scheduled too far ahead. Without this check the submission would succeed, but
- * the run would end as REFUSED.
+ * The record that submits a single run. Throws INVALID, or TOO_LARGE with the limit that was exceeded. If `clock` is
+ * given, also throws INVALID when `runAtMs` is more than `aheadMsMax` in the future. Without this check the submission
+ * would succeed, but the run would end as REFUSED.
  * @internal
  */
 export function runSubmit(appId: number, submission: Submission, clock?: Clock): taskd.RunSubmit.$Properties {

@@ -1,8 +1,8 @@
 import { taskd } from '../wire/generated/messages.js';
 
 /**
- * `format-1`: the cron rules of the first release. They still apply to jobs that were saved while those rules were in
- * effect.
+ * How a job's cron expression is interpreted. `format-1` is the legacy dialect of taskd's first release. Jobs that were
+ * saved with it keep using it.
  */
 export type JobDialect = 'format-1' | 'cron' | 'quartz';
 
@@ -13,7 +13,7 @@ export interface Job {
   readonly shard: number;
   /** Offset of the record that created the job. */
   readonly generation: number;
-  /** Offset of the record with the current definition. Pass it as `expectedVersion` to replace only this version. */
+  /** Log offset of the current definition. Pass it as `expectedVersion` to detect concurrent changes. */
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
@@ -34,7 +34,7 @@ export interface Job {
   readonly refusal: string;
   /** Why the job can't fire, although it has a cron expression and is not paused. Empty if it can. */
   readonly problem: string;
-  /** A note on a job that was stored under older rules; usually empty. */
+  /** Usually empty. May be set for a job that was saved under the rules of an older release. */
   readonly warning: string;
 }
 

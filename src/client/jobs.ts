@@ -15,7 +15,7 @@ import type { AnyTasks, ProcessorName, TaskMap } from './tasks.js';
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
-/** The first version of the schedulers' replay rules that supports `jobs.run` and the `quartz` dialect. */
+/** Minimum `App.rules` version required for `jobs.run` and the `quartz` dialect. */
 const jobRunRules = 2;
 
 interface ListOptions {
@@ -93,7 +93,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Runs the job now, even if it is paused or has no cron expression. Resolves once the run exists. Rejects with
-   * NOT_FOUND if there is no such job, and with CONFLICT if one of its runs is active and another waits.
+   * NOT_FOUND if there is no such job, and with CONFLICT if the job already has both an active run and a waiting run.
    */
   async run(
     appName: string,

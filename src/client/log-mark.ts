@@ -17,8 +17,8 @@ export interface LogMark {
   readonly offset: number;
   readonly appendMs: number;
   /**
-   * The broker's start id (a random number chosen at each startup) when the mark was last confirmed. It is 0 if the
-   * server can't check marks, and undefined if the mark still needs to be checked.
+   * Identifies the broker process that last confirmed this mark. (A broker picks a random start id each time it
+   * starts.) Undefined if the mark still needs checking, or 0 if the server can't check marks.
    */
   startId: number | undefined;
 }

@@ -17,7 +17,7 @@ export interface AnyLogger {
 
 const levels = ['debug', 'info', 'warn', 'error'] as const;
 
-/** Returns the option `runtime`, or the real runtime. Its log lines go to the option `logger`, if there is one. */
+/** Returns `options.runtime`, defaulting to the Node.js runtime. Sends its logs to `options.logger`, if set. */
 export function runtimeOf(options: { readonly runtime?: Runtime; readonly logger?: AnyLogger }): Runtime {
   const { runtime, logger } = options;
   if (logger === undefined) return runtime ?? nodeRuntime(new StderrLogger());

@@ -5,9 +5,11 @@ import { confirmMarks, type LogMark } from './log-mark.js';
 import { outcomeIsOpen } from './send-outcome.js';
 
 /**
- * Sends the batches of one partition in order, holding each batch until the broker has confirmed its marks. The produce
- * request carries the `startId` from that confirmation, so the broker rejects the request if it has restarted in the
- * meantime.
+ * Keeps a partition's batches out of a log that was restored from an older copy.
+ *
+ * A batch can carry *marks*, which identify earlier records that it depends on (see `log-mark.ts`). The guard holds
+ * batches, in order, until the broker confirms that those records still exist. The produce request then includes the
+ * broker's `startId`, so it fails if the broker has restarted since the check.
  */
 export class MarkGuard {
   /** Number of batches waiting for their marks to be checked. */

@@ -42,13 +42,13 @@ const fieldNames: ReadonlySet<string> = new Set<keyof OutgoingRecord>([
 ]);
 /** Names that other message queues use for a record's value. */
 const valueNames: ReadonlySet<string> = new Set(['message', 'payload', 'data', 'body']);
-/** Unknown field names that are not misspellings. Each name is checked only once. */
+/** Cache of unknown field names that have already passed the typo check. */
 const otherNames = new Set<string>();
 const otherNamesMax = 1_000;
 
 /**
- * Throws INVALID if `record` is not an object, or if the name of a field looks misspelt. Without this check, the record
- * would be stored without its value, or delivered without its delay. Other unknown fields are ignored, so that records
+ * Throws INVALID if `record` is not an object, or if the name of a field looks misspelt. Without this check, a typo in
+ * `value` or `delayMs` would silently drop the value or the delay. Other unknown fields are ignored, so that records
  * from a consumer can be forwarded.
  */
 function checkRecord(record: OutgoingRecord): void {

@@ -4,8 +4,8 @@
  * Records with a key use Kafka's murmur2 hash: a key maps to the same partition for every client, even if that
  * partition is down. Records without a key use the *sticky* strategy of KIP-794: they go to one partition until it has
  * received as many bytes as a batch holds. Then another partition is chosen at random, from all partitions whose leader
- * answers. A partition with a short queue is more likely to be chosen. The strategy counts bytes instead of batches,
- * because the batches of a slow broker are larger.
+ * answers. A partition with a short queue is more likely to be chosen. The switch is triggered by bytes, not by
+ * batches. Batches for a slow broker grow larger, so counting batches would send that broker more than its share.
  */
 import { keyPartition } from '../base/murmur2.js';
 import type { Random } from '../runtime/random.js';

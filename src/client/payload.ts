@@ -42,7 +42,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
   return shortAscii(text) ?? Buffer.from(text, 'utf8');
 }
 
-/** Encodes a short ASCII text, which a loop does faster than `Buffer.from`. Returns undefined for any other text. */
+/** Fast path for short ASCII strings, where a loop beats `Buffer.from`. Returns undefined for other strings. */
 function shortAscii(text: string): Buffer | undefined {
   if (text.length > 64) return undefined;
   const bytes = Buffer.allocUnsafe(text.length);

@@ -5,8 +5,8 @@ import { Compression } from '../batch/body.js';
 
 export interface ProducerOptions {
   /**
-   * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. If unacknowledged batches hold it
-   * back, it keeps growing. Default 64 KiB.
+   * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. A batch can grow beyond this size
+   * if too many earlier batches are still in flight. Default 64 KiB.
    */
   readonly batchBytes?: number;
   /**
@@ -17,8 +17,10 @@ export interface ProducerOptions {
   /** Maximum time from the call until its promise settles, retries included. Default 2 minutes. */
   readonly deliveryTimeoutMs?: number;
   /**
-   * Size of the buffer for records that are not acknowledged yet. When it is full, further sends wait for room. Once 64
-   * MiB are waiting, sends reject with BUSY. Default 64 MiB.
+   * Size of the buffer for records that are not acknowledged yet. When it is full, further sends wait for room. Default
+   * 64 MiB.
+   *
+   * Waiting sends have a separate, fixed limit of 64 MiB. Beyond that limit, sends reject with BUSY.
    */
   readonly bufferBytesMax?: number;
   /** Compression of batches, on the network and on disk. Default 'none'. */

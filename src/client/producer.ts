@@ -32,7 +32,7 @@ interface QueueState {
   readonly partition: number;
   readonly queue: SendQueue<BufferedCall>;
   readonly guard: MarkGuard;
-  /** The queue's most recent producer id. Once the queue has dropped an id, it must not be given the same id again. */
+  /** The producer id last given to this queue. `#identify` uses it to avoid assigning the same id twice. */
   usedId: number;
   /** When the queue's timer fires, or Infinity if no timer is set. */
   wakeMs: number;
@@ -92,7 +92,10 @@ export class Producer {
 
   /**
    * Stores one record and resolves once the broker has acknowledged it. The delivery timeout is measured from `sinceMs`
-   * (default: now). Rejects with DATA_REPLACED if the record identified by `mark` was replaced.
+   * (default: now).
+   *
+   * `mark` identifies an earlier record that this record depends on. If a restore of the broker's data has replaced
+   * that earlier record, the call rejects with DATA_REPLACED.
    */
   send(
     topicId: number,

@@ -2,13 +2,16 @@ import { type BatchHeader, isControl } from '../batch/header.js';
 import type { Caller } from '../rpc/caller.js';
 import { confirmMarks, type LogMark } from './log-mark.js';
 
-/** Tracks how far a reader has read a partition, so it can verify that a restarted broker still has the same log. */
+/**
+ * Tracks how far a reader has read a partition, so it can verify that a restarted broker still has the same log.
+ * Positions are stored as *marks*: the offset and append time of a record.
+ */
 export class ReaderMarks {
   /** The record before the reader's position. */
   last: LogMark | undefined;
   readonly #topicId: number;
   readonly #partition: number;
-  /** The last delivered record. The reader has seen only control batches since. */
+  /** Like `last`, but ignores control batches, which are never delivered. */
   #lastDelivered: LogMark | undefined;
   /** The broker's start id from the latest fetch response. */
   #startId = 0;

@@ -10,13 +10,13 @@ export interface RunRange {
   readonly startId: number | undefined;
   from: number;
   to: number;
-  /** When the run `to` was created. */
+  /** Creation time of the last run in the range. */
   toMs: number;
 }
 
 /**
- * Tracks which of the broker's data folders each submitted run was stored in. In a different folder, or in a restored
- * older copy, the same id can refer to a different run. Run numbers increase within a shard, so only the first and last
+ * Remembers the broker's data folder for each submitted run. This matters because run ids can be reused after the
+ * folder is replaced or restored from an older copy. Run numbers increase within a shard, so only the first and last
  * number of each range are stored.
  */
 export class RunFolders {

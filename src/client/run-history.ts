@@ -30,7 +30,7 @@ export interface HistoryFilter {
 export interface HistoryPageOptions extends HistoryFilter {
   /** Maximum number of runs, at most 1,000. Default 100. */
   readonly limit?: number;
-  /** `next` of the previous page. Default: begin with the newest run. */
+  /** The `next` cursor from the previous page. Default: begin with the newest run. */
   readonly before?: string;
 }
 
@@ -85,7 +85,8 @@ export async function* historyRuns(brokers: Ask, filter: HistoryFilter): AsyncGe
 }
 
 /**
- * Looks up a run that its shard no longer holds. Returns undefined if the run isn't in the history either. @internal
+ * Looks up an old run that the scheduler has already evicted. Returns undefined if the history doesn't have it.
+ * @internal
  */
 export async function runFromHistory(brokers: Ask, id: string): Promise<Run | undefined> {
   let before: number | null = null;

@@ -38,7 +38,7 @@ export interface RunLogOptions {
 }
 
 export interface RunLogPageOptions {
-  /** `next` of the previous page. Default: begin with the first line. */
+  /** The `next` cursor from the previous page. Default: begin with the first line. */
   readonly after?: string;
   /** How long to wait if there are no lines yet, at most 30 s. Default 0. */
   readonly waitMs?: number;
@@ -89,7 +89,7 @@ async function ask(
   schedulers: Schedulers,
   request: taskd.ReadRunLogsRequest.$Properties & { shard: number; waitMs: number },
 ): Promise<taskd.ReadRunLogsResponse> {
-  // Double the wait time, because the server waits for at most half of the deadline.
+  // The server long-polls for at most half of the deadline, so the deadline must be at least twice `waitMs`.
   const deadlineMs = 2 * request.waitMs + 10_000;
   try {
     return await schedulers.ask(request.shard, readRunLogs, request, deadlineMs, deadlineMs);

@@ -19,8 +19,8 @@ export const finalStates: ReadonlySet<RunState> = new Set<FinalState>([
 export const deadStates: readonly RunState[] = ['DEAD', 'TIMED_OUT'];
 
 /**
- * A run at the time of the scheduler's answer. Times are in milliseconds since 1970, or 0 if the event has not happened
- * yet.
+ * A snapshot of a run, as reported by the scheduler. Times are in milliseconds since 1970, or 0 if the event has not
+ * happened yet.
  */
 export interface Run {
   /** `shard:offset`. */

@@ -107,9 +107,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   /**
    * Returns a run with its arguments and result. For a run loaded from the history, both are truncated to 8 KiB.
    *
-   * Rejects with NOT_FOUND if the run doesn't exist or ended too long ago. For runs submitted by this client, rejects
-   * with DATA_REPLACED if the broker now uses a different data folder, or if it was restored from an older copy and has
-   * reused the id.
+   * Rejects with NOT_FOUND if the run doesn't exist or ended too long ago. If this client submitted the run, rejects
+   * with DATA_REPLACED in two cases:
+   * - The broker now uses a different data folder.
+   * - The broker was restored from an older copy, and the id now belongs to a different run.
    */
   async get(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
@@ -195,8 +196,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. To get a typed value for an id that did
    * not come from `submit`, pass the processor name as a type argument: `result<'greet'>(id)`.
    *
-   * Rejects with DEADLINE after `timeoutMs` (default: no timeout). Keeps waiting while the broker runs on a different
-   * data folder, but rejects with DATA_REPLACED if the broker was restored from an older copy and has reused the id.
+   * Rejects with DEADLINE after `timeoutMs` (default: no timeout). If the broker switches to a different data folder,
+   * the call waits for the original folder to return. If the broker is restored from an older copy and reuses the id,
+   * the call rejects with DATA_REPLACED.
    */
   async result<P extends ProcessorName<T> = never>(
     id: RunId<P>,

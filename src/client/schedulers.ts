@@ -15,11 +15,14 @@ export interface App {
   readonly shard: number;
   /** Also identifies the broker's data folder, because topic ids differ between folders. */
   readonly jobsTopicId: number;
-  /** Marks the record that created the app. Undefined if the scheduler runs taskd's first release. */
+  /**
+   * Identifies the record that created the app, so that a restored log can be detected. Undefined if the scheduler runs
+   * taskd's first release.
+   */
   readonly mark: LogMark | undefined;
   /**
-   * Version of the shard's replay rules when the app was looked up, or 0 if the scheduler runs taskd's first release. A
-   * shard's version never decreases.
+   * Version of the rules that the shard uses to interpret records (its *replay rules*), as of the lookup. 0 if the
+   * scheduler runs taskd's first release. A shard's version never decreases.
    */
   readonly rules: number;
 }
@@ -81,9 +84,11 @@ export class Schedulers {
   }
 
   /**
-   * Calls `use`. If it rejects with DATA_REPLACED, clears the app cache and retries for up to `callDeadlineMs`. That
-   * error means that the broker's data folder was replaced after an app was looked up. Because of the retry, `use` must
-   * not reject with DATA_REPLACED after a non-idempotent write.
+   * Calls `use`, and retries it if the cached app locations turn out to be stale.
+   *
+   * They become stale when the broker's data folder is replaced, which `use` signals by rejecting with DATA_REPLACED.
+   * This method then clears the cache and retries for up to `callDeadlineMs`. `use` must be safe to retry whenever it
+   * rejects with that error.
    */
   async current<T>(use: () => Promise<T>): Promise<T> {
     let endMs: number | undefined;

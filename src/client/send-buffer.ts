@@ -17,8 +17,8 @@ import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { BufferedCall } from './buffered-call.js';
 
 /**
- * The calls that arrived between two calls of `whenOver`. `left` is the number of these calls that have no outcome yet.
- * When `left` is 0 in this group and in all earlier ones, the callbacks in `over` are called.
+ * The sends made between one flush (`whenOver`) and the next. `left` counts the sends that are still pending. The
+ * `over` callbacks run once this group and all earlier groups have finished.
  */
 export interface FlushGroup {
   left: number;

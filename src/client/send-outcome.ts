@@ -27,8 +27,10 @@ export function outcomeUnknown(cause: TaskdError): TaskdError {
 
 /**
  * The error for records that were not stored within the delivery timeout. `problem` is the broker's last error, for
- * these records or for earlier ones. If `problem` proves that nothing was stored, the new error has the same code and
- * retry advice. Otherwise its code is DEADLINE, or STORAGE_FULL if `problem.hint` is STORAGE_FULL.
+ * these records or for earlier ones. The error code is:
+ * - the code of `problem` (with its retry advice), if `problem` proves that nothing was stored
+ * - STORAGE_FULL, if `problem.hint` reports a full disk
+ * - DEADLINE in all other cases
  */
 export function timedOut(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const message = `the broker did not store the records within the delivery timeout of ${timeoutMs} ms`;

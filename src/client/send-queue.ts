@@ -215,7 +215,7 @@ export class SendQueue<T> {
   acknowledged(batch: QueuedBatch<T>, nowMs: number): boolean {
     if (batch.state !== 'inFlight') return false;
     this.#settle(batch, nowMs);
-    // Recycle the buffer only if the batch was sent once. Then the acknowledgement proves that no write still uses it.
+    // Don't recycle a retried batch's buffer. A socket write from an earlier attempt may still be using it.
     if (batch.attempts === 1) this.#memory.recycle(batch.bytes);
     return true;
   }
@@ -246,8 +246,8 @@ export class SendQueue<T> {
   /**
    * Fails batches that have hit the delivery timeout. Also performs a pending reset if no batch is in flight any more.
    *
-   * If a batch was never sent, its error includes the cause of the delay. That cause is the last error of the oldest
-   * batch in `#sent`, or `heldUpBy` if `#sent` is empty.
+   * When a batch times out without ever being sent, its error explains what blocked it. The explanation comes from the
+   * oldest sent batch's last error. If no sent batch is pending, it comes from `heldUpBy`.
    */
   expire(nowMs: number, heldUpBy?: TaskdError): Failure<T>[] {
     const before = nowMs - this.#options.deliveryTimeoutMs;

@@ -53,8 +53,8 @@ type JsonObject<T> = {
 };
 
 /**
- * The type of a result's value on the client. For a processor that returns bytes it is `unknown`, because the bytes may
- * happen to be JSON: read them from `Run.result`.
+ * The type of a result's value on the client. It is `unknown` if the processor returns bytes, because the client parses
+ * any bytes that are valid JSON. Use `Run.result` to get the raw bytes.
  */
 export type ResultValue<R> = IsAny<R> extends true ? unknown : R extends Uint8Array ? unknown : Json<R>;
 

@@ -1,6 +1,6 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
- * finds that a leader has changed. Lookups are combined: one request at a time asks for everything that is missing.
+ * finds that a leader has changed. Only one refresh is in flight at a time, and it batches the pending topics.
  */
 import { ErrorCode, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
@@ -40,7 +40,7 @@ export interface TopicMetadata {
 const pauseFirstMs = 20;
 const pauseMaxMs = 1_000;
 const lookupDeadlineMs = 15_000;
-/** A broker's answer that a topic does not exist is trusted for this long. */
+/** How long a "topic not found" result is cached. */
 const freshMs = 1_000;
 
 /** The part of the directory that a producer uses. */
@@ -55,7 +55,7 @@ export class TopicDirectory {
   readonly #byName = new Map<string, TopicMetadata>();
   /** Topics whose leaders must be looked up. */
   readonly #missing = new Set<number>();
-  /** By topic id: when brokers last answered a lookup. Topics that don't exist are included. */
+  /** Time of the last completed lookup for each topic id, even if the topic wasn't found. */
   readonly #answeredMs = new Map<number, number>();
   readonly #listeners = new Set<() => void>();
   #isAsking = false;

@@ -20,7 +20,7 @@ export interface BrokerNetwork {
   readonly credentials?: Credentials | undefined;
 }
 
-/** A topic to which records were sent, or a delay level. */
+/** Lookup state for a destination topic or a *delay level* (an internal topic where delayed records wait). */
 interface Target {
   readonly name: string;
   readonly find: (deadlineMs: number) => Promise<TopicMetadata>;
@@ -265,8 +265,9 @@ export class TopicProducer {
   }
 
   /**
-   * Stores a record in a delay level. The broker may reject the level because its clock has just jumped. After a
-   * rejection, this method fetches the broker's time and retries once if the clock did jump.
+   * Stores a record in a delay level. The level is chosen from our estimate of the broker's time, so the broker may
+   * reject it after a clock jump. On a rejection, this method refreshes the estimate and retries once if the clock did
+   * jump.
    */
   async #delay(
     target: { readonly topicId: number; readonly partition: number },

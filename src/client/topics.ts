@@ -140,8 +140,8 @@ export class Topics {
 }
 
 /**
- * Checks numbers before they are encoded. Encoding rounds or truncates invalid numbers, so the broker would not notice
- * them.
+ * Validates numbers on the client. The broker can't do this, because encoding silently rounds or truncates invalid
+ * values.
  */
 function check(config: TopicConfig, partitions: number | undefined): void {
   if (partitions !== undefined && !(Number.isSafeInteger(partitions) && partitions >= 1 && partitions < 2 ** 32)) {

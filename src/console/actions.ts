@@ -81,7 +81,7 @@ export async function performAll<T>(
   return true;
 }
 
-/** Starts a job, or a processor without a job, with the given arguments. Resolves with the id of the new run. */
+/** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
 export async function startRun(
   { app, job, processor }: { app: string; job: string | null; processor: string },
   given: { arguments?: unknown },

@@ -7,9 +7,9 @@ import { type TextKey, text } from './texts.js';
 type Cell = string | number | null;
 
 /**
- * Matches the positions where a spreadsheet could see the start of a formula, so that `csvCell` can escape them. A
- * spreadsheet whose separator is not the comma ignores our quotes and may start a new cell after any semicolon, tab or
- * line break.
+ * Guards against CSV formula injection by matching each place where a formula could start. That includes the text after
+ * a semicolon, tab or line break. A spreadsheet configured for a different separator ignores our quotes and may start a
+ * new cell at those characters.
  */
 const formulas = /(^|[;\t\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 

@@ -58,7 +58,7 @@ function argumentsOf(given: string): unknown {
   }
 }
 
-/** The settings that differ from `before`, as the API expects them. Null resets a setting. */
+/** Builds the request body from the fields that differ from `before`. A null value restores the default. */
 function settingsOf(fields: Fields, before: Fields): Record<string, unknown> {
   const all: Partial<Record<keyof Fields, () => Record<string, unknown>>> = {
     processor: () => ({ processor: fields.processor }),

@@ -25,8 +25,8 @@ export function useLoaded<T>(
   const latest = useRef({ load, isLast });
   latest.current = { load, isLast };
 
-  // `load` is not a dependency, so `key` must change whenever the inputs of `load` do. `reload` reruns the effect by
-  // incrementing `round`.
+  // This effect doesn't rerun when `load` changes, so callers must encode the inputs of `load` in `key`. `reload`
+  // forces a rerun by incrementing `round`.
   useEffect(() => {
     const controller = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;

@@ -27,7 +27,7 @@ export interface Run {
   readonly error: string | null;
   readonly waitsFor: string | null;
   readonly replayOf: string | null;
-  /** Original sizes of the arguments and the result. Set only if the history has truncated them. */
+  /** Full sizes of the arguments and the result. Set only if they were truncated for storage in the run history. */
   readonly argumentsBytes?: number;
   readonly resultBytes?: number;
 }

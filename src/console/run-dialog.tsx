@@ -7,7 +7,7 @@ import { go } from './router.js';
 import { text } from './texts.js';
 
 interface RunDialogProps {
-  /** What to start. `job` is null for a processor without a job. `id` is set when a run is repeated. */
+  /** What to start. `job` is null for a one-off run. For "Run again", `id` is the original run's id. */
   readonly of: { id?: string; app: string; job: string | null; processor: string; arguments: unknown };
   readonly onClose: () => void;
 }

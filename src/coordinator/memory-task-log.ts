@@ -12,8 +12,8 @@ const checkMs = 1_000;
 
 /**
  * A `TaskLog` that keeps its batches in memory, for tests and for trying out a shard without a disk. Its records live
- * as long as this object does, even if the shard that appended them is gone. Appended records become readable at the
- * end of the turn, in the order of the calls.
+ * as long as this object does, even if the shard that appended them is gone. Appended records become readable in call
+ * order, at the end of the current event-loop turn.
  */
 export class MemoryTaskLog implements TaskLog {
   readonly #clock: Clock;

@@ -68,7 +68,7 @@ export class ShardRuntime<V> {
   #isClosed = false;
   /** Writes waiting for their verdicts, in append order. */
   #writes: Write<V>[] = [];
-  /** Verdicts that a pending write may still need, keyed by record offset. */
+  /** Results of `replay` by record offset. They are kept until no pending write can need them. */
   readonly #verdicts: Map<number, V> = new Map<number, V>();
   #waiters: Waiter[] = [];
 

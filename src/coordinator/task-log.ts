@@ -14,9 +14,9 @@ export interface CommittedBatch {
 export interface LogReader {
   batch(batch: CommittedBatch): void;
   /**
-   * Called when the reader has caught up with the end of the log. The check for new records began at `beganMs` on the
-   * monotonic clock, and all records that were committed before that time have been passed to `batch`. Called at least
-   * every second while the log can be reached.
+   * Called when the reader has caught up with the end of the log. Every record committed before `beganMs` has been
+   * passed to `batch`. `beganMs` is the monotonic time at which the reader started checking for new records. Called at
+   * least every second while the log can be reached.
    */
   caughtUp(nextOffset: number, beganMs: number): void;
   /**
@@ -45,9 +45,10 @@ export interface LogSubscription {
 export interface TaskLog {
   /**
    * Appends `records` in one or more batches of `batchClass`, after all earlier appends of this object. Resolves with
-   * the offset of each record once all are durable. If the outcome of an append is unknown, the records are sent again
-   * with the same sequence numbers, so that no record is appended twice. Rejects with OUTCOME_UNKNOWN if the outcome is
-   * still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
+   * the offset of each record once all are durable.
+   *
+   * Retries reuse the same sequence numbers, so no record is appended twice. Rejects with OUTCOME_UNKNOWN if the
+   * outcome is still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
    */
   append(records: readonly NewRecord[], batchClass: BatchClass): Promise<readonly number[]>;
   /** Reads all committed records from `offset` on, and continues with new ones as they are committed. */

@@ -19,7 +19,8 @@ export class AskOrder {
   #lastList: readonly Instance[] | undefined;
 
   constructor(random: Random, clock: Clock) {
-    // Round robin doesn't count calls in flight, so callers needn't report a result for every instance in the order.
+    // Use round robin because it doesn't track calls in flight. Callers can then skip `report` for instances that they
+    // never contact.
     this.#balancer = new Balancer(new RoundRobinPicker(random), clock);
   }
 

@@ -20,10 +20,13 @@ const panicBelowDefault = 0.5;
 const slowStartSteps = 32;
 /**
  * During a panic, about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy candidate that hasn't
- * answered yet. Long lists allow concurrent trials, one per `picksPerTrial` candidates in use.
+ * answered yet. Several trials can run at once. For example, 50 working candidates allow 5 trials.
  */
 const picksPerTrial = 10;
-/** During a panic, rebuilding the picker's list after a call result is deferred by up to this long per candidate. */
+/**
+ * During a panic, call results are batched so that the picker's list isn't rebuilt after every call. The maximum delay
+ * is this value times the number of candidates.
+ */
 const answerDelayMs = 0.1;
 /** After this time, an unhealthy candidate that didn't answer is tried again. */
 const trialAgainMs = 30_000;
@@ -84,7 +87,7 @@ export class Balancer implements Picker {
   /** Candidates that are not disabled. */
   #enabledCount = 0;
   #isPanicking = false;
-  /** True if no candidate is healthy or has answered during the panic. All unhealthy candidates are then used. */
+  /** True if all candidates are unhealthy and none has answered during the panic. All of them are then used. */
   #isLastResort = false;
   /** Number of picks until unhealthy candidates are tried. */
   #picksToTrial = picksPerTrial;

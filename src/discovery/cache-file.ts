@@ -8,7 +8,7 @@ import type { WatchTarget } from './watch-target.js';
 
 /** Minimum time between two writes. */
 const writeMs = 5_000;
-/** Enough for about 100,000 instances. A larger file is not written. */
+/** Maximum file size, enough for about 100,000 instances. If the lists exceed it, the write is skipped. */
 const bytesMax = 64 * 1024 * 1024;
 
 /** Throws INVALID if `path` isn't the absolute path of a file. */

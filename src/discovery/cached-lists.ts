@@ -1,6 +1,8 @@
 /**
- * The lists of watched services, and their format on disk: the CRC-32 of all following bytes (u32), the magic number
- * "TKD1" (u32), and one message `CachedLists`. Pure.
+ * Holds the instance lists of watched services and encodes them for the cache file. Does no I/O. The file layout is:
+ * - u32: CRC-32 of all following bytes
+ * - u32: the magic number "TKD1"
+ * - one `CachedLists` protobuf message
  */
 import { readU32, writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';

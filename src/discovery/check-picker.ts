@@ -153,7 +153,8 @@ const checkFewAndNone: Rule = (make, traits) => {
 };
 
 /**
- * Lists change between picks. `done` is called late, twice or never, and also for candidates that were never picked.
+ * Stresses the picker with lists that change between picks. Also misuses `done` with late, duplicate and missing calls,
+ * and with ids that were never picked.
  */
 const checkChanges: Rule = (make, traits) => {
   for (let seed = 1; seed <= 40; seed++) {

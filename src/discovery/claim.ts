@@ -4,9 +4,10 @@ export interface InstanceVersion {
 }
 
 /**
- * How to react to a version of our instance that a name server reports. `stale`: ignore it, because it is not higher
- * than our own version. `again`: register again with the next version, which is higher. `duplicate`: stop registering,
- * because another live process uses our instance id.
+ * What to do when a name server reports a competing version of our instance:
+ * - `stale`: ignore the report, because that version is not higher than ours.
+ * - `again`: register again with a higher version.
+ * - `duplicate`: stop registering, because another live process uses our instance id.
  */
 export type Supersession = 'stale' | 'again' | 'duplicate';
 
@@ -77,8 +78,8 @@ export class Claim {
   }
 
   /**
-   * Call this when a name server has refused our last version because of the version `seen`. In that case, `seen` is
-   * from another process, even if it equals our version.
+   * Call this when a name server rejects our registration because it already holds version `seen`. Unlike in
+   * `superseded`, an equal version counts as a conflict, because it must have come from a different process.
    */
   refused(seen: InstanceVersion, nowMs: number): Supersession {
     return this.#compare(seen) < 0 ? 'stale' : this.#raise(seen, nowMs);

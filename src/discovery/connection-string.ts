@@ -3,10 +3,13 @@
  *
  *     taskd://TOKEN@host1:7400,host2:7400?ca=sha256:HASH
  *
- * HASH is the SHA-256 hash of the public key of the cluster's certificate authority. If the operator supplies the
- * server certificates, `ca` can instead be the path of a PEM file with the authorities to trust, or `system` for the
- * authorities that Node.js trusts. Omitting `ca` means `system`. With a file or `system`, the certificate must match
- * the host name.
+ * The `ca` parameter selects which certificate authorities to trust:
+ * - `sha256:HASH`: the cluster's own authority, identified by the SHA-256 hash of its public key
+ * - a file path: the authorities in that PEM file
+ * - `system` (the default): the authorities that Node.js trusts
+ *
+ * The last two forms are for operators who supply their own server certificates. Those certificates must match the host
+ * name.
  */
 import { withoutTokens } from '../base/secrets.js';
 import type { Credentials } from '../runtime/net.js';

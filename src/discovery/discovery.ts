@@ -65,9 +65,8 @@ export interface ServiceOptions extends BalancerOptions {
    */
   readonly selector?: string;
   /**
-   * Name of the service to which this program and the other callers belong. `zone-first` counts the callers in each
-   * zone to decide how many calls must leave a zone. Default: `zone-first` assumes the same number of callers in each
-   * zone.
+   * The service name under which this program and its replicas register. The `zone-first` picker counts these replicas
+   * per zone to decide how much traffic to send to other zones. By default, it assumes that they are spread evenly.
    */
   readonly callers?: string;
 }

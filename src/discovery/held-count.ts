@@ -4,9 +4,10 @@
 const againMs = 30_000;
 
 /**
- * Checks that the name server holds as many of our instances as it has confirmed on this connection. Pure. Without this
- * check, a lost message about a superseded claim would go unnoticed while the connection is open (rule `pongVer` of
- * src/nameserver/README.md).
+ * Detects lost registrations by comparing the name server's count of our instances with our own count. Does no I/O.
+ *
+ * The name server notifies us when one of our registrations is replaced by a higher version, but that message can be
+ * lost. Without this check, we wouldn't notice until the next reconnect (rule `pongVer` in src/nameserver/README.md).
  */
 export class HeldCount {
   #changedMs = Number.NEGATIVE_INFINITY;
@@ -19,8 +20,10 @@ export class HeldCount {
 
   /**
    * Compares the instance count in a heartbeat response (`held`) with `expected`. Returns true if the caller must
-   * reconnect and register everything again. A name server handles requests in order, so the counts must match if all
-   * requests were sent before the heartbeat and have been answered.
+   * reconnect and register everything again.
+   *
+   * Call this only when no request is in flight. A mismatch is ignored if a request may have changed the count after
+   * the heartbeat was sent.
    */
   isWrong(held: number, expected: number, beatSentMs: number, nowMs: number): boolean {
     if (held === expected || beatSentMs <= this.#changedMs || nowMs - this.#foundMs < againMs) return false;

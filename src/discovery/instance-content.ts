@@ -13,8 +13,8 @@ interface Update {
 }
 
 /**
- * What to register for one instance: the content that a name server has accepted, and the updates since then. If a name
- * server refuses updates, they are dropped, and the accepted content stays. Pure.
+ * Tracks the fields of one registered instance, including updates that a name server hasn't accepted yet. Rejected
+ * updates are rolled back. Does no I/O.
  */
 export class InstanceContent {
   #current: InstanceFields;
@@ -85,9 +85,9 @@ function changed(before: InstanceFields, changes: InstanceChanges): InstanceFiel
 }
 
 /**
- * Returns a checked copy of the instance, with all defaults. Programs in plain JavaScript may give numbers as text (a
- * port from the environment) and text as numbers (a version in the metadata). Their meaning is clear, so they are
- * converted. Throws INVALID for any other value that would not reach the name server unchanged.
+ * Returns a checked copy of the instance, with all defaults. For plain JavaScript callers, it coerces unambiguous
+ * values, such as the port '8080' to a number or the metadata value 2 to a string. Throws INVALID for any other value
+ * that can't be encoded exactly.
  */
 function fieldsOf(given: NewInstance): InstanceFields {
   const instance = {

@@ -36,7 +36,7 @@ export interface Instance {
   readonly instanceId: string;
   readonly addresses: readonly Address[];
   readonly zone: string;
-  /** The weight that an operator has set. If no operator has set one, this is the registered weight. */
+  /** The registered weight, unless an operator has overridden it. */
   readonly weight: number;
   readonly tags: readonly string[];
   readonly metadata: Readonly<Record<string, string>>;

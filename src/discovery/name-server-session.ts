@@ -28,8 +28,7 @@ export const beatMs = 3_000;
 /** The session ends if the name server sends nothing for this many beats. */
 const unansweredMax = 2;
 /**
- * Time limit for connecting to a name server, and then for its first answer. A live name server needs only
- * milliseconds.
+ * Timeout that applies separately to connecting and to the first request. A live name server needs only milliseconds.
  */
 const tryMs = 1_000;
 
@@ -210,8 +209,8 @@ export class NameServerSession {
   }
 
   /**
-   * Tries another server. If it is ready and not frozen, moves the session there. Does nothing if the session has left
-   * `from` in the meantime.
+   * Tries another server. If it is ready and not frozen, moves the session there. The move is abandoned if `from` is no
+   * longer the current connection.
    */
   async #tryToMove(server: number, from: OwnConnection): Promise<void> {
     let connection: OwnConnection | undefined;

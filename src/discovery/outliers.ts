@@ -6,8 +6,8 @@ export interface OutlierOptions {
   /** Maximum length of an ejection in milliseconds. Default 300,000. */
   readonly ejectionMsMax: number;
   /**
-   * Maximum share of the candidates that are ejected at the same time. One candidate may always be ejected. Once this
-   * share is reached, further ejections require 4 × `errorsInRow` consecutive failures. Default 0.1.
+   * Soft limit on the fraction of candidates ejected at once. The limit is never less than one candidate. Once it is
+   * reached, an ejection takes 4 × `errorsInRow` consecutive failures. Default 0.1.
    */
   readonly shareMax: number;
 }

@@ -4,7 +4,7 @@ export interface Candidate {
   readonly id: string;
   /** Relative share of the load. A candidate whose weight is not above 0 is never chosen. */
   readonly weight: number;
-  /** The weight after slow start. Default: `weight`. */
+  /** The weight that a new candidate reaches once it has warmed up (slow start). Default: `weight`. */
   readonly fullWeight?: number;
   /** True if the candidate may no longer exist. Choose it only if there is no other candidate. */
   readonly isSuspect: boolean;
@@ -27,8 +27,8 @@ export interface Candidate {
  */
 export interface Picker {
   /**
-   * Chooses one of the candidates. Returns undefined if no candidate may be chosen: the list is empty, all candidates
-   * are disabled, or `key` is the id of a candidate that is not listed. Strategies that don't use `key` ignore it.
+   * Chooses one of the candidates. Returns undefined if the list is empty or all candidates are disabled. A strategy
+   * that treats `key` as a candidate id also returns undefined for an unknown id. Many strategies ignore `key`.
    */
   pick<C extends Candidate>(key: string | undefined, candidates: readonly C[]): C | undefined;
   /** Returns all candidates that get the call. Only for strategies that send a call to more than one. */

@@ -45,7 +45,7 @@ export interface Registration {
   close(): Promise<void>;
 }
 
-/** Includes the fields of `Instance`, because a program may register a copy of an instance from a list. */
+/** Accepted field names. Those of `Instance` are included so that a discovered instance can be passed to `register`. */
 const fieldNames: OptionNames<NewInstance & Instance> = {
   namespace: true,
   group: true,
@@ -80,7 +80,7 @@ interface RegistrationEntry {
 /** An instance that is being deregistered. */
 interface EndingEntry {
   readonly name: Required<Pick<NewInstance, 'namespace' | 'group' | 'service' | 'instanceId'>>;
-  /** Higher than the versions of all register requests, because some of them may still be in flight. */
+  /** Higher than any version sent so far, so that a delayed register request can't undo the deregistration. */
   readonly version: InstanceVersion;
   /** Resolves the promise that `close` returned. */
   readonly done: () => void;
@@ -153,7 +153,7 @@ export class Registrations {
     }
   }
 
-  /** Handles the answer to a beat that was sent at `sentMs`. */
+  /** Handles the response to a heartbeat that was sent at `sentMs`. */
   beatAnswered({ superseded, held }: taskd.BeatResponse, sentMs: number): void {
     const connection = this.#connection;
     if (connection === undefined) return;

@@ -19,10 +19,7 @@ export type { Registration } from './registrations.js';
 export type { WatchScope } from './watch-target.js';
 export type { InstancesListener, Watch } from './watches.js';
 
-/**
- * After this time without a name server, lists come from the cache file, even if some name servers haven't been tried
- * yet.
- */
+/** Fall back to the cache file after this long without a connection, even if some name servers are still untried. */
 const useCacheAfterMs = 1_000;
 
 /** How long `known` waits for a list from a name server. */
@@ -43,8 +40,8 @@ interface LookupWatch {
 /**
  * The client of the registry. It registers this process's instances and watches services. It uses one name server at a
  * time (`name-server-session.ts`). When it switches to a different name server, it registers all instances again with a
- * higher version, and opens all watches again. While no name server answers, lists stay as they were. Lists that were
- * never received come from the cache file.
+ * higher version, and opens all watches again. During an outage, each watch keeps its last instance list. A watch that
+ * has no list yet falls back to the cache file.
  */
 export class Registry {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
- * A position in the log of one *owner*. Every name server is the owner of a log with its own changes, and copies the
- * logs of the others.
+ * A position in a name server's change log. Each name server writes its own log, as that log's *owner*, and replicates
+ * the logs of its peers. `incarnation` increases each time the owner restarts.
  */
 export interface OwnerPosition {
   readonly owner: string;
@@ -11,8 +11,8 @@ export interface OwnerPosition {
 /** Maximum number of positions that a name server accepts. Enough for all name servers, including replaced ones. */
 const positionsMax = 256;
 /**
- * Maximum number of positions for one owner. Enough for all of the owner's restarts while another name server lags
- * behind.
+ * Maximum number of positions kept per owner. An owner gains a position each time it restarts while the watch's name
+ * server is lagging.
  */
 const incarnationsMax = 8;
 
@@ -33,9 +33,10 @@ export class Revision {
   }
 
   /**
-   * Adds the positions of another answer, if they are higher than the known ones. A position in a later incarnation of
-   * an owner replaces the positions in earlier incarnations. But if the name server is behind the watch, the earlier
-   * positions are kept too, because the watch has seen later changes of those incarnations.
+   * Merges in the positions from a name server's response. Normally, only each owner's newest position is kept.
+   *
+   * `isBehind` means that the name server is missing changes that this watch has already seen. Those changes may belong
+   * to an owner's earlier incarnations, so the positions for those incarnations are kept too.
    */
   merge(positions: Iterable<OwnerPosition>, isBehind = false): void {
     for (const position of positions) {

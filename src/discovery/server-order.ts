@@ -3,7 +3,7 @@ import type { Random } from '../runtime/random.js';
 /** Initial upper bound of the backoff. The bound doubles after each failed round, up to `waitMsMax`. */
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
-/** Sessions shorter than this are short-lived. From the second one in a row, each doubles the backoff. */
+/** If sessions keep ending within this time, the backoff doubles each time, starting with the second session. */
 const usefulMs = 10_000;
 /** A server that has failed within this time is tried after the others. */
 const failedMs = 30_000;

@@ -9,7 +9,7 @@ export interface SlowStartOptions {
 
 export const slowStartDefaults: SlowStartOptions = { windowMs: 30_000, aggression: 1, floor: 0.1 };
 
-/** Younger candidates are treated as if they had this age. */
+/** A candidate's age is clamped to this minimum. */
 const ageMsMin = 1_000;
 
 /**

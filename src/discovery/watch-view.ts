@@ -11,8 +11,9 @@ interface Entry {
  * The list of instances of one watch. Pure. While no name server answers, the list stays as it is.
  *
  * A name server may send an incomplete list. This happens if it has just started, can't reach its peers, or is
- * *behind*: the watch has already seen later changes. An incomplete list only adds and changes instances. A complete
- * list also removes the instances that are missing from it (rule `complete` of src/nameserver/README.md).
+ * *behind*. A server is behind if it lacks changes that this watch has already seen. An incomplete list only adds and
+ * changes instances. A complete list also removes the instances that are missing from it (rule `complete` of
+ * src/nameserver/README.md).
  *
  * Events also report removals. The watch ignores removals from a name server that is behind, because the instances may
  * have registered again in the meantime. For the same reason, it ignores older versions of instances.
@@ -33,7 +34,7 @@ export class WatchView {
     return this.#list;
   }
 
-  /** The log positions that this watch has seen. They are sent to the next name server. */
+  /** How far this watch has read each name server's change log. Sent when the watch reconnects. */
   get known(): OwnerPosition[] {
     return this.#revision.positions;
   }

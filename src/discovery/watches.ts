@@ -7,8 +7,8 @@
  *   OPEN ──QUOTA──▶ CLOSED: reports the error to the listeners once, then tries again as above
  *
  * Each watched service has one stream, which all its listeners share. When the connection is lost, the list stays as it
- * is. The next name server learns which log positions the watch has seen, so listeners are only called for real
- * changes. While no name server answers, lists that were never received come from the cache file.
+ * is. On reconnect, the watch tells the new name server which changes it has already seen, so listeners are called only
+ * for new changes. During an outage, a watch that has no list yet falls back to the cache file.
  */
 
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
@@ -128,7 +128,7 @@ export class Watches {
     for (const watched of this.#watched.values()) this.#close(watched);
   }
 
-  /** Call this when no name server answers. Lists that were never received then come from the cache file. */
+  /** Call this when no name server answers. Watches that have no list yet fall back to the cache file. */
   useCache(): void {
     this.#isCacheInUse = true;
     for (const watched of this.#watched.values()) if (this.#seed(watched)) this.#callListeners(watched);

@@ -4,8 +4,8 @@ import type { Segment } from './segment.js';
 import { readRange } from './segment-scan.js';
 
 /**
- * Closes a log cleanly, so that the next start doesn't scan the last segment. Removes the zeros at the end of the
- * segment, syncs it, and describes its end in `state.clean`. The caller must then put `state` into the journal.
+ * Closes a log cleanly, so that the next start doesn't scan the last segment. Trims the segment's preallocated zeros,
+ * syncs the file, and records where the log ends in `state.clean`. The caller must then put `state` into the journal.
  * Everything up to `end` must be on disk already, and the segment must be open for writing.
  */
 export async function closeCleanly(last: Segment, end: number, state: ReplicaState): Promise<void> {

@@ -99,7 +99,10 @@ export async function readDataFolder(files: Files, folder: string): Promise<Stop
   }
 }
 
-/** Opens the journal, which writes a new generation. On a full disk, deletes the reserves to make room for it. */
+/**
+ * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, deletes the
+ * reserve files (see `disk-space.ts`) one at a time and retries.
+ */
 async function openJournal({ clock, files }: Runtime, folder: string, diskId: Uint8Array): Promise<StateJournal> {
   const reserves = [`${folder}/${journalReserveName}`, `${folder}/${reserveName}`];
   for (;;) {

@@ -6,8 +6,8 @@
  * ```
  *
  * While space is low, users' records are refused, and taskd's own records are still written. If the disk gets
- * completely full, taskd deletes the file `reserve` to make room for its own records. It creates the file again when the
- * disk has room for both the file and the minimum.
+ * completely full, taskd deletes the file `reserve` to make room for its own records. It creates the file again once
+ * doing so would still leave enough free space.
  *
  * The file `reserve-journal` is only for the state journal. btrfs and ZFS never overwrite a block in place, so on a full
  * disk the journal needs space even for a change of a few bytes. The file is deleted before such a write, and created
@@ -91,7 +91,10 @@ export class DiskSpace {
     return this.#reserve.bytes;
   }
 
-  /** False when the remaining space is kept for taskd's own records. */
+  /**
+   * True if users' logs may resume writing after a full disk. Requires that the reserve file exists, or that the free
+   * space exceeds the reserve's size.
+   */
   get isOpenToUsers(): boolean {
     return this.#reserve.bytes > 0 || this.leftBytes > this.#wantedReserve;
   }

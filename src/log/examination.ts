@@ -1,6 +1,6 @@
 /**
  * Examines one log on disk for `taskctl log`, without changing anything. Reads every batch, checks both CRCs, and
- * reports which ranges are intact, which bytes the next start would truncate, and which records are lost.
+ * reports which ranges are intact, which bytes recovery would truncate, and which records are lost.
  */
 import type { BatchHeader } from '../batch/header.js';
 import { readBatch } from '../batch/header.js';
@@ -35,7 +35,7 @@ export interface Fault {
   readonly isEnd: boolean;
 }
 
-/** Remains of a write group that was never acknowledged. The next start removes them. */
+/** Bytes left by an interrupted, unacknowledged write. taskd truncates them at its next startup. */
 export interface TornTail {
   readonly path: string;
   readonly position: number;
@@ -57,7 +57,7 @@ export interface Examination {
   readonly torn: TornTail | undefined;
   /** One past the last record that can be read. */
   readonly end: number;
-  /** Why a repair can't help; undefined when it can. */
+  /** Why the log can't be repaired. Undefined if a repair is possible. */
   readonly problem: string | undefined;
 }
 

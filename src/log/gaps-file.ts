@@ -1,6 +1,6 @@
 /**
- * The file `gaps` in a log's folder lists the data losses that an operator has accepted. Because this list is a
- * separate file, a repair changes no segment. The file is text, so that people can read it:
+ * The file `gaps` in a log's folder lists the data losses that an operator has accepted. Keeping the list in a separate
+ * file lets a repair leave the segments' contents untouched. The file is text, so that people can read it:
  *
  * ```
  * taskd gaps 1

@@ -48,15 +48,15 @@ export class Gaps {
   }
 
   /**
-   * True if a repair has removed this segment from the log. Such a segment begins inside a gap that began in an earlier
-   * segment.
+   * True if a gap from an earlier segment extends into this segment. That means a repair has removed this segment from
+   * the log.
    */
   covers(segmentBase: number): boolean {
     const gap = this.at(segmentBase);
     return gap !== undefined && gap.resume === undefined && gap.segmentBase !== segmentBase;
   }
 
-  /** True if the segment's readable batches end at or before `position`, because the rest of the segment is lost. */
+  /** True if `position` lies in a gap that extends to the end of the segment. */
   endBefore(segmentBase: number, position: number): boolean {
     return this.#gaps.some(
       (gap) => gap.segmentBase === segmentBase && gap.resume === undefined && gap.position <= position,

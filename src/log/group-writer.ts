@@ -11,7 +11,7 @@
  * ```
  *
  * Writes use O_DSYNC, so the data is on disk when the write returns. This needs one trip through the thread pool
- * instead of two (write and fdatasync), which saves 0.05 of 0.3 ms.
+ * instead of two (write and fdatasync), which saves 0.05 ms on a 0.3 ms write.
  *
  * With a flush interval, a group accepts batches until the interval ends. They are written without O_DSYNC as they
  * arrive, and one fdatasync at the end makes them durable (gathering ⇄ writing ──► syncing). Before that sync, the disk
@@ -33,8 +33,8 @@ import { describe, fullRetryMs, type Shortage, shortageOf } from './storage-erro
 import { type GroupPart, WriteGroup } from './write-group.js';
 
 /**
- * Write zeros after the last batch, up to a multiple of this. Most later writes are then faster, because they don't
- * change the file size.
+ * Preallocate by padding the file with zeros to a multiple of this size. Most later writes are then faster, because
+ * they don't change the file size.
  */
 const preallocatedBytes = 256 * 1024;
 /** For larger groups, writing zeros ahead costs more than it saves. */
@@ -88,7 +88,7 @@ export class GroupWriter {
   /** Ends the wait for more batches. */
   #wake: (() => void) | undefined;
   #lastSyncMs = -preallocateWithinMs;
-  /** While truncating, groups that begin at or above this offset stop waiting for room on a full disk. */
+  /** The log's new end during a truncation. Groups beyond it will be discarded, so they don't wait for disk space. */
   #truncationEnd = Number.POSITIVE_INFINITY;
 
   /** `segments` is the log's own list, with at least one segment. The writer appends to it when it rolls. */

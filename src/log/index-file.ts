@@ -28,9 +28,7 @@ import { SparseIndex } from './sparse-index.js';
 const magic = 0x544b_4931;
 const headBytes = 64;
 const entryBytes = 16;
-/**
- * Positions have 32 bits, and the batches of two entries are at least 4 KiB apart. So there are at most 2^20 entries.
- */
+/** A segment is at most 4 GiB and has at most one entry per 4 KiB, which gives 2^20 entries. */
 const fileBytesMax: number = headBytes + 2 ** 20 * entryBytes;
 const namePattern = /^\d{20}\.index$/;
 

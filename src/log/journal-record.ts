@@ -1,5 +1,6 @@
 /**
- * Records of the state journal. All integers big-endian. Positions and lengths of records are multiples of 64.
+ * Records of the state journal (see `state-journal.ts`). A *generation* is a snapshot of all replica states followed by
+ * later changes. All integers big-endian. Positions and lengths of records are multiples of 64.
  *
  * ```
  *  0 u32 crc         CRC-32 of bytes 4..length

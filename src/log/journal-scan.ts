@@ -25,10 +25,10 @@ export interface JournalReading {
  * Reads both files of a journal and returns the newest complete generation, ignoring any torn flush at its end. If a
  * synced record is lost, the journal can't be trusted. In that case, returns a description of the damage.
  *
- * A bad record was either torn by a crash or damaged later. The records of one flush are written and synced together,
- * and the next flush is written only after that sync. So if a record of a later flush follows the bad record, the bad
- * record had been synced and was damaged later. Otherwise the bad record is torn. In the same way, a flush after an
- * unreadable snapshot proves that the snapshot had been synced.
+ * A bad record was either torn by a crash or damaged later. The two cases can be told apart, because a flush is written
+ * only after the previous flush is synced:
+ * - If a later flush exists, the bad record was synced and has been damaged since. This also applies to a bad snapshot.
+ * - If no later flush exists, the record is treated as torn.
  *
  * Damage in the older generation doesn't matter if the newer generation is complete, because each generation contains
  * the whole state. Such damage is normal after a crash, because a new generation is written over the older one.

@@ -16,8 +16,8 @@ export interface LogHost {
   readonly ages: AgeClock;
   readonly segmentBytes: number;
   /**
-   * Asks the store to save all recovery points in the state journal: immediately if `now` is true, otherwise within a
-   * second.
+   * Asks the store to persist each log's recovery point (the offset where crash recovery starts). This happens
+   * immediately if `now` is true, and otherwise within a second.
    */
   recoveryPointMoved(now: boolean): void;
 }

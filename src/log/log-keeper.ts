@@ -115,10 +115,13 @@ export class LogKeeper {
   }
 
   /**
-   * Returns the offset at which the log will start when its expired segments are removed. A segment expires when its
-   * last batch is older than `retentionMs`, or when the segments after it hold `retentionBytes`. The last segment
-   * always stays. `isLastOld` is true if all other segments have expired and the last one is too old as well. It can
-   * then be removed once a new segment exists.
+   * Returns the offset at which the log will start when its expired segments are removed. A segment expires when
+   * either:
+   * - its last batch is older than `retentionMs`, or
+   * - the log would still hold at least `retentionBytes` without it.
+   *
+   * The last segment is never removed. If it has aged out along with all earlier segments, `isLastOld` is true. Rolling
+   * to a new segment then makes it removable.
    *
    * Timestamps may come from a clock that was wrong. A segment dated in the future expires together with the next
    * segment. A segment is never treated as older than the segments before it.

@@ -13,7 +13,8 @@ export class LogRegion extends FileRegion {
 }
 
 /**
- * A range of bytes in a segment that contains only whole batches. `end` is the offset of the batch at `to`, if known.
+ * The bytes [from, to) of a segment, aligned to batch boundaries. `end` is the log offset of the first record after the
+ * range, if known.
  */
 export interface BatchRange {
   readonly from: number;

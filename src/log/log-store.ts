@@ -23,8 +23,8 @@ const tailCacheBytesMax = 128 * 1024 * 1024;
 /** Maximum number of segment files open for reading. Each log also has its last segment open for writing. */
 const readHandlesMax = 256;
 /**
- * Delay between a sync and persisting the recovery points. Crash recovery reads and rewrites only the batches after
- * each log's recovery point.
+ * How long after a sync the recovery points are persisted. A log's *recovery point* is the offset below which
+ * everything is known to be on disk. Crash recovery reads and rewrites only the batches after it.
  */
 const recoveryPointMs = 1_000;
 
@@ -282,7 +282,8 @@ export class LogStore {
     const state = await this.#newState(topicId, partition, random.u32());
     const path = `${this.#folder}/${replicaFolder(state)}`;
     if (!(await files.exists(this.#folder))) {
-      // Don't recreate the folder. After a restart, taskd would use the moved folder and miss any records written here.
+      // Fail instead of recreating the folder. Records written to a new folder would be missing once taskd is restarted
+      // on the original folder.
       throw storageFailed(`${this.#folder} was moved or deleted`, 'put it back, and restart taskd');
     }
     try {

@@ -1,8 +1,8 @@
 /**
- * Finds batches of this replica after bytes that can't be read.
+ * Scans past a damaged part of a segment to find the next intact batches.
  *
- * A record may contain any bytes, even a copy of a whole batch. So bytes that look like a batch count only if both CRCs
- * are correct, and if the localCheck matches this replica and this exact position.
+ * A record may contain any bytes, even a copy of a whole batch. Valid CRCs are therefore not enough. The header's
+ * `localCheck` must match too. It is a checksum that ties a batch to one replica and one file position.
  */
 import {
   type BatchHeader,
@@ -73,9 +73,10 @@ export async function* findBatches(
 }
 
 /**
- * Finds the first batch after `bad` whose write group began after `bad`. This batch proves that the bytes at `bad` had
- * been synced, because a group is written only after the sync of the previous group. If there is no such batch, a crash
- * may have interrupted the write of the bytes at `bad`.
+ * Looks for proof that the unreadable bytes at position `bad` were once synced.
+ *
+ * Batches are written in groups, and each group is synced before the next is written. Any batch from a later group is
+ * therefore proof, and the first such batch is returned. If there is none, the bytes may just be a torn write.
  */
 export async function findLaterGroup(
   handle: FileHandle,

@@ -29,7 +29,7 @@ import { TailCache } from './tail-cache.js';
 import { findTruncationPoint, type TruncationPoint, truncateFiles } from './truncation.js';
 import type { WriteGroup } from './write-group.js';
 
-/** Store the recovery point after this many synced bytes. After a crash, all batches above that point are rewritten. */
+/** Persist the recovery point after this many synced bytes, to limit how much crash recovery has to rewrite. */
 const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
@@ -71,7 +71,7 @@ export class PartitionLog {
   bytesAppended = 0;
   #unsyncedBytes = 0;
   #bytesSincePoint = 0;
-  /** While truncating, syncs report nothing above this offset. */
+  /** The log's new end during a truncation. Caps the offset that is passed to `onSynced`. */
   #truncationEnd = Number.POSITIVE_INFINITY;
   /** Where the last synced batch lies; undefined when unknown. */
   #lastSynced: SegmentPosition | undefined;

@@ -12,8 +12,8 @@ interface Opening {
  * Segment files that are open for reading, shared by all logs of a store. They stay open because opening a file for
  * each read would cost a trip through the thread pool. If too many are open, the least recently used file is closed.
  *
- * A caller must hold a reference to the segment while it uses the handle. Handles of referenced segments are not
- * closed.
+ * Callers must hold a reference (`Segment.acquire`) while they use a handle. The reference keeps the handle from being
+ * evicted.
  */
 export class ReadHandles {
   readonly #files: Files;

@@ -1,5 +1,6 @@
 /**
- * Recovers a log from its files.
+ * Recovers a log from its files. The *recovery point* is the offset below which everything is known to be synced. A
+ * *write group* is a set of batches that are written and synced together.
  *
  * 1. Sync the folder, because its directory entries might not be durable yet.
  * 2. If taskd was stopped cleanly, the journal describes the end of the log. If the last segment matches that
@@ -247,8 +248,8 @@ class Recovery {
   }
 
   /**
-   * Where the scan begins: at the last batch below the recovery point if the journal has its position, otherwise at the
-   * segment's beginning.
+   * Returns the scan's starting point, which is normally the last batch below the recovery point. Falls back to the
+   * start of the segment if the journal has no valid position for that batch.
    */
   async #startIn(segment: Segment): Promise<ScanPoint> {
     const { point, recoveryPoint, salt } = this.#state;

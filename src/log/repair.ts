@@ -14,9 +14,9 @@ import { segmentBase, segmentName } from './segment.js';
 export type Decision = 'keep' | 'cut';
 
 /**
- * If the end of the log is lost, the last acknowledged offset is unknown. Offsets must never be reused, so the repair
- * skips this many after the recovery point. That is enough, because the recovery point is stored every second and no
- * log receives this many records per second.
+ * Number of offsets that a repair skips when the end of the log is lost. The last acknowledged offset is then unknown,
+ * and offsets must never be reused. A million is enough, because the journal records the log's synced end every second,
+ * and no log receives a million records per second.
  */
 export const unknownEndOffsets = 1_000_000;
 

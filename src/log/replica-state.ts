@@ -3,22 +3,25 @@ export interface ReplicaState {
   readonly topicId: number;
   readonly partition: number;
   readonly replicaId: number;
-  /** Random number, chosen when the replica is created. It makes each batch's localCheck valid only in this replica. */
+  /**
+   * Random value that is mixed into each batch's `localCheck` checksum, so that a batch copied from a different replica
+   * fails the check. Chosen when the replica is created.
+   */
   readonly salt: number;
   term: number;
   /** Offset of the first record that can be read. */
   logStart: number;
   /** Everything below this offset is synced and committed. */
   recoveryPoint: number;
-  /** Set by a clean stop. Removed when the log is opened, and the removal is durable before the first append. */
+  /** Set on a clean shutdown. When the log is reopened, this field is cleared on disk before any append. */
   clean: CleanEnd | undefined;
   /** Where the last batch below the recovery point lies. If undefined, recovery reads its segment from the start. */
   point: SegmentPosition | undefined;
   /** End offset of the current snapshot, whose file is on disk. */
   snapshotEnd: number | undefined;
   /**
-   * The log's new end while a truncation is in progress. Durable before the files change, and removed before the next
-   * append.
+   * The log's new end while a truncation is in progress. It is persisted before any file changes, so that recovery can
+   * finish an interrupted truncation. It is cleared before the next append.
    */
   truncationEnd: number | undefined;
 }

@@ -18,7 +18,7 @@ export class SegmentIndexes {
   readonly #files: Files;
   readonly #logger: Logger;
   readonly #salt: number;
-  /** The log's own list. */
+  /** Shared with the log, which adds and removes segments. */
   readonly #segments: readonly Segment[];
   readonly #gaps: Gaps;
   readonly #syncedEnd: () => number;
@@ -132,8 +132,9 @@ export class SegmentIndexes {
   }
 
   /**
-   * True if the loaded index belongs to this segment: the last batch lies where the index says, this replica wrote that
-   * batch, and `next` begins with the offset after it.
+   * True if the loaded index matches this segment. Reads the batch that the index lists as the last, and checks that:
+   * - this replica wrote the batch at that position
+   * - the batch ends at the offset where the `next` segment begins
    */
   async #fits(loaded: LoadedIndex, { base, size }: Segment, handle: FileHandle, next: Segment): Promise<boolean> {
     const { salt, lastPosition, bytes } = loaded;

@@ -125,15 +125,17 @@ export class SegmentReader {
   }
 
   /**
-   * Base offset of the first synced batch appended at `timestampMs` or later; undefined when there is none. A batch
-   * that was stamped while the clock was ahead is treated as appended when the clock was corrected.
+   * Base offset of the first synced batch appended at `timestampMs` or later; undefined when there is none.
+   *
+   * If the clock ran ahead and was later corrected, some batches have timestamps in the future. The search uses the
+   * time of the correction for those batches.
    */
   async offsetForTime(timestampMs: number): Promise<number | undefined> {
     const { clock } = this.#runtime;
     const nowMs = clock.wallMs();
     if (timestampMs > nowMs) return undefined;
-    // Future timestamps are unreliable. For segments that have them, use the monotonic clock to skip those that ended
-    // before `timestampMs`.
+    // A segment dated in the future can't be judged by its timestamps. Skip it if the monotonic clock shows that its
+    // last write was before `timestampMs`.
     const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
     const lastOlder = this.#segments.findLastIndex(
       ({ lastTimestampMs = 0, syncedAtMs }) =>
@@ -270,7 +272,7 @@ export class SegmentReader {
     const nextBase = next !== undefined && next.synced > 0 ? next.base : undefined;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
-    // Skip batches whose timestamps are in the future if the clock was set back before `timestampMs`.
+    // If the clock was corrected before `timestampMs`, future-dated batches are really too old to match. Skip them.
     const backMs = await this.#beganMs(segments, low);
     const isSetBack = backMs !== undefined && backMs <= timestampMs;
     const latestMs = isSetBack ? this.#runtime.clock.wallMs() + setBackMsMax : Number.POSITIVE_INFINITY;

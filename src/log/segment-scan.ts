@@ -21,9 +21,10 @@ export interface ScanEnd extends ScanPoint {
 }
 
 /**
- * Reads the batches from `from` up to byte `limit` and passes each to `visit`. Stops at the first batch that isn't
- * whole, intact and in order: both CRCs are correct, offsets are consecutive, terms and timestamps don't decrease.
- * Keeps at most 1 MiB or one batch in memory. With `headersOnly`, only the bodies of control batches are checked.
+ * Reads the batches from `from` up to byte `limit` and passes each to `visit`. Stops at the first batch that is
+ * incomplete, fails a CRC check, or is out of order. To be in order, offsets must be consecutive, and terms and
+ * timestamps must not decrease. Keeps at most 1 MiB or one batch in memory. With `headersOnly`, only the bodies of
+ * control batches are checked.
  */
 export async function scanSegment(
   handle: FileHandle,

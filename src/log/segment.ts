@@ -16,7 +16,7 @@ export function segmentBase(name: string): number | undefined {
 }
 
 /**
- * One file of a log. It contains batches back to back. Zeros may follow them, because `GroupWriter` writes zeros ahead.
+ * One file of a log. It contains batches back to back. Zeros may follow them, because `GroupWriter` preallocates space.
  *
  * Code that reads or sends a segment holds a reference to it. If retention or a trim drops the segment, its file stays
  * on disk until the last reference is released.
@@ -33,7 +33,7 @@ export class Segment {
   /** Size of the file: batches and zeros. */
   size: number;
   index: SparseIndex = new SparseIndex();
-  /** The index lacks the batches below this position. 0: the index is complete. */
+  /** The index covers only the batches from this byte position on, so 0 means that it is complete. */
   indexedFrom: number;
   /** The index is also stored in a file. */
   isIndexStored = false;

@@ -40,7 +40,7 @@ export interface LogSnapshot {
   /** The snapshot covers all records below this offset. */
   readonly end: number;
   readonly bytes: Uint8Array;
-  /** Where the batch that begins with `end` lies, if known. */
+  /** File position of the first batch after the snapshot, if known. */
   readonly endPosition: SegmentPosition | undefined;
 }
 

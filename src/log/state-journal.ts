@@ -1,6 +1,6 @@
 /**
  * The state journal stores the state of all replicas of a data folder. It has two append-only files, `state.0` and
- * `state.1`. Each holds one generation, and a new generation is always written to the file with the older one.
+ * `state.1`. Each file holds one *generation* of the state. A new generation always overwrites the older of the two.
  *
  * ```
  * opening ── rewrite the newest generation, write a new one, sync each ──► open
@@ -69,9 +69,9 @@ export async function readJournalFiles(
 }
 
 /**
- * Both files are on disk before the folder is used, so a crash never removes or empties one of them. taskd can't
- * continue with only one file, because that file may hold the older generation. Then terms would decrease, and the
- * newest replicas would be forgotten.
+ * Returns the error for a missing or empty journal file. A crash can't cause this, because both files are synced before
+ * the folder is first used. Continuing with the remaining file is unsafe, because it may hold the older generation.
+ * That would roll back leader terms and lose recently created replicas.
  */
 function journalFileLost(folder: string, file: number, how: 'missing' | 'empty'): TaskdError {
   const other = journalNames[1 - file]!;

@@ -25,7 +25,7 @@ export class Slab {
   readonly positions: number[] = [];
   /** One past the last record. */
   end = 0;
-  /** A reader may hold a view of it. */
+  /** True once a reader has been given a view of `bytes`. The memory must then never be reused. */
   isLent = false;
 
   constructor(cache: TailCache, bytes: Uint8Array) {
@@ -181,8 +181,9 @@ export class TailCache {
   }
 
   /**
-   * Returns the position at which a run of synced batches ends. The run begins with batch number `batch` and ends at or
-   * before `limit`. With `atLeastOne`, it contains the first batch even if that one ends after `limit`.
+   * Returns the byte position where a read from the slab should end. Starting at index `batch`, the read takes as many
+   * whole, synced batches as fit before position `limit`. If `atLeastOne` is true, the first batch is taken even if it
+   * doesn't fit.
    */
   #endOfRun(slab: Slab, batch: number, limit: number, atLeastOne: boolean): number {
     const { positions, bases } = slab;

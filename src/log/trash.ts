@@ -1,7 +1,7 @@
 /**
- * The trash of a data folder. Each folder `trash/<topicId>-<wall ms>` is the folder of a deleted topic. It is kept for
- * a day, in case the wrong topic was deleted. It is removed earlier if disk space is low. Files and folders with other
- * names are never removed.
+ * The trash of a data folder. A deleted topic's folder is moved to `trash/<topicId>-<deletion time in ms>`. It is kept
+ * for a day, in case the wrong topic was deleted. It is removed earlier if disk space is low. Files and folders with
+ * other names are never removed.
  */
 import { setBackMsMax } from '../batch/append-time.js';
 import type { AgeClock } from '../runtime/age-clock.js';

@@ -4,11 +4,11 @@ import { type Candidate, type Picker, usable } from '../picker.js';
 import { HashRing, keyHash } from './hash-ring.js';
 import { Roster } from './roster.js';
 
-/** Limit for a candidate's calls in flight, relative to its share by weight. */
+/** A candidate may have up to this multiple of its fair share of the calls in flight. */
 const loadFactor = 1.25;
 /**
- * Points on the ring for a candidate with the mean weight. With 160 points, a candidate's share of the keys differs
- * from its weight by about 1 ÷ √160, or 8 %.
+ * Points on the ring for a candidate with the mean weight. Each candidate then typically gets its fair share of the
+ * keys to within 8 % (1 ÷ √160).
  */
 const pointsEach = 160;
 /** Approximate limit for the points of all candidates together. */
@@ -21,8 +21,9 @@ const pointsMax = 2 ** 20;
  * the ring. A call without a key starts at a random place on the ring.
  *
  * A candidate with the mean weight has 160 points on the ring. Other candidates have more or fewer points, in
- * proportion to their weight. Slow start and ejection don't change the mean, so they only move keys of the affected
- * candidate. If a new candidate changes the mean by 1 %, about 1 % of the other candidates' keys move too.
+ * proportion to their weight. The mean ignores temporary changes (slow start and ejection), so those changes move only
+ * the affected candidate's keys. If a new candidate changes the mean by 1 %, about 1 % of the other candidates' keys
+ * move too.
  *
  * Needs `done` for every pick. O(points) for a new list with changes, O(1) for a pick. A pick that skips fully loaded
  * candidates takes more steps: at most 5 on average, by the paper's bound for independent points.

@@ -7,12 +7,12 @@ const passedOverMs = 10_000;
 /**
  * `failover`: picks the first usable candidate of the list that didn't fail recently. So one candidate gets all calls,
  * and the others are in reserve, in the order of the list. (The registry sorts its lists by instance id.) If all have
- * failed recently, picks the one whose last failure is the oldest. O(skipped candidates) for a pick, O(n) for a new
- * list.
+ * failed recently, picks the one whose last failure is the oldest. A pick takes one step per skipped candidate.
+ * Processing a new list takes O(n).
  */
 export class FailoverPicker implements Picker {
   readonly #clock: Clock;
-  /** The time until which a candidate is skipped, by id. Only for listed candidates whose last call failed. */
+  /** Maps the id of each candidate whose last call failed to the time when it may be picked again. */
   readonly #failedUntilMs = new Map<string, number>();
   readonly #listed = new Set<string>();
   #lastList: readonly Candidate[] | undefined;

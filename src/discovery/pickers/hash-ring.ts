@@ -31,7 +31,10 @@ function spread(hash: number): number {
  */
 export class HashRing {
   #points: Float64Array = new Float64Array(0);
-  /** Index of the first point at or after the start of each bucket. A position's top bits select its bucket. */
+  /**
+   * Lookup table into `#points`. The top bits of a position divide the ring into equal buckets. Entry b is the index of
+   * the first point in bucket b or later.
+   */
   #starts: Uint32Array = new Uint32Array(1);
   #startBits = 0;
   /** Indexed by owner. */

@@ -3,13 +3,13 @@ import { type Candidate, type Picker, usable } from '../picker.js';
 import { MemberHeap } from './member-heap.js';
 import { Roster } from './roster.js';
 
-/** When the virtual time exceeds this, `#rebase` makes all keys small again, long before they lose precision. */
+/** Above this virtual time, `#rebase` shifts `#keys` back toward 0 to preserve floating-point precision. */
 const virtualTimeMax = 2 ** 30;
 
 /**
- * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Ties are broken by
- * virtual time, as in `LeastDispatched`. So under light load, candidates take turns in proportion to their weights.
- * O(log n) for a pick and for an answer, O(n log n) for a new list.
+ * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Tied candidates take
+ * turns in proportion to their weights, which is the usual case under light load. `#keys` holds the virtual time of
+ * each candidate's next turn (see `LeastDispatched`). O(log n) for a pick and for an answer, O(n log n) for a new list.
  */
 export class LeastActivePicker implements Picker {
   readonly #random: Random;

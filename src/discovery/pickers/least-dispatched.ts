@@ -1,13 +1,13 @@
 import { assert } from '../../base/errors.js';
 import { MemberHeap } from './member-heap.js';
 
-/** When the virtual time exceeds this, `#rebase` makes all keys small again, long before they lose precision. */
+/** Above this virtual time, `#rebase` shifts `#keys` back toward 0 to preserve floating-point precision. */
 const virtualTimeMax = 2 ** 30;
 
 /**
  * Picks the member with the fewest dispatches for its weight, by virtual time as in start-time fair queueing (Goyal,
- * Vin, Cheng, 1996). Every member has a key, and V is the virtual time. The ready member with the lowest key is picked.
- * Then V and that member's key are updated:
+ * Vin, Cheng, 1996). V is the current virtual time, and a member's *key* is the virtual time of its next turn. The
+ * ready member with the lowest key is picked. Then V and that member's key are updated:
  *
  *   V = max(its key, V);  its key = V + 1 / weight
  *
@@ -39,8 +39,8 @@ export class LeastDispatched {
 
   /**
    * Adds a member, which isn't ready yet. Returns the member's number. Numbers of removed members are used again.
-   * `phase` (from 0 to below 1) delays the member's first pick by this fraction of the time between its picks. With
-   * random phases, callers that start together don't all begin with the same member.
+   * `phase`, in [0, 1), delays the member's first pick. For example, 0.5 delays it by half of the usual interval
+   * between its picks. With random phases, callers that start together don't all begin with the same member.
    */
   add(weight: number, phase = 0): number {
     assert(weight > 0, 'weight must be positive');

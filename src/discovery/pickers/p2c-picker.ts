@@ -3,14 +3,14 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, type PickOutcome, usable } from '../picker.js';
 import { Roster } from './roster.js';
 
-/** Time constant of the decay of latencies. */
+/** Time constant for the exponential decay of the latency estimate. */
 const decayMs = 10_000;
 /**
  * A failed call counts as having taken at least this long. Otherwise a candidate that fails quickly would look fast and
  * get more calls.
  */
 const failureMs = 1_000;
-/** Assumed latency of a candidate that was called but has never answered: higher than all measured ones. */
+/** Penalty latency for a candidate that has calls in flight but has never answered. */
 const unknownMs = 60_000;
 /** Latencies are clamped to this minimum, so very fast candidates are compared by their calls in flight. */
 const latencyMsMin = 0.05;

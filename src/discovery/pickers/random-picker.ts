@@ -10,10 +10,7 @@ export class RandomPicker implements Picker {
   readonly #random: Random;
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
-  /**
-   * For each column: the probability that its own candidate is picked (`#chances`), and the other candidate that is
-   * picked otherwise (`#aliases`).
-   */
+  /** Column i yields candidate i with probability `#chances[i]`, and candidate `#aliases[i]` otherwise. */
   #chances: Float64Array = new Float64Array(0);
   #aliases: Int32Array = new Int32Array(0);
 

@@ -15,7 +15,7 @@ export interface RosterListener {
 export class Roster {
   readonly #rows = new Map<string, number>();
   readonly #free: number[] = [];
-  /** For each row: number of the last list that contained its candidate. */
+  /** For each row, the value of `#listNumber` when its candidate was last seen. */
   readonly #seen: number[] = [];
   #listNumber = 0;
 

@@ -1,11 +1,10 @@
 /**
- * When `#turns` reaches this value, `#rebase` folds it into `#currents` and resets it to 0, in O(n). The value is far
- * too low to cause rounding errors.
+ * Number of picks between calls to `#rebase`, which is O(n). Rebasing keeps `#turns` small to avoid rounding errors.
  */
 const turnsMax = 2 ** 16;
 /**
- * Maximum lag or lead of a member at the start of a new order, in picks. From then on, the algorithm keeps the lag at
- * about one pick.
+ * A member may start at most this many picks behind or ahead of its fair share. After the start, the algorithm keeps
+ * each member within about one pick of its share.
  */
 const lagMax = 2;
 
@@ -111,8 +110,8 @@ export class SmoothRoundRobin {
   }
 
   /**
-   * Sorts the members of a class by current. Within a class, currents may differ at most by the sum of the weights, so
-   * lower ones are raised.
+   * Builds a class's queue, highest `current` first. The queue only works if all values are within `#total` of the
+   * highest, so lower values are clamped to that bound.
    */
   #queue(members: readonly number[]): Int32Array {
     const currents = this.#currents;

@@ -24,10 +24,10 @@ interface Zone {
 }
 
 /**
- * `zone-first`: prefers candidates in the caller's own zone. If that zone has a larger share of the callers than of the
- * candidates' weight, some calls go to zones with spare capacity, by Envoy's formula (see `zoneSplit`). Unlike Envoy,
- * this picker prefers the zone even if there are only a few candidates. If the caller has no zone, or its zone has no
- * usable candidates, all zones are treated as one.
+ * `zone-first`: prefers candidates in the caller's own zone. If that would overload the zone (say it has 40 % of the
+ * callers but only 25 % of the weight), some calls spill over to zones with spare capacity. `zoneSplit` computes the
+ * split with Envoy's formula. Unlike Envoy, this picker prefers the zone even if there are only a few candidates. If
+ * the caller has no zone, or its zone has no usable candidates, all zones are treated as one.
  *
  * Each zone has an inner picker that chooses among its candidates. A pick costs O(zones) plus the inner pick.
  */
@@ -35,7 +35,7 @@ export class ZoneFirstPicker implements Picker {
   readonly #random: Random;
   readonly #callers: CallerZones;
   readonly #within: () => Picker;
-  /** The zones of the latest list by name, or only `anyZone`. */
+  /** The current zones by name. When zones are ignored, the only key is `anyZone`. */
   readonly #zones = new Map<string, Zone>();
   /** For each candidate id: the zone whose picker counts the candidate's calls. */
   readonly #zoneOf = new Map<string, Zone>();

@@ -3,8 +3,8 @@ export interface ZoneSplit {
   /** The chance that a call stays in the caller's zone. */
   readonly local: number;
   /**
-   * For each zone, in the given order: its share of the calls that leave the caller's zone. The shares add up to 1, or
-   * to 0 if all calls stay.
+   * How the remaining calls are divided among the zones, indexed like `weights`. The shares add up to 1, or to 0 if all
+   * calls stay.
    */
   readonly residual: readonly number[];
 }
