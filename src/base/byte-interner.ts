@@ -10,9 +10,9 @@ interface Entry<T> {
 }
 
 /**
- * Maps keys to small indexes and to values that are created on demand. A key consists of bytes and a number, `extra`,
- * so a lookup creates no string. Entries are reference-counted: `intern` and `retain` add a reference, and the last
- * `release` frees the entry and its index. Index 0 is never used.
+ * Interns keys: each distinct key gets a small integer index and a value, created on first use. A key is a byte range
+ * plus a number, `extra`. Keys are compared as bytes, so lookups allocate no strings. Entries are reference-counted:
+ * `intern` and `retain` add a reference, and the last `release` frees the entry and its index. Index 0 is never used.
  */
 export class ByteInterner<T> {
   readonly #create: (bytes: Uint8Array, extra: number, index: number) => T;

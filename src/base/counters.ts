@@ -14,7 +14,10 @@ export interface Metric {
   readonly read: () => number;
 }
 
-/** A metric whose rows are known only when it is read. The code that registers it must limit the number of rows. */
+/**
+ * A metric with a varying set of rows, one per combination of labels. The code that registers it must limit the number
+ * of rows.
+ */
 export interface MetricFamily {
   readonly name: string;
   readonly help: string;

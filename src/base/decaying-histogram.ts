@@ -23,7 +23,7 @@ export class DecayingHistogram {
     this.#countMax = countMax;
   }
 
-  /** Sum of the weights of all values. A value starts with weight 1, which is halved whenever the counts are halved. */
+  /** Decayed number of recorded values: grows by 1 per value, and is halved when it reaches `countMax`. */
   get count(): number {
     return this.#count;
   }

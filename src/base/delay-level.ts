@@ -21,14 +21,14 @@ export const delayMsMax: number = 366 * 24 * 3_600_000;
 
 /** Records that are due within this time go directly to the last level. */
 const lastLevelMs = 2_000;
-/** Time that must remain after a level's wait, so that the move to the next level makes no record late. */
+/** Time reserved for moving a record to the next level. */
 const moveMs = 1_000;
 
 export function delaySpanMs(level: number): number {
   return 1_000 * 4 ** level;
 }
 
-/** Returns the level for a record that is due in `leftMs`: the level with the longest wait that ends early enough. */
+/** Picks the level for a record due in `leftMs`: the longest wait that still leaves `moveMs` to spare. */
 export function delayLevelFor(leftMs: number): number {
   if (leftMs < lastLevelMs) return lastDelayLevel;
   let level = 0;

@@ -24,8 +24,8 @@ const chunkBytesMin = 64;
  * of JSON, 70 ms for 64 MiB of zeros.
  */
 export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipProblem {
-  // A single output chunk of the right size halves the time. The last four bytes of the input give that size. They may
-  // be wrong, so clamp the value.
+  // Decompressing into one chunk of the right size is twice as fast. The gzip trailer (the last four bytes) gives the
+  // uncompressed size. It may be wrong, so clamp it.
   const told = bytes.length < 4 ? 0 : readU32LE(bytes, bytes.length - 4);
   const chunkSize = Math.max(chunkBytesMin, Math.min(told, bytesMax, bytes.length * ratioMax));
   try {

@@ -3,10 +3,9 @@
  * These functions wait for the running handlers, but they must not wait for the handler that called them, or they would
  * deadlock.
  *
- * `callingHandler` reads the handler from the call stack, using async stack traces, which list the functions that await
- * the current one. Each running handler's promise is awaited by a function with the handler's number in its name. The
- * number of the calling handler then appears in the stack. An `AsyncLocalStorage` would be simpler, but it would cost
- * more per run than everything else that a worker does for a run.
+ * `callingHandler` relies on async stack traces, which list the functions that await the current one. It makes a
+ * function with a numbered name, such as "taskd handler 3", await each running handler. It then looks for such a name
+ * in the stack trace. `AsyncLocalStorage` would be simpler, but would more than double a worker's overhead per run.
  */
 
 /**

@@ -8,7 +8,7 @@ const MIB = 1024 * KIB;
 export const historyTopicName = 'taskd.history';
 /** The history truncates a run's arguments and its result to this size each. */
 export const historyPayloadBytesMax: number = 8 * KIB;
-/** Text search covers this many bytes each of a run's arguments, result and error. */
+/** Text search looks at this many leading bytes of each field: arguments, result and error. */
 export const historyTextBytesMax: number = 1 * KIB;
 /** Retention size of the topic. It can be small, because the broker copies new runs to its files within seconds. */
 export const historyTopicBytes: number = 256 * MIB;

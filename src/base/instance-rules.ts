@@ -1,6 +1,6 @@
 /**
- * The rules for the fields of an instance. Clients check an instance before they register it, because a Protobuf message
- * can't contain every JavaScript value. Name servers check each request again.
+ * The rules for the fields of an instance. Clients check an instance before they register it, because some invalid
+ * values can't be encoded in Protobuf. Name servers check each request again.
  */
 import { ErrorCode, TaskdError } from './errors.js';
 import { nameLengthMax } from './limits.js';

@@ -63,8 +63,8 @@ export const writeLowWaterBytes: number = 256 * KIB;
 export const writeStallMs: number = 30_000;
 export const writeStallBytes: number = 256 * KIB;
 /**
- * Bytes of answers that a server adds to a connection's queue while the peer doesn't read. Above this, the peer's further
- * requests get BUSY. Fetches have limits of their own.
+ * Maximum bytes of answers queued for a peer that has stopped reading. Above this, its requests get BUSY. Fetches have
+ * limits of their own.
  */
 export const unreadAnswerBytesMax: number = 16 * MIB;
 /**
@@ -150,5 +150,5 @@ assert(groupSessionMsMin <= groupSessionMs && groupSessionMs <= groupSessionMsMa
 assert(groupReleaseMs <= groupReleaseMsMax, 'the release timeout is in range');
 assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
 
-/** Maximum number of marks in one `checkMarks` request. Each mark may need a disk read. */
+/** Maximum number of marks (log positions to verify) per `checkMarks` request. Each may need a disk read. */
 export const checkedMarksMax = 64;

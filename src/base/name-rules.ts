@@ -9,8 +9,8 @@ const invisible: RegExp = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\u115f\u1160\u3164\uffa0]|\u
 const allowedFormat: RegExp = /(?<=[^\p{ASCII}\p{Cf}])[\u200c\u{e0020}-\u{e007f}\u200d]+/gu;
 
 /**
- * Returns why `name` is not allowed as a new name, or '' if it is. The text continues a sentence that begins with, for
- * example, "the job's name".
+ * Returns why `name` is not allowed as a new name, or '' if it is. The caller supplies the subject of the sentence:
+ * "the job's name" + "is empty: give it a name".
  */
 export function newNameProblem(name: string): string {
   if (name.trim() === '') return 'is empty: give it a name';

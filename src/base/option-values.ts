@@ -6,8 +6,8 @@ import { ErrorCode, TaskdError } from './errors.js';
 import { shown } from './options.js';
 
 /**
- * A number from `secondsMin` to `secondsMax` is probably a time in seconds (2001 to 5138). In milliseconds, it would be
- * in 1970 to 1973.
+ * A timestamp in this range was probably given in seconds by mistake. Read as seconds, the range covers the years 2001
+ * to 5138; read as milliseconds, only 1970 to 1973.
  */
 const secondsMin = 1e9;
 const secondsMax = 1e11;

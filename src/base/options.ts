@@ -1,6 +1,6 @@
 /**
- * Checks the names in option objects. Otherwise a program in plain JavaScript would not notice a misspelt option. For
- * each option type, a table next to its interface lists the names.
+ * Rejects unknown keys in option objects, so that misspelt options are caught in plain JavaScript too. Each options
+ * interface has an `OptionNames` table of its valid keys.
  */
 import { ErrorCode, TaskdError } from './errors.js';
 import { withoutTokens } from './secrets.js';

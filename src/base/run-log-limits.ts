@@ -40,11 +40,11 @@ export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */
 export const logSearchBytesMax: number = 16 * MIB;
 /**
- * Scan this many bytes past the run's end time, because lines stored while the broker's clock was ahead have wrong
- * timestamps.
+ * When a scan reaches lines stamped later than the run's end, it continues for this many bytes. Those timestamps may be
+ * wrong if the broker's clock was ahead.
  */
 export const logPastEndBytes: number = 1 * MIB;
-/** If a worker has announced more lines of a run, its log counts as incomplete for at most this long. */
+/** Maximum time to treat a run's log as incomplete after the worker has said that more lines will follow. */
 export const logMoreMs: number = 10_000;
 /** Maximum number of concurrent page requests per scheduler, whether scanning or waiting. */
 export const logReadersMax: number = 256;

@@ -4,9 +4,9 @@
 const ordinaryEvery = 8;
 
 /**
- * Shares the slots of a device: at most `runningMax` are in use at the same time. Urgent requests go first. Requests of
- * the same kind are served in order of arrival. So all users get the same number of slots, if each releases its slot
- * before it requests the next one.
+ * A semaphore with `runningMax` slots and two priorities, which limits concurrent operations on a device. Urgent
+ * requests go first, and each priority is served in FIFO order. Users therefore take turns, as long as each releases
+ * its slot before requesting another.
  */
 export class SlotQueue<T> {
   readonly #runningMax: number;

@@ -39,10 +39,7 @@ const retentionBytesMin = 1024 * 1024;
 export const flushIntervalMsMax = 60_000;
 export const topicRetriesMax = 32;
 
-/**
- * All settings of a topic. Internal topics have no retention limits, because the components that use them delete old
- * records.
- */
+/** Fills in the defaults. Internal topics have no retention limit by default, because taskd trims them explicitly. */
 export function fullTopicConfig(config: TopicConfig, internal: boolean): FullTopicConfig {
   const defaults = internal ? { ...topicConfigDefaults, retentionMs: 0 } : topicConfigDefaults;
   return { ...defaults, ...config };

@@ -8,8 +8,8 @@ import { type NewRecord, recordLength, writeRecord } from './record.js';
 const nothing = new Uint8Array(0);
 
 /**
- * Collects records into a batch of up to `bytesWanted` bytes. The first record may exceed this size, up to the limit of
- * a batch.
+ * Collects records into a batch of up to `bytesWanted` bytes. The first record may exceed this size, up to
+ * `recordBatchBytesMax`.
  */
 export class BatchBuilder {
   readonly #bytesWanted: number;

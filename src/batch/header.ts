@@ -9,7 +9,7 @@
  * 16 u32 length           of the whole batch
  * 20 u32 bodyCrc          set by the producer, never recomputed: CRC-32 of bytes 88..length
  * 24 u64 baseOffset       set by the leader
- * 32 u64 appendTimestamp  set by the leader, ms, never decreases within a partition
+ * 32 u64 appendTimestamp  set by the leader, ms, never decreases within a segment
  * 40 u64 baseTimestamp    set by the producer, ms
  * 48 u64 producerId       0: none
  * 56 u64 baseSequence
@@ -43,7 +43,7 @@ export const Attribute = {
   CLASS_MASK: 0x3,
 } as const;
 
-/** Who wrote the records of a batch. Replay ignores records of a type that this class may not write. */
+/** Who wrote a batch. Each class may write only certain record types; other types are ignored on replay. */
 export const BatchClass = { CLIENT: 0, WORKER: 1, OWNER: 2 } as const;
 export type BatchClass = (typeof BatchClass)[keyof typeof BatchClass];
 

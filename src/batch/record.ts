@@ -257,7 +257,7 @@ class Cursor {
     const end = this.#end(outer);
     const start = this.#at;
     this.#at = end;
-    // The constructor is faster than `subarray`, but can't be used for a Buffer, whose views must be Buffers too.
+    // `new Uint8Array` is faster than `subarray`. Use `subarray` only for a Buffer, so that the result is a Buffer too.
     if (this.#isBuffer) return this.#bytes.subarray(start, end);
     return new Uint8Array(this.#memory, this.#byteOffset + start, end - start);
   }

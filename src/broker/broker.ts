@@ -115,9 +115,9 @@ export class Broker {
 
   /**
    * Registers the handlers in `services`, then opens the data folder. Until the returned promise resolves, every call
-   * fails with NOT_READY. After that, each partition either serves requests or has a `problem`. Rejects if
-   * `LogStore.open` rejects or if the log of `__cluster` is damaged. `address` returns this broker's address, which is
-   * reported to clients as the leader's address.
+   * fails with NOT_READY. After that, every partition serves requests unless it has failed (see `Partition.problem`).
+   * Rejects if `LogStore.open` rejects or if the log of `__cluster` is damaged. `address` returns this broker's
+   * address, which is reported to clients as the leader's address.
    */
   static async start(
     runtime: Runtime,

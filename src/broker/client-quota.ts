@@ -5,7 +5,7 @@
  * whose size is known only when they are answered, see `fetch-quota.ts`.
  *
  * A client is identified by the id in its hello, so all of its connections share one quota. A client may use one
- * second's worth of bytes in a single burst. Pure; time is a parameter.
+ * second's worth of bytes in a single burst. Callers pass in the current time.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 
@@ -21,12 +21,12 @@ export const noQuota: QuotaRates = { perClient: undefined, clients: new Map() };
 
 /** Longest delay of an answer because of a quota. */
 export const throttleMsMax = 5_000;
-/** Limit on the number of clients tracked. If all of them owe bytes, a new client replaces the oldest entry. */
+/** Limit on the number of clients tracked. See `#makeRoom` for eviction. */
 const clientsMax = 10_000;
 
 interface Account {
   readonly rate: number;
-  /** Grows by the bytes that the client uses, and shrinks by `rate` every second. */
+  /** Level of the client's leaky bucket: grows by the bytes used, and drains at `rate` bytes per second. */
   owed: number;
   atMs: number;
 }

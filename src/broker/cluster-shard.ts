@@ -1,8 +1,8 @@
 /**
  * The cluster's metadata: its topics and the producer ids in use. It is a replicated state machine (a `Shard` of the
  * coordinator runtime), and has nothing to do with the shards of the scheduler. The state changes only when records
- * from the topic `__cluster` are replayed. A record that contradicts earlier records changes nothing, and its verdict
- * says why.
+ * from the topic `__cluster` are replayed. A record that contradicts earlier records is ignored, and `replay` returns
+ * the reason.
  */
 
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
@@ -90,7 +90,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     return this.#partitionCount;
   }
 
-  /** True if this id was reserved in this data folder. */
+  /** True if `id` is in one of the blocks of producer ids that this cluster has reserved. */
   hasProducerId(id: number): boolean {
     return this.producerIds.has(id);
   }

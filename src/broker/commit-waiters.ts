@@ -9,7 +9,7 @@ export interface CommitWaiter {
   failed(error: TaskdError): void;
 }
 
-/** Waiters in the order in which they were added. They are answered in this order, except by `failWhenFull`. */
+/** A FIFO queue of waiters. Only `failWhenFull` can answer them out of order. */
 export class CommitWaiters {
   #waiters: CommitWaiter[] = [];
 

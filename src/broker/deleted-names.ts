@@ -1,7 +1,8 @@
 /**
  * Names of topics that were deleted recently. These topics are not created automatically: otherwise, a producer that is
  * still sending would create its topic again right after the deletion. Automatic creation works again once no client
- * has asked for the name for a while. Creating the topic explicitly is possible at any time. Pure; time is a parameter.
+ * has asked for the name for `deletedNameKeptMs`. Creating the topic explicitly is possible at any time. Callers pass
+ * in the current time.
  */
 export const deletedNameKeptMs = 30_000;
 /** Limit on the names kept. Above it, the least recently requested name is evicted. */

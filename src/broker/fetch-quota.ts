@@ -16,7 +16,7 @@ const waitingMax = 256;
 /** Answer a fetch at least this long before the caller's deadline, so that the answer arrives in time. */
 export const answerEarlyMs: number = 20;
 /**
- * Check at least this often whether the client is within its limit again. This may be earlier than expected, because
+ * Check at least this often whether the client is within its limit again. Quota can free up early, because
  * fetches often return fewer bytes than were reserved.
  */
 const checkMs = 1_000;

@@ -51,12 +51,12 @@ const peerQueuedBytesMax = 256 * 1024 * 1024;
  */
 const checkedBytesMax: number = 1024 * 1024;
 /**
- * Limit on the bytes of all answers to `checked` fetches together, while they are being read or are queued for sending.
+ * Total memory for answers to `checked` fetches, counted from the start of the read until they are sent.
  */
 const ownedBytesMax: number = 64 * 1024 * 1024;
 /** The same limit for a single peer. Once it is reached, further fetches that need a read fail with BUSY. */
 const peerOwnedBytesMax: number = 1024 * 1024;
-/** Limit on the queued bytes that are still part of a log's memory, see `LentBytes`. */
+/** Limit on the bytes in send queues that point into a log's in-memory buffers. See `LentBytes`. */
 const lentBytesMax = 32 * 1024 * 1024;
 
 interface Wanted {

@@ -13,8 +13,9 @@ const skippedShareMax = 1 / 16_384;
 
 /**
  * The topic ids or producer ids issued from a data folder, in ascending order. A folder begins at a random id, and each
- * start of the broker skips a random number of ids. This makes it very unlikely that a different folder, or an older
- * copy of this one, reissues ids that clients still hold. Folders created by the first release begin at 1.
+ * start of the broker skips a random number of ids. Clients may still hold ids after the folder is replaced or restored
+ * from a backup, and the randomness makes collisions with those ids very unlikely. Folders created by the first release
+ * begin at 1.
  */
 export class IdRanges {
   /** `end` is exclusive. */

@@ -8,8 +8,8 @@ const viewBytesMin = 32 * 1024;
  * slabs, and responses reference the slabs without copying. So a client that stops reading keeps slabs in memory that
  * the log no longer needs. Above the limit, fetches are served from files instead.
  *
- * There is no notification when bytes have been sent. So when the limit seems to be reached, each peer's byte count is
- * lowered to the number of bytes that are still queued for it.
+ * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a request,
+ * `lend` caps each peer's count at the current size of its send queue.
  */
 export class LentBytes {
   readonly #bytesMax: number;

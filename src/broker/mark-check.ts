@@ -1,4 +1,7 @@
-/** Tells clients whether records that they have seen are still in the logs. See `client/log-mark.ts`. */
+/**
+ * Lets clients detect that a log was replaced, for example by a backup. A client sends *marks*, the offsets and append
+ * times of records that it has seen, and the broker compares them with its logs. See `client/log-mark.ts`.
+ */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { checkedMarksMax } from '../base/limits.js';
 import { readBatch } from '../batch/header.js';

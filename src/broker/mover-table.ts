@@ -2,8 +2,8 @@
  * Detects duplicate batches from the movers that write into one partition. Pure: its only input is batch headers.
  *
  * A mover copies records from one partition, its source, to other partitions. It uses source offsets as sequence
- * numbers, so the numbers have gaps, and a batch's record count may differ from the length of its sequence range. To
- * detect a duplicate, one number per mover is enough: L, the last sequence of its latest batch in this partition.
+ * numbers, so the numbers have gaps: a batch with sequences 10 to 20 might hold just two records. To detect a
+ * duplicate, one number per mover is enough: L, the last sequence of its latest batch in this partition.
  *
  * | a batch from first to last | verdict                                                                       |
  * |----------------------------|-------------------------------------------------------------------------------|

@@ -8,11 +8,11 @@ interface Account {
 }
 
 /**
- * Limits the memory for data that is read from disk for one answer and kept until it is sent. Without limits, peers
+ * Limits the memory held by fetch answers that were read from disk but not yet sent. Without limits, peers
  * that send requests but read no answers could fill the memory.
  *
- * There is no notification when bytes have been sent. So when a limit seems to be reached, each peer's byte count is
- * lowered to the number of bytes that are still queued for it.
+ * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a read,
+ * `begin` caps each peer's `given` at the current size of its send queue.
  */
 export class OwnedBytes {
   readonly #bytesMax: number;

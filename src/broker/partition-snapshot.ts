@@ -1,6 +1,6 @@
 /**
- * The binary format of a partition's snapshot. A snapshot contains the committed state at one offset: the producers,
- * the movers, and the offset to which the log is to be trimmed. All integers are big-endian.
+ * The binary format of a partition's snapshot. A snapshot contains the committed state at one offset: the latest
+ * sequences of producers and movers (see mover-table.ts), and the trim offset. All integers are big-endian.
  *
  * ```
  *  0 u32 version     1

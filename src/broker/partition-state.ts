@@ -4,9 +4,8 @@
  * the last snapshot must be read when the partition is opened.
  *
  * The content of a snapshot and its end offset are captured in the same event-loop turn, so the content is exactly the
- * committed state at that offset. If a snapshot is invalid, the log is read from its start instead. But after a trim,
- * only the snapshot holds the state derived from the deleted records. So a snapshot is written to disk before the start
- * of the log moves.
+ * committed state at that offset. If a snapshot is invalid, the log is read from its start instead. State can't be
+ * rebuilt from deleted records, so a snapshot is always saved before a trim.
  */
 import { readU64, writeU64 } from '../base/bytes.js';
 import type { Logger } from '../base/logger.js';

@@ -1,5 +1,5 @@
 /**
- * `TaskLog` for a partition in this process. Readers get new batches in the same turn in which their sync completes.
+ * `TaskLog` for a partition in this process. Readers get a batch as soon as it is synced, in the same event-loop turn.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { deliveryTimeoutMs, recordBatchBytesMax } from '../base/limits.js';
@@ -11,7 +11,7 @@ import type { Timer } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Partition } from './partition.js';
 
-/** Interval for checking readers at the end of the log, so that each gets `caughtUp` at least every second. */
+/** How often idle readers are woken, so that their `caughtUp` callback runs at least once a second. */
 const checkMs = 500;
 /** Retry a read this long after a transient error. */
 const retryReadMs = 100;

@@ -51,9 +51,9 @@ export interface Appended {
   /** True when nothing new was appended. */
   readonly duplicate: boolean;
   /**
-   * Set if a mover's batch was refused because this partition already has some of its records. It is the sequence of
-   * the last record that the partition has. Once `endOffset` is committed, the mover gets SEQUENCE_OVERLAP, and sends a
-   * new batch that begins after this sequence.
+   * Set if a batch from a mover (see mover-table.ts) was refused as a partial duplicate. The value is the mover's last
+   * sequence in this partition. Once `endOffset` is committed, the mover gets SEQUENCE_OVERLAP, and sends a new batch
+   * that begins after this sequence.
    */
   readonly overlap?: number;
 }

@@ -10,7 +10,7 @@ import { Partition } from './partition.js';
 /** Limit on the partitions that are opened or created concurrently. Each needs a few syncs. */
 const openingMax = 16;
 
-/** Approximate limit on the bytes not yet covered by a snapshot, across all logs. They must be read at startup. */
+/** Approximate limit on the bytes to replay at startup: everything after each log's last snapshot, summed. */
 const unsavedBytesMax = 512 * 1024 * 1024;
 /**
  * On a clean shutdown, snapshot a partition only if it has more unsaved bytes than this. Smaller amounts are quick to

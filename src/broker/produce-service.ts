@@ -138,8 +138,8 @@ function writtenByBrokers(name: string): TaskdError {
 }
 
 /**
- * Ids from a different data folder are refused, because they may collide with ids issued from this one. Made-up ids are
- * refused too, because a partition accepts only a limited number of producers per day.
+ * The error for a producer id that this cluster never issued. An id from a different data folder could collide with one
+ * of ours, and made-up ids could exhaust a partition's limit on producers.
  */
 function neverGivenOut(producerId: number): TaskdError {
   const message = `producer id ${producerId} was not issued by this cluster; ask a broker for one (initProducer)`;

@@ -134,8 +134,8 @@ function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destinatio
 }
 
 /**
- * Throws if there is a gap between the sequences of two batches. Otherwise, a partition could accept the first batch of
- * a request and refuse the second one.
+ * Throws if there is a gap between the sequences of two batches. Without this check, a partition could accept the first
+ * batch of a request and refuse the second one.
  */
 function checkFollows(before: BatchHeader, header: BatchHeader): void {
   if (header.producerId !== before.producerId || header.producerEpoch !== before.producerEpoch) {

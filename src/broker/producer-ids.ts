@@ -1,9 +1,9 @@
 /**
- * Limits how many producer ids one host gets. A partition keeps the state of a producer for a day, and accepts no new
- * producers beyond its limit. So one host must not get enough ids to reach that limit alone. `ProduceService` refuses
+ * Limits how many producer ids one host gets. A partition remembers each producer for a day, and refuses new ones once
+ * it has `partitionProducersMax`. The rate limit keeps a single host from filling that table. `ProduceService` refuses
  * ids that no broker has issued.
  *
- * Pure; time is a parameter.
+ * Callers pass in the current time.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax } from '../base/limits.js';

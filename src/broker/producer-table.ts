@@ -21,8 +21,9 @@
  * | from a mover                                   | see `mover-table.ts`                         |
  *
  * The window and the verdicts follow Kafka's idempotent producer (KIP-98, KIP-360), with two differences: an old
- * duplicate is a success, and expiry uses only append timestamps, so that all replicas make the same decisions. A clock
- * that runs ahead for a while must not expire all producers, so the _log time_ advances by at most 12 hours per batch.
+ * duplicate is a success, and expiry uses only append timestamps, so that all replicas make the same decisions. Expiry
+ * is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch. The cap
+ * keeps a clock jump from expiring all producers at once.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';

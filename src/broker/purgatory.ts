@@ -22,7 +22,7 @@ export interface PurgatoryLimits {
 }
 
 export class Purgatory<W extends Waiting> {
-  /** By partition key: the fetches that wait for it, each with the index of the key in its `keys`. */
+  /** Maps partition key → waiting fetch → index of that key in the fetch's `keys`. */
   readonly #byKey = new Map<number, Map<W, number>>();
   readonly #all = new Set<W>();
   readonly #limits: PurgatoryLimits;

@@ -14,9 +14,9 @@ export function isInternalName(name: string): boolean {
 }
 
 /**
- * True for topics that may be created beyond the normal limits, because their records can't be stored elsewhere. These
- * are taskd's own topics, and the topics for records that consumers could not process (`retry.` and `dlq.`, see
- * `client/consumer/retry-ladder.ts`).
+ * True for topics that may exceed the cluster's normal limits on topics and partitions, because their records have
+ * nowhere else to go. These are taskd's own topics, and the topics for records that consumers could not process
+ * (`retry.` and `dlq.`, see `client/consumer/retry-ladder.ts`).
  */
 export function hasReserve(name: string): boolean {
   return isInternalName(name) || name.startsWith('retry.') || name.startsWith('dlq.');

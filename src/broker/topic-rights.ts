@@ -94,8 +94,8 @@ export class TopicRights {
     if (principal === undefined || this.#allowed[use].get(principal)?.has(topicId)) return;
     const name = this.#nameOf(topicId);
     if (name === undefined) return;
-    // A client may produce to a delay level if it may produce to the target topics of its records. These rights are
-    // checked when the batch is read.
+    // Skip the check for the internal `__delay.*` topics. Instead, `admitDelayed` checks that the client may produce to
+    // each record's target topic.
     const isDelayed = use === 'produce' && isDelayTopic(name);
     const problem = isDelayed ? undefined : useProblem(principal, use, name);
     if (problem !== undefined) throw problem;

@@ -47,7 +47,7 @@ export class TopicService {
     return topic;
   }
 
-  /** Moves the files of deleted topics to the trash, if the process that deleted the topic ended before doing so. */
+  /** Finishes interrupted topic deletions by moving the leftover files to the trash. */
   async sweep(): Promise<void> {
     for (const topicId of this.#partitions.storedTopics()) {
       if (this.#cluster.shard.wasDeleted(topicId)) await this.#remove(topicId);

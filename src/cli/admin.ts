@@ -21,10 +21,14 @@ const notEncrypted =
   'the HTTP API is not encrypted, so it answers only on loopback addresses: use an SSH tunnel, or a proxy with TLS on the machine of taskd';
 
 /**
- * The admin port serves the console at `/`, `/metrics` for Prometheus, `/livez`, `/readyz` and `/healthz` for probes,
- * and the HTTP API, over plain HTTP. The API answers only on loopback addresses, because its tokens grant write access
- * and would be sent unencrypted. If other machines can reach the port, `/metrics` and the API require a token. This
- * applies even to local requests, because a proxy on this machine may have forwarded them.
+ * The admin port serves the following over plain HTTP:
+ * - the console at `/`, and the HTTP API
+ * - `/metrics` for Prometheus
+ * - `/livez`, `/readyz` and `/healthz` for probes
+ *
+ * The API answers only on loopback addresses, because its tokens grant write access and would be sent unencrypted. If
+ * other machines can reach the port, `/metrics` and the API require a token. This applies even to local requests,
+ * because a proxy on this machine may have forwarded them.
  */
 export class AdminServer {
   readonly #server: Server;

@@ -10,10 +10,11 @@ import { eachDelayed } from './delayed-record.js';
  * Checks that a client may cancel a delayed record. Returns the id of the record's target topic, or 0 if it is unknown.
  * Returns undefined if there is nothing to cancel.
  *
- * A client with a token needs the right to produce to the target topic. The target is read from `stored`, the partition
- * where the record was first stored. If the record was trimmed from that log, the target is taken from `id`, and the
- * last level verifies it. If the target is unknown or was deleted, the client needs the right to produce to all topics.
- * Rejects with FORBIDDEN if the right is missing.
+ * A client with a token needs the right to produce to the target topic. Normally the target is read from the record in
+ * `stored`, the partition where it was first written. If that copy has been trimmed, the target in `id` is used. A
+ * false target there does no harm: `LastLevelCore` ignores a cancel whose target doesn't match the record's. If the
+ * target is unknown or was deleted, the client needs the right to produce to all topics. Rejects with FORBIDDEN if the
+ * right is missing.
  */
 export async function cancelTarget(
   stored: Partition,
@@ -54,7 +55,7 @@ async function storedTarget(
     const header = bytes === undefined ? 'short' : readHeader(bytes, 0);
     if (bytes === undefined || typeof header === 'string') return 'trimmed';
     eachDelayed({ header, bytes: bytes.subarray(0, header.length) }, offset, ({ offset: at, record }) => {
-      // A record with an origin was first stored elsewhere, so it has a different id.
+      // Skip records that were moved here (`origin` is set). Their ids refer to where they were first stored.
       const isIt = at === offset && record.origin === 0 && record.deliverAtMs === deliverAtMs;
       if (isIt) target = record.targetTopicId;
     });

@@ -4,8 +4,9 @@ import type { Clock } from '../../runtime/clock.js';
 const jumpMs = 60_000;
 
 /**
- * Notices when the wall clock jumps ahead and is set back later. Due times that were computed in between are too late.
- * A backward jump on its own is ignored, because the new time may be the wrong one.
+ * Notices when the wall clock jumps ahead and is set back later. Due times computed while the clock was ahead need
+ * correcting, or their records would be delivered late. A backward jump on its own is ignored, because the new time may
+ * be the wrong one.
  */
 export class ClockError {
   readonly #clock: Clock;

@@ -116,7 +116,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 
   /**
-   * Returns the check for the records that clients send to this partition. Returns undefined if the partition belongs
+   * Returns a function that validates each record sent to this partition. Returns undefined if the partition belongs
    * to no delay level. Throws BUSY if the level accepts no records now.
    */
   admission(
@@ -206,8 +206,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 
   hasPassed(partition: number, dueMs: number): boolean {
-    // Ask the highest level first, because records move down. Only parked records move up, but they are already due, so
-    // no Cancel waits for them.
+    // Check from the highest level down, the direction in which records move. Parked records (see parked-record.ts)
+    // move up, but can be ignored here: they are already due, so no pending Cancel applies to them.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }

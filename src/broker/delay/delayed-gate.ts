@@ -59,8 +59,8 @@ export function admitDelayed(
     const leftMs = deliverAtMs - nowMs;
     if (leftMs > leftMsMax) throw isLast ? wrongLevel(leftMs) : tooFar(leftMs);
     if (known?.topicId !== targetTopicId) {
-      // Accept a record whose target was deleted, so that the rest of the batch isn't refused. It is treated like a
-      // record whose target is deleted while the record waits.
+      // Accept a record whose target was deleted, so that the rest of the batch isn't refused. The record goes to
+      // `dlq.delay` when it is due.
       if (host.wasDeleted(targetTopicId)) return;
       known = target(host, targetTopicId);
       const problem = useProblem(principal, 'produce', known.name);
@@ -72,7 +72,10 @@ export function admitDelayed(
   };
 }
 
-/** Throws INVALID if `dueMs` is later than any record can be due, because the Cancel would be kept until then. */
+/**
+ * Throws INVALID if `dueMs` is beyond the longest allowed delay. A cancellation is kept until `dueMs`, so without this
+ * check it could occupy memory indefinitely.
+ */
 export function admitCancel(dueMs: number, nowMs: number): void {
   const leftMs = dueMs - nowMs;
   if (leftMs > aheadMsMax) throw tooFar(leftMs);

@@ -19,7 +19,7 @@ export interface Delayed {
 
 /** Allowed difference between a client's clock and this broker's clock. */
 export const clockSlackMs = 60_000;
-/** Limit on the time from when a delayed record is stored until it is due. */
+/** Longest allowed delay, measured from when the record is stored. */
 export const aheadMsMax: number = delayMsMax + clockSlackMs;
 
 /** Approximate size of a record without its key, value and headers. */
@@ -59,7 +59,7 @@ export interface MoverFields {
   readonly lastSequence: number;
 }
 
-/** A record in the form in which a mover writes it. It always has all fields, in this order, to keep the codec fast. */
+/** A record as written by a mover. All fields are always set, because a single object shape keeps the encoder fast. */
 export interface ForwardedRecord extends Required<NewRecord> {}
 
 /** Builds a mover's batch from `records`, each converted by `rewrite`. The records keep their timestamps. */

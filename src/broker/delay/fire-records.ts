@@ -1,4 +1,7 @@
-/** Records that the last level writes between the delayed records in its log: its decisions, and clients' cancels. */
+/**
+ * Bookkeeping records of the last delay level: delivery decisions (Fire), completed deliveries (FireDone) and
+ * cancellations (Cancel). They share a log with the delayed records.
+ */
 import type { NewRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
 

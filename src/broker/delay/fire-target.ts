@@ -14,7 +14,7 @@ export interface Pending {
   isOver: boolean;
 }
 
-/** A Fire that is committed, but not done yet. */
+/** A Fire (a logged decision to deliver some due records) that is committed, but has no `FireDone` record yet. */
 export interface OpenFire {
   readonly offset: number;
   /** In the order of their due times. */
@@ -65,7 +65,7 @@ export class FireTarget {
     return this.open.find(({ isProduced }) => !isProduced);
   }
 
-  /** The offset up to which all Fires are produced. Undefined if the log already has a `FireDone` with this offset. */
+  /** The `upTo` for the next `FireDone`: all Fires up to this offset are delivered. Undefined if already logged. */
   get doneUpTo(): number | undefined {
     let upTo = this.loggedUpTo;
     for (const { isProduced, offset } of this.open) {

@@ -17,8 +17,8 @@
  * then is it known to be committed. Its records are then no longer pending, and can't be cancelled any more.
  *
  * A trim of the log must keep pending records, Fires that are not done, and Cancels whose record may still arrive. If a
- * Cancel is in the log before its record, a trim must also never remove only the Cancel. Otherwise the record would be
- * delivered when the log is read again.
+ * Cancel precedes its record in the log, a trim must remove both or neither. Removing only the Cancel would deliver the
+ * record after a restart.
  */
 import { lastDelayLevel } from '../../base/delay-level.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
@@ -71,8 +71,8 @@ export class LastLevelCore {
    */
   #outlived: number[] = [];
   /**
-   * Records that were cancelled or fired, but whose due time is still ahead of the log's timestamps, keyed by origin.
-   * For a fired record, this happens only if the clock was set back. A later Cancel of such a record is refused.
+   * Records that were cancelled or fired before their due time, as measured by the log's timestamps. Keyed by origin,
+   * and used to refuse later Cancels of these records. A record appears to fire early only if the clock was set back.
    */
   readonly #early = new Map<number, { readonly dueMs: number; readonly low: number }>();
   /** Pairs of offsets: a Cancel (`from`), and the record that arrived later and was dropped because of it (`to`). */

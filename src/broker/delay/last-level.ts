@@ -2,11 +2,12 @@
  * Drives one partition of the last level: passes the records of the log to `LastLevelCore`, and carries out the core's
  * decisions.
  *
- * Order of effects in a turn: read committed records; advance the time; append Fires for records that have become due;
- * produce the records of Fires that were read back; every second, write which Fires are done, and trim the log.
+ * A Fire is a log record that lists the due records for one target partition. Order of effects in a turn: read
+ * committed records; advance the time; append Fires for records that have become due; produce the records of Fires that
+ * were read back; every second, write which Fires are done, and trim the log.
  *
- * The records of a Fire are produced only after the Fire is committed. They form one batch, whose only sequence is the
- * offset of the Fire. So the target recognises a repeated batch and ignores it.
+ * The records of a Fire are produced only after the Fire is committed. They are sent as one batch, with the Fire's
+ * offset as its sequence number, so that the target can detect duplicates.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { BatchBuilder } from '../../batch/builder.js';
@@ -230,7 +231,8 @@ export class LastLevel implements CommitListener {
   }
 
   /**
-   * Fires the ready records. If a target accepts no records, its records wait. They are parked when memory is short.
+   * Fires the ready records. If a target accepts no records, its records wait. When memory is short, they are moved
+   * back to a higher level (see parked-record.ts).
    */
   #fire(): void {
     const stuck: FireTarget[] = [];

@@ -14,8 +14,8 @@
  *
  * A parked record (see parked-record.ts) is already due, but waits its full time. So it is always moved by *due*.
  *
- * Both cursors decide by logged fields only. So after a restart, the mover makes the same moves again, and the
- * destinations recognise repeated records by their sequences.
+ * A record's destination depends only on fields stored in the log. So after a restart, the mover makes the same moves
+ * again, and the destinations recognise repeated records by their sequences.
  *
  * Order of effects: 1. read committed records; 2. move them; 3. when their destinations have committed them, write
  * `Moved`, at most once a second; 4. when `Moved` is committed, trim the log.
@@ -42,8 +42,8 @@ export interface MoverHost {
   readonly runtime: Runtime;
   readonly clockError: ClockError;
   /**
-   * Returns the partition of `level` to which the records of partition number `partition` move. Returns undefined while
-   * that partition is being created or has no room. In that case, ask again later.
+   * Looks up a partition of the destination level. Returns undefined while it is being created or has no room. In that
+   * case, ask again later.
    */
   destination(level: number, partition: number): Partition | undefined;
   /** See `LogTrimmer`. */
@@ -58,7 +58,7 @@ const movedEveryMs = 1_000;
  * When a record's waiting time here is over, wait up to this much longer, so that several records are moved together.
  */
 const dueTogetherMs = 100;
-/** Cut the `dueTogetherMs` wait short so that a record moves at least this long before it is due. */
+/** Move a record at least this long before it is due, even if that shortens the `dueTogetherMs` wait. */
 const moveMs = 500;
 /** If the next record must wait longer than this, release its batch from memory and read it again later. */
 const holdMs = 1_000;

@@ -3,8 +3,10 @@ import type { Partition } from '../partition.js';
 
 /**
  * Trims the log of a delay level from time to time. A trim frees only whole segments and costs a few syncs. So the
- * trimmer waits until the log reaches `trimBytes`, a quarter of that has been appended since the last trim, and at
- * least half of the log can be removed.
+ * trimmer waits until all of these hold:
+ * - the log has reached `trimBytes`
+ * - `trimBytes / 4` bytes have been appended since the last trim
+ * - at least half of the log can be removed
  */
 export class LogTrimmer {
   readonly #logger: Logger;

@@ -23,8 +23,8 @@ const heldRecordsMax = 8_192;
 const heldBytesMax = 1024 * 1024;
 
 /**
- * The records that one cursor of a mover has read, but not moved yet. Each destination has its own queue, in log order.
- * Pure.
+ * Delayed records that one cursor of a `LevelMover` has read, but not yet written to their next level. Each destination
+ * has its own queue, in log order. Pure.
  *
  * At most one batch per destination is in flight, so records arrive there in log order. After a restart, the mover must
  * begin at `low`.
@@ -73,7 +73,7 @@ export class MoveQueues<T extends Moving> {
     this.#bytes += item.bytes;
   }
 
-  /** Notes that all records below `position` were examined, and added if this cursor has to move them. */
+  /** Advances the read position. First call `add` for every record below `position` that needs moving. */
   passed(position: number): void {
     this.#position = position;
   }

@@ -1,7 +1,7 @@
 /**
- * `Moved` records, which movers write into their own level between the delayed records. Each holds the positions of the
- * mover's two cursors (see level-mover.ts). After a restart, the mover continues at the positions in the last `Moved`.
- * The log may be trimmed up to the lower position.
+ * `Moved` records are a mover's checkpoints, stored in the same log as the delayed records that it reads. Each holds
+ * the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover continues at the positions
+ * in the last `Moved`. The log may be trimmed up to the lower position.
  */
 import { BatchClass, batchClass, headerBytes, isControl, readHeader } from '../../batch/header.js';
 import { type NewRecord, readRecords } from '../../batch/record.js';

@@ -18,8 +18,8 @@ const levelMin = 1;
 const levelMax = 5;
 
 /**
- * Returns the level for records that are `lateMs` late. The later they are, the longer they wait there, so they return
- * less and less often. Their lateness at most doubles each time.
+ * Returns the level for records that are `lateMs` late. This is exponential backoff: the more overdue a record is, the
+ * longer it is parked. Its lateness at most doubles each time.
  */
 export function parkingLevel(lateMs: number): number {
   let level = levelMin;

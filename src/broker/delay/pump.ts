@@ -1,8 +1,8 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
 
 /**
- * Decides when a driver looks for work: at the end of a turn in which `wake` was called, and after the shortest delay
- * that was passed to `wakeIn`.
+ * Schedules and coalesces calls to `work`. `wake` runs it at the end of the current event-loop turn, and `wakeIn` runs
+ * it after a delay. If several delays are requested, the earliest deadline wins.
  */
 export class Pump {
   readonly #clock: Clock;

@@ -8,9 +8,8 @@ export const stuckMs = 30_000;
 const repeatMs = 3_600_000;
 
 /**
- * Targets that accept none of their due delayed records. These records wait in the last level, or are parked in a
- * higher one (see parked-record.ts), until the target accepts them. That may take forever, so an operator must be
- * warned.
+ * Tracks target partitions that keep refusing delayed records, and logs a warning for each. Delivery is retried
+ * indefinitely, so an operator may need to step in.
  */
 export class StuckTargets {
   readonly #clock: Clock;

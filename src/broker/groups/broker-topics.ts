@@ -5,7 +5,7 @@ import type { Partitions } from '../partitions.js';
 export interface PartitionEnds {
   readonly start: number;
   readonly end: number;
-  /** One past the last record that is not a control record. Only control records follow, up to `end`. */
+  /** Like `end`, but excludes trailing control records (the broker's own bookkeeping). */
   readonly recordsEnd: number;
   /** One past the last written record, committed or not. No reader can have a position beyond it. */
   readonly logEnd: number;

@@ -1,8 +1,7 @@
 /**
  * Combines the commits of many members into few writes. The first commit is written immediately. Commits that arrive
  * during that write, or within `lingerMs` after it, are written together. For each member, only the latest offset of a
- * partition is written. All calls that committed an offset of this partition are answered when the latest one is
- * durable.
+ * partition is written. A call whose offset was superseded is answered once the newer offset is durable.
  */
 import { partitionKey } from '../../base/partition-key.js';
 import type { NewRecord } from '../../batch/record.js';
@@ -40,7 +39,7 @@ interface Entry {
   bytes: number;
 }
 
-/** Creates the result for a partition that replay refused. */
+/** Builds the error result for a partition that the member no longer owned when its commit was applied. */
 export type FencedResult = (key: number) => taskd.CommitResult.$Properties;
 type Write = (records: readonly NewRecord[]) => Promise<readonly GroupVerdict[]>;
 

@@ -5,9 +5,12 @@
  * can't be read any further, the coordinator ends in the state "lost".
  *
  * Every decision is first written as a record, and takes effect when the record is read back. Before that, no member
- * gets a partition and no commit is answered. Order of effects after a batch was replayed: 1. end the streams of
- * removed members; 2. push the new assignments; 3. give the verdicts to the writers; 4. at the end of the turn, plan
- * groups whose members or topics have changed. Waiting commits are written before any other record.
+ * gets a partition and no commit is answered. Waiting commits are written before any other record. After a batch is
+ * replayed:
+ * 1. End the streams of removed members.
+ * 2. Push the new assignments.
+ * 3. Tell the callers of `write` whether their records were applied (the *verdicts*).
+ * 4. At the end of the turn, rebalance groups whose members or topics have changed.
  *
  * A heartbeat causes a record only if it reports that the member has released partitions. So nothing is written for a
  * group that doesn't change.
@@ -331,8 +334,8 @@ export class GroupCoordinator {
     const session = this.#sessionOf(member, nowMs);
     const held = new Set(request.memberEpoch === 0 ? [] : partitionKeysOf(request.owned));
     if (session.isReleaseOverdue(nowMs) && [...member.revoking.keys()].some((key) => held.has(key))) {
-      // The member rejoined because its heartbeats went unanswered after its release timeout expired. It starts no work
-      // until it gets its assignment, so it can be removed immediately.
+      // The member missed its release timeout, so we stopped confirming its heartbeats, which made it rejoin. Removing
+      // it now is safe, because a rejoining member starts no work until it gets an assignment.
       stream.end(unknownMember(request.group, request.memberId));
       this.#removeMember(session, Reason.MEMBER_OUT_REASON_RELEASE_TIMEOUT);
       return;

@@ -1,11 +1,10 @@
 /**
- * Keeps the log of a coordinator short. When the log has grown enough, the state of all groups is written again, in
- * records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
+ * Keeps the log of a coordinator short. When the log has grown enough, a snapshot of all groups is appended to it,
+ * split into records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
  *
- * The pieces contain only the effects of replayed records. So while they are written, no other record of this shard may
- * be in flight. New writes wait until all earlier writes have ended, and are written directly after the pieces. If
- * there is another record between the pieces anyway, replay rejects them. In that case, nothing is deleted, and the
- * pieces are written again later.
+ * The snapshot would miss any write that is still in flight. So it is taken only after those writes have ended. New
+ * writes are held back meanwhile, and appended directly after the pieces. If there is another record between the pieces
+ * anyway, replay rejects them. In that case, nothing is deleted, and the pieces are written again later.
  *
  * Replay restores the groups from the pieces only if the log begins with them. Otherwise it ignores them, because it
  * has the same state from the records before them.
@@ -37,7 +36,7 @@ interface HeldWrite {
 }
 
 const rewriteBytes = 16 * 1024 * 1024;
-/** Before a rewrite, also wait until the log has grown by this many times the size of the last pieces. */
+/** Minimum growth of the log between snapshots, as a multiple of the last snapshot's size. */
 const rewriteShare = 4;
 
 export class GroupLog {

@@ -16,12 +16,12 @@ export function groupSummary(group: Group): taskd.GroupSummary.$Properties {
 /** Size limit for members and offsets in one answer; a single entry may be larger. */
 export const describedBytesMax = 900_000;
 
-/** Where an answer begins; see `DescribeGroupRequest`. */
+/** Pagination cursor; see `DescribeGroupRequest`. */
 export type DescribedFrom = Pick<taskd.DescribeGroupRequest, 'afterMember' | 'afterTopicId' | 'afterPartition'>;
 
 /**
- * Describes a group for operators, up to the size limit of one answer. Leaves out partitions of topics for which
- * `isShown` returns false, and members that consume such topics.
+ * Describes a group for operators, up to the size limit of one answer. If `isShown` returns false for a topic, its
+ * partitions and the members that consume it are omitted.
  */
 export function describeGroup(
   coordinator: GroupCoordinator,

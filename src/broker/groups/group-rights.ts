@@ -1,7 +1,7 @@
 /**
- * Decides which groups and members the holder of a token may use. Tokens have no rights for groups, so this depends on
- * the topics that a group consumes. On a server that checks no tokens, the principal is undefined and everything is
- * allowed.
+ * Decides which groups and members the holder of a token may use. Rights are granted per topic, not per group, so
+ * access depends on the topics that a group consumes. On a server that checks no tokens, the principal is undefined and
+ * everything is allowed.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { topicIdOf } from '../../base/partition-key.js';
@@ -34,8 +34,8 @@ export function memberRefusal(principal: Principal | undefined, member: Member |
 }
 
 /**
- * Returns the topics of a joining member that its token allows. If `joinRefusal` has returned no error, the only topics
- * filtered out are retry topics that use the first release's naming scheme. Such a topic may hold records of another
+ * Filters a joining member's topics down to those that its token may consume. Once `joinRefusal` has passed, this drops
+ * only retry topics with legacy names. Those names are ambiguous, so such a topic may hold retries from an unrelated
  * topic (see `retryTopicNames`).
  */
 export function joinedTopics(principal: Principal | undefined, topics: string[]): string[] {

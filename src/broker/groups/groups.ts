@@ -220,7 +220,7 @@ export class Groups {
     return groupNameProblem(group);
   }
 
-  /** Throws FORBIDDEN if the holder of the token may not see `some` or `every` topic of the group. */
+  /** Throws FORBIDDEN unless the caller may see at least one (`some`) or all (`every`) of the group's topics. */
   #checkShown(principal: Principal | undefined, group: Group | undefined, which: 'some' | 'every'): void {
     if (principal === undefined || group === undefined || isGroupShown(principal, group, this.#topics!, which)) return;
     const topics = which === 'some' ? 'one' : 'each';

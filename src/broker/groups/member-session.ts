@@ -2,9 +2,13 @@
  * The state of a member that is only in the coordinator's memory, not in the log: its stream, the time of its last
  * message, and the partitions that it says it holds. The coordinator uses it to decide when to remove the member.
  *
- * States: waiting (known from the log, but without a stream here) ⇄ connected (with a stream) → out pending (the record
- * that removes it is being written) → gone. If a member joins again while it is out pending, the order of the two
- * records in the log decides whether it stays.
+ * States:
+ * - waiting: known from the log, but has no stream here
+ * - connected: has a stream; returns to waiting if the stream closes
+ * - out pending: the record that removes the member is being written
+ * - gone: removed
+ *
+ * If a rejoin races with the removal, the order of the two records in the log decides whether the member stays.
  */
 import { partitionKey } from '../../base/partition-key.js';
 import type { ServerStream } from '../../rpc/service.js';
@@ -78,8 +82,8 @@ export class MemberSession {
 
   /** Notes that the member is alive. */
   seen(nowMs: number): void {
-    // Keep the connection of the stream open. If the member's event loop is blocked, its heartbeats come on another
-    // connection.
+    // Keep the stream's connection from timing out. It may be silent, because a member whose event loop is blocked
+    // sends its heartbeats over a separate connection.
     this.#stream?.peer.vouch();
     this.lastSeenMs = nowMs;
     if (!this.#isDisconnected) this.#dueMs = nowMs + this.member.sessionTimeoutMs;

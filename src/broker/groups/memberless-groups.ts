@@ -1,7 +1,7 @@
 /**
- * Limits how many groups without members one client may create, so that one client can't use up the limit for all
- * clients. Such a group is created by a commit without a member id, or by a reset of offsets. Clients are identified by
- * the id in their hello, as for quotas. Pure.
+ * Per-client limit on creating groups without members, so that no client can exhaust `memberlessGroupsMax` alone. Such
+ * a group is created by a commit without a member id, or by a reset of offsets. Clients are identified by their client
+ * id. Pure.
  *
  * Creators are tracked only in memory. Groups that existed before this process started don't count for any client, but
  * `memberlessGroupsMax` still applies.
@@ -32,7 +32,10 @@ export class MemberlessGroups {
     return count >= memberlessGroupsPerClientMax ? tooManyMemberless(group, clientId) : undefined;
   }
 
-  /** Must be called when the record that creates the group is being written. Only the first client counts. */
+  /**
+   * Must be called when the record that creates the group is being written. If several clients race to create it, the
+   * first is recorded as its creator.
+   */
   created(group: string, clientId: string): void {
     if (!this.#creators.has(group)) this.#creators.set(group, clientId);
   }

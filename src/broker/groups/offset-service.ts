@@ -40,7 +40,8 @@ export class OffsetService {
 
   /**
    * Replies once all accepted offsets are durable. Invalid offsets are refused immediately, without writing a record.
-   * Replay checks the other offsets again, because the member may have been removed by then.
+   * The rest are checked again when their record is read back from the log, because the member may have been removed by
+   * then.
    */
   commit(coordinator: GroupCoordinator, request: taskd.CommitOffsetsRequest, call: CommitCall): void {
     const { commits, shard } = coordinator;

@@ -17,9 +17,9 @@ export interface PlannerHost {
 }
 
 /**
- * Plans new targets for a group when its members or topics have changed since the last plan. Plans are made at the end
- * of a turn. While a plan is being written, further changes of the group wait for the next plan. So a hundred members
- * that join at the same time need only a few plans.
+ * Rebalances a group when its members or topics change. A *plan* gives each partition a *target*, the member that
+ * should own it. Plans are made at the end of an event-loop turn. While a plan is being written, further changes of the
+ * group wait for the next plan. So a hundred members that join at the same time need only a few plans.
  */
 export class TargetPlanner {
   readonly #runtime: Runtime;

@@ -11,7 +11,7 @@ import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.j
 const entryBytesMax = 4 * 1024 * 1024;
 /** A block is also full at this many runs, unless they all ended within `spanMsMin`. */
 const runsUsual = 4_096;
-/** Blocks are larger under heavy load, because syncing each new file delays the syncs of the logs. */
+/** Lets blocks grow past `runsUsual` under heavy load. Each new file needs a sync, which delays the logs' syncs. */
 const spanMsMin = 500;
 
 export function isDead(state: number): boolean {
@@ -92,7 +92,7 @@ export class BlockBuilder {
 
   close(): void {}
 
-  /** Returns the content of the block's file. `ends`: the last run of each shard up to the end of this block. */
+  /** Returns the content of the block's file. `ends` gives each shard's latest run in this or an earlier block. */
   finish(ends: Ends): { readonly head: BlockHead; readonly bytes: Buffer } {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);

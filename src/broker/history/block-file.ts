@@ -38,7 +38,7 @@ export interface BlockHead extends BlockRange {
   readonly apps: readonly (readonly [name: string, bytes: number])[];
   /** Number of runs that failed or timed out. */
   readonly dead: number;
-  /** Ids of the dead letters that the runs in this block replay. */
+  /** For each run in this block that is a replay, the id of the original dead run. */
   readonly replays: readonly string[];
   readonly ends: Ends;
 }
@@ -72,7 +72,8 @@ export interface BlockRange {
 }
 
 /**
- * Returns a block's file name. A replacement always gets a new name, because it spans more offsets or has fewer runs.
+ * Returns a block's file name. A rewritten block spans more offsets or has fewer runs, so its name never collides with
+ * the old file's.
  */
 export function blockName({ base, end, count }: BlockRange): string {
   return `${String(base).padStart(16, '0')}-${String(end).padStart(16, '0')}-${count}.runs`;

@@ -8,7 +8,7 @@
  * u32 × (runs + 1)   position of its entry in the block; the last one is the end of the entries
  * u16 × 3 × runs     index of its app, job and worker in the names
  * u8  × runs         state
- * bytes              one signature for each 64 runs: see run-text.ts
+ * bytes              one signature (Bloom filter) per 64 runs: see run-text.ts
  * JSON               the names: [apps, jobs, workers]
  * ```
  */

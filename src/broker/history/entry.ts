@@ -4,8 +4,8 @@ const reader = new FieldReader();
 const view = range();
 
 /**
- * The fields of an encoded `EndedRun` that the index needs. One object is reused for many runs, because fully decoding
- * a run would take longer than scheduling it.
+ * The fields of an encoded `EndedRun` that the index needs. For speed, only these fields are decoded, and one `Entry`
+ * is reused for many runs. A full decode would cost more than scheduling the run did.
  */
 export class Entry {
   value: Uint8Array = new Uint8Array(0);
@@ -24,7 +24,7 @@ export class Entry {
   readonly result: Range = range();
   readonly error: Range = range();
 
-  /** Returns false if `value` is not an `EndedRun` with a run. */
+  /** Returns false if `value` is not a valid `EndedRun`, or lacks the `run` field. */
   read(value: Uint8Array): boolean {
     this.value = value;
     this.cause = 0;

@@ -1,7 +1,7 @@
 /**
  * The history of ended runs on disk. Schedulers write ended runs to the topic taskd.history. The broker copies each run
- * from there into a block. A full block becomes a file, which never changes. At startup, the store reads only the heads
- * of the files, plus any runs in the topic that are not in a file yet.
+ * from there into a block. A full block becomes a file, which never changes. At startup, the store reads only each
+ * file's metadata (`BlockHead`), plus any runs in the topic that are not in a file yet.
  *
  * ```
  * taskd.history ──▶ open block ──full──▶ full blocks ──written──▶ files ──expired──▶ removed
@@ -152,7 +152,7 @@ export class HistoryStore {
     }
   }
 
-  /** Reads the topic from the end of the open block on. */
+  /** Reads the topic, starting where the open block ends. */
   #read(): void {
     this.#subscription = this.#log.read(this.#open.end, {
       batch: (batch) => this.#batch(batch),

@@ -37,7 +37,10 @@ export class HistoryRetention {
   readonly #files: Files;
   readonly #folder: string;
   readonly #limits: RetentionLimits;
-  /** Files with nothing left to remove, each mapped to the number of replays known when it was checked. */
+  /**
+   * Files that hold only dead letters. They are skipped until the number of replayed runs changes. The value is that
+   * number as of the file's last check.
+   */
   readonly #complete = new WeakMap<BlockFile, number>();
 
   constructor(files: Files, folder: string, limits: RetentionLimits) {
@@ -57,7 +60,7 @@ export class HistoryRetention {
       const [first] = group;
       if (group.length === 1 && this.#complete.get(first!.block) === replayed.size) continue;
       const fresh = await this.#rewrite(group);
-      // Runs other than dead letters will still expire.
+      // Skip this file next time only if it holds nothing but dead letters. Other runs can still expire.
       if (fresh !== undefined && fresh.head.dead === fresh.head.count) this.#complete.set(fresh, replayed.size);
       if (fresh !== first!.block) await this.#replace(group, fresh, replace);
     }

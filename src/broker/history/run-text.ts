@@ -14,7 +14,7 @@ import type { Entry } from './entry.js';
 export const groupRuns = 64;
 export const signatureBytesMax: number = 4_096;
 const signatureBytesMin = 128;
-/** Keep folding as long as at most this fraction of the result's bits is set. */
+/** Stop folding if another fold would leave more than this fraction of the bits set. */
 const fillMax = 0.2;
 /** Number of bits set for a run's full id, for lookups by id. */
 const idBits = 8;

@@ -55,8 +55,10 @@ interface Page {
 }
 
 /**
- * `blocks` must be sorted newest first. `failed` is called for a block that can't be read, and returns true if that
- * block has since been replaced. The next page then continues with the new block. A damaged block is skipped.
+ * `blocks` must be sorted newest first. If a block can't be read, `failed` is called, and its result decides what
+ * happens:
+ * - true (the block was replaced): the page ends, and the next page starts with the replacement
+ * - false (the block is damaged): the block is skipped
  */
 export async function searchBlocks(
   clock: Clock,

@@ -60,7 +60,7 @@ export function parseAlarmFile(text: string, path: string, environment: Environm
   );
 }
 
-/** If the error text `why` quotes the line's value, which may be a secret, returns a generic hint instead. */
+/** Returns the error text `why`, or a generic hint if `why` quotes the value in `line`. The value may be a secret. */
 function withoutValue(why: string, line: string): string {
   const value = line.slice(line.indexOf(':') + 1);
   const isQuoted = value.split(/[\s"',{}[\]&*]+/).some((part) => part.length > 2 && why.includes(part));
@@ -169,7 +169,10 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
     });
 }
 
-/** Conditions that are `false` become a rule without receivers. */
+/**
+ * Converts one rule of the file into up to two `AlarmRule`s. Conditions set to `false` go into a separate rule with no
+ * receivers, which silences them.
+ */
 function rulesOf({ apps, jobs = ['*'], to, ...conditions }: Rule, receivers: readonly string[]): AlarmRule[] {
   const given: Conditions = alarmKinds.some((kind) => conditions[kind] !== undefined) ? conditions : usual;
   const limits: Partial<Record<AlarmKind, number>> = {};

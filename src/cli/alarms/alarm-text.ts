@@ -5,7 +5,7 @@ import { printable } from '../output.js';
 import { duration } from '../quantities.js';
 import { isoInstant } from '../shown-instants.js';
 
-/** The fields needed to describe an alarm. For `count`, see the protobuf message `Alarm`. */
+/** The fields needed to describe an alarm. If `count` is above 0, the entry summarises that many dead runs. */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
 
 const partLengthMax = 300;

@@ -107,8 +107,8 @@ function webhookBody(message: AlarmMessage): string {
 }
 
 /**
- * Slack (docs.slack.dev, text object): a text object of the type `plain_text` isn't parsed. The top-level `text` field,
- * used for notifications, is parsed, so it must not contain user-supplied text.
+ * Slack (docs.slack.dev, text object): user-supplied text goes only into `plain_text` objects, where markup is ignored.
+ * Slack does parse markup in the top-level `text` field (used for notifications), so that field holds only the title.
  */
 function slackBody(message: AlarmMessage): object {
   const title = titleOf(message);

@@ -17,7 +17,7 @@ export interface AssignQuestion {
   /** Number of partitions of all topics. They are numbered in the order of `topics`. */
   readonly partitionCount: number;
   /**
-   * For each partition: the member to which it was assigned until now. It is -1 if there is none, or if that member no
+   * For each partition: the member that the previous plan chose. It is -1 if there is none, or if that member no
    * longer subscribes to the topic.
    */
   readonly former: Int32Array;
@@ -44,7 +44,7 @@ export interface AssignMember {
 export interface AssignTopic {
   readonly topicId: number;
   readonly partitions: number;
-  /** Index of its partition 0 in the lists of an `AssignQuestion`. */
+  /** Where this topic's partitions start in the arrays `former`, `holder`, `load` and `result`. */
   readonly first: number;
   /** Indexes of the members that subscribe to it, ascending; never empty. */
   readonly members: readonly number[];

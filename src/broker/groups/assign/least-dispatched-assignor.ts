@@ -7,9 +7,10 @@ const idleShare = 0.25;
 
 /**
  * Balances the load that members report, not the number of partitions. Meant for schedulers, whose shards differ in
- * load. Partitions without a member go to the least busy member, the partition with the highest load first. Then
- * partitions move from the busiest member to less busy ones, as long as each move lowers the highest load by more than
- * half the tolerance.
+ * load. It works in two steps:
+ * 1. Give each unassigned partition to the least busy member, heaviest partition first.
+ * 2. Move partitions away from the busiest member. Stop when no move would lower the peak load by more than
+ *    `tolerance / 2` of the mean load.
  */
 export class LeastDispatchedAssignor implements Assignor {
   readonly name = 'least-dispatched';

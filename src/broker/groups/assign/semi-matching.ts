@@ -71,8 +71,8 @@ class Matching {
     for (let isBetter = true; isBetter; ) {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
-      // Marks members at which no cost-reducing path starts, so that they can be skipped. A failed search marks its
-      // starting member, and every visited member with the same number of partitions or fewer.
+      // Members to skip, because no cost-reducing path starts from them. If a search from a member with n partitions
+      // fails, every visited member with at most n partitions is marked.
       const isDone = new Uint8Array(members.length);
       // Follow at most one path per member in each round, beginning with the member that has most partitions.
       // Otherwise, a member could give away too many partitions and then need some back.

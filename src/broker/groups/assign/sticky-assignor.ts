@@ -19,8 +19,7 @@ export class StickyAssignor implements Assignor {
 
 /**
  * Handles the case where all members subscribe to the same topics. If the partitions can't be divided evenly, some
- * members get one more. These are the members that already have the most partitions, because this needs the fewest
- * moves.
+ * members get one more. To minimise moves, the extra partitions go to the members that already have the most.
  */
 function assignEvenly({ members, partitionCount, former, holder, result }: AssignQuestion): void {
   const owned: number[][] = members.map(() => []);

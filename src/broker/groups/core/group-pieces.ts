@@ -16,8 +16,8 @@ export function offsetBytes(metadata: string): number {
 }
 
 /**
- * Returns the replayed state of a group in pieces, for `Group.restore`. Members come before the seats that refer to
- * them.
+ * Splits a snapshot of a group into pieces that each fit in a record, for `Group.restore`. A *seat* holds a partition's
+ * current and planned owner. Seats refer to members, so the members come first.
  */
 export function piecesOf(group: Group): Piece[] {
   const { name, assignor, epoch, idleSince, idleSinceMs } = group;

@@ -1,8 +1,8 @@
 /**
  * One partition of `__groups` as a state machine: all groups whose names hash to it. Only `replay` changes it, and only
  * the coordinator writes records. Replay checks each record again, because the state may have changed after the
- * coordinator decided to write it. The writer gets the verdict. From time to time, the state of all groups is written
- * again, in records called *pieces*; see group-log.ts.
+ * coordinator decided to write it. The result is returned to the writer as a `GroupVerdict`. From time to time, a
+ * snapshot of all groups is written as a series of records called *pieces*; see group-log.ts.
  */
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
@@ -47,7 +47,7 @@ export class GroupShard implements Shard<GroupVerdict> {
   bytes = 0;
   /** Approximate bytes of the latest pieces. */
   pieceBytes = 0;
-  /** Offset of the first piece of the latest complete series. The log before it is not needed. */
+  /** Offset at which the latest complete snapshot begins. The log before it is not needed. */
   base: number | undefined;
   /** Offset of the last record that is not a piece. */
   #last: number | undefined;

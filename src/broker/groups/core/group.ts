@@ -70,8 +70,8 @@ export class Group {
   /** Epoch of the latest change of members or their topics. */
   epoch = 0;
   /**
-   * Only valid while the group has no members: the epoch at which the last member was removed, or the epoch of a later
-   * commit without a member.
+   * Epoch of an empty group's last activity: the removal of its last member, or a later commit. Meaningless while the
+   * group has members.
    */
   idleSince = 0;
   /** Append time of the record that set `idleSince`. */

@@ -14,8 +14,8 @@ export interface KnownTopic {
 export type TopicLookup = (name: string) => KnownTopic | undefined;
 
 /**
- * Asks the assignor for new targets. Returns only the targets that have changed. `loadOf` returns the load of a
- * partition as reported by the members.
+ * Asks the assignor for each partition's target, the member that should own it. Returns only the targets that have
+ * changed. `loadOf` returns the load of a partition as reported by the members.
  */
 export function planTarget(
   group: Group,
