@@ -42,7 +42,7 @@ export function shown(value: unknown): string {
 function hint(name: string, names: Readonly<Record<string, true>>, remedies: Readonly<Record<string, string>>): string {
   if (Object.hasOwn(remedies, name)) return `: ${remedies[name]}`;
   const near = nearestName(name, Object.keys(names));
-  return near === undefined ? `; valid settings: ${Object.keys(names).join(', ')}` : `: did you mean ${near}?`;
+  return near === undefined ? `; valid options: ${Object.keys(names).join(', ')}` : `: did you mean ${near}?`;
 }
 
 /**

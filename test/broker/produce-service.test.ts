@@ -42,12 +42,15 @@ t.test('the bytes that wait for the disk are limited, per connection and in tota
   };
   let refusal: TaskdError | undefined;
   while (refusal === undefined) refusal = send(1);
-  t.match(refusal, { code: ErrorCode.BUSY, message: new RegExp(`this connection .* at most ${peerProduceBytesMax}`) });
+  t.match(refusal, {
+    code: ErrorCode.BUSY,
+    message: new RegExp(`this connection .* the limit is ${peerProduceBytesMax}`),
+  });
   t.equal(waiters.length, Math.floor(peerProduceBytesMax / payload.length));
   for (let peer = 2; refusal.message.includes('this connection'); peer++) {
     for (refusal = send(peer); refusal === undefined; ) refusal = send(peer);
   }
-  t.match(refusal, { code: ErrorCode.BUSY, message: new RegExp(`all connections .* at most ${produceBytesMax}`) });
+  t.match(refusal, { code: ErrorCode.BUSY, message: new RegExp(`all connections .* the limit is ${produceBytesMax}`) });
   t.ok(service.waitingBytes <= produceBytesMax);
   for (const waiter of waiters.splice(0)) waiter.committed();
   t.equal(service.waitingBytes, 0);

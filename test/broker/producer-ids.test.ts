@@ -25,7 +25,11 @@ t.test('one host gets fewer producer ids per day than a partition accepts produc
   const shares = new ProducerIdShares();
   const { ids, refusal } = takeAll(shares, 'greedy', 0, dayMs, 250);
   t.ok(ids > 50_000 && ids < partitionProducersMax, `${ids} ids`);
-  t.match(refusal, { code: ErrorCode.BUSY, retry: Retry.AFTER, message: /greedy has had .* fewer, longer-lived/ });
+  t.match(refusal, {
+    code: ErrorCode.BUSY,
+    retry: Retry.AFTER,
+    message: /greedy has used its burst of .* fewer, longer-lived/,
+  });
   t.ok(refusal!.retryAfterMs > 0 && refusal!.retryAfterMs <= 1_000);
   shares.take('another', dayMs);
 });

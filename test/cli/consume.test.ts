@@ -231,8 +231,8 @@ t.test('the commands for consumers, groups and dead letters work with a real ser
     err: /topic orders already exists with a different retention: use "taskctl topics alter"/,
   });
   for (const [flag, value, limit] of [
-    ['--flush', '2m', /it is 1ms to 60s, or 0ms/],
-    ['--retention', '0.5s', /it is 1s or more, or forever/],
+    ['--flush', '2m', /it must be 1ms to 60s, or 0ms/],
+    ['--retention', '0.5s', /it must be 1s or more, or forever/],
   ] as const) {
     t.match(await run('topics', 'create', 'x', '--partitions', '1', flag, value), { code: 2, err: limit });
   }
@@ -259,5 +259,5 @@ t.test('the commands for consumers, groups and dead letters work with a real ser
   t.match(await run('dlq', 'replay', '--group', 'nope'), { code: 3, out: '', err: /nope/ });
   await consumer.close();
   t.match(await run('groups', 'reset', 'billing', '--topic', 'orders', '--to', 'earliest', '--dry-run'), { code: 0 });
-  t.match(await run('groups', 'rm', 'billing'), { code: 0, out: 'group billing is deleted\n' });
+  t.match(await run('groups', 'rm', 'billing'), { code: 0, out: 'group billing was deleted\n' });
 });

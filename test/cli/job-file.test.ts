@@ -61,7 +61,7 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     [`${entry}name: d`, /^f:4 .*given twice/],
     [`${entry}\n---\n${entry}`, /^f:5 .*several documents/],
     [`${entry}\n${entry}`, /^f:5, job a\/b: the job is listed twice, also at f:1/],
-    [`${entry}crom: x`, /^f:4, job a\/b: there is no setting "crom"; there are app, name/],
+    [`${entry}crom: x`, /^f:4, job a\/b: there is no setting "crom"; valid settings: app, name/],
     [`${entry}timeout: 30`, /^f:4, job a\/b: timeout is 30: 30 has no unit: write 30s/],
     [`${entry}attempts: 0`, /^f:4, job a\/b: attempts is 0: it must be a whole number from 1 to 100/],
     [`${entry}attempts: 3\n  attemptsMax: 4`, /attempts and attemptsMax mean the same/],

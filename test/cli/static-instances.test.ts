@@ -70,11 +70,11 @@ t.test('static instances are read from a YAML file', (t) => {
 t.test('errors in the file are reported with their position', (t) => {
   const cases: [string, RegExp][] = [
     ['- {', /f:1 is not valid YAML/],
-    ['a: 1', /f:1, instance 1: there is no setting "a"; there are service, id, addresses/],
+    ['a: 1', /f:1, instance 1: there is no setting "a"; valid settings: service, id, addresses/],
     ['- { service: s, id: i }', /f:1, instance s\/i: addresses is missing/],
     ['- { service: s, id: i, addresses: [here] }', /f:1, instance s\/i: addresses: "here" is not host:port/],
     ['- { service: s, id: i, addresses: [] }', /f:1, instance s\/i: an instance must have 1 to 8 addresses/],
-    ['- { service: s, id: "a b", addresses: ["h:1"] }', /f:1, instance s\/a b: an? instance id/],
+    ['- { service: s, id: "a b", addresses: ["h:1"] }', /f:1, instance s\/a b: the instance id/],
     ['- { service: s, id: i, addresses: ["h:1"], weight: 20000 }', /f:1, instance s\/i: the weight must be 0 to/],
     ['- { service: s, id: i, addresses: ["h:1"], colour: red }', /f:1, instance s\/i: there is no setting "colour"/],
     ['- &a { service: s, id: i, addresses: ["h:1"] }\n- *a', /f: static instance i of s is listed twice/],

@@ -131,7 +131,7 @@ t.test('taskctl creates, fills, changes and deletes a topic', async (t) => {
   t.match(out, /^flush +within 50ms$/m);
   t.match(out, /^ +1 +127\.0\.0\.1:\d+ +\d+ +0 +30[12] +/m);
   t.match((await taskctl('produce', 'orders', 'x', '--partition', '2')).code, 5);
-  t.match((await taskctl('topics', 'rm', 'orders')).out, /orders is deleted/);
+  t.match((await taskctl('topics', 'rm', 'orders')).out, /orders was deleted/);
   t.equal((await taskctl('topics', 'describe', 'orders')).code, 3);
   t.equal((await taskctl('topics', 'rm', 'taskd.jobs')).code, 5);
 });

@@ -15,7 +15,7 @@ t.test('a wrong option is refused in one sentence that names the right one', asy
       'a submission: there is no option cron: this option is only for jobs; see jobs.put',
     ],
     [{ processor: 'p', attempts: 5 }, /write retry: { attemptsMax }$/],
-    [{ processor: 'p', colour: 5 }, /no option colour; there are processor, arguments/],
+    [{ processor: 'p', colour: 5 }, /no option colour; valid options: processor, arguments/],
     [{ processor: 'p', delayMs: '5' }, /^delayMs is "5"; a whole number from 0/],
     [{ processor: 'p', runAtMs: '2030-01-01' }, /^runAtMs is "2030-01-01": give milliseconds since 1970/],
     [{ processor: 'p', runAtMs: new Date('nonsense') }, /an invalid Date/],

@@ -66,7 +66,7 @@ t.test('without ready members, nothing is picked', (t) => {
   t.equal(order.pick(), -1);
   t.equal(order.add(5), member, 'the number of the removed member is used again');
   t.equal(order.readyCount, 0);
-  t.throws(() => order.add(0), /above 0/);
+  t.throws(() => order.add(0), /must be positive/);
   t.end();
 });
 

@@ -18,7 +18,7 @@ t.test('the error for an unknown name lists the known ones', (t) => {
   t.throws(() => pickerNamed('p3c', deps()), {
     codeName: 'INVALID',
     message:
-      'there is no picker "p3c"; there are broadcast, consistent-hash, failover, least-active, least-dispatched, p2c, ' +
+      'there is no picker "p3c"; available: broadcast, consistent-hash, failover, least-active, least-dispatched, p2c, ' +
       'random, round-robin, specified, zone-first. Add your own with registerPicker',
   });
   t.throws(() => pickerNamed('__proto__', deps()), /no picker/);

@@ -78,7 +78,7 @@ t.test('a message that fails is sent again, and the failure is visible', async (
   t.match(rig.warnings, [{ fields: { receiver: 'chat', error: 'it is down' } }]);
 
   await t.rejects(client.alarms.test('chat'), { code: ErrorCode.INVALID, message: /not delivered: it is down/ });
-  await t.rejects(client.alarms.test('nobody'), { code: ErrorCode.NOT_FOUND, message: /there are: chat/ });
+  await t.rejects(client.alarms.test('nobody'), { code: ErrorCode.NOT_FOUND, message: /available: chat/ });
   outlet.problem = undefined;
   await client.alarms.test('chat');
   t.match(outlet.sent, [{ message: { kind: 'test' } }]);
