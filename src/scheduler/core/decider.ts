@@ -353,7 +353,7 @@ export class Decider {
 
   #leaseOne(app: App): boolean {
     const { runs } = this.#state;
-    const wantsOldest = (++app.picks & 15) === 0;
+    const wantsOldest = (app.picks & 15) === 15;
     for (;;) {
       const queue = wantsOldest ? oldestQueue(app, this.#state) : topQueue(app);
       if (queue === undefined) return false;
@@ -362,6 +362,7 @@ export class Decider {
         app.open.splice(app.open.indexOf(queue), 1);
         continue;
       }
+      app.picks++;
       this.#leaseFirst(queue, wantsOldest ? queue.oldest(runs) : queue.first(), session);
       if (queue.size === 0) app.open.splice(app.open.indexOf(queue), 1);
       return true;
@@ -406,7 +407,7 @@ function topQueue(app: App): ReadyQueue | undefined {
   const { open } = app;
   let best: ReadyQueue | undefined;
   for (let i = 0; i < open.length; i++) {
-    const queue = open[(app.picks + i) % open.length]!;
+    const queue = open[(app.picks + 1 + i) % open.length]!;
     if (best === undefined || queue.topPriority > best.topPriority) best = queue;
   }
   return best;

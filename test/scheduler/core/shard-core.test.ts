@@ -406,6 +406,22 @@ t.test('the highest priority runs first, but every 16th pick takes the oldest ru
   t.end();
 });
 
+t.test('the oldest run also gets the 16th lease if slots become free one at a time', async (t) => {
+  const h = new Harness();
+  h.acquire();
+  const low = h.client(encode.submit({}));
+  for (let i = 0; i < 20; i++) h.client(encode.submit({ priority: 9 }));
+  const session = h.worker('w', { capacity: 1 });
+  const order: number[] = [];
+  for (let i = 0; i < 21; i++) {
+    for (const { run, token } of h.take('dispatch')) {
+      order.push(run);
+      h.report(session, { run, token, outcome: ok });
+    }
+  }
+  t.equal(order.indexOf(low), 15);
+});
+
 t.test('workers get leases in proportion to their weights', (t) => {
   const h = new Harness();
   h.acquire();
