@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 const causesMax = 5;
 const errorsMax = 5;
 const keysMax = 50;
-const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause', 'errors']);
+const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
@@ -41,10 +41,10 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
     const stack = textOf(error, 'stack').split('\n', 1_000);
     lines.push(...stack.filter((line) => /^\s+at /.test(line)).slice(0, frames));
   }
-  const fields = Object.keys(error).filter((key) => !own.has(key));
+  const errors = fieldOf(error, 'errors');
+  const fields = Object.keys(error).filter((key) => !own.has(key) && !(key === 'errors' && Array.isArray(errors)));
   if (fields.length > 0) lines[0] += ` ${shown(pick(error, fields), lengthMax)}`;
   const cause = fieldOf(error, 'cause');
-  const errors = fieldOf(error, 'errors');
   const nested = (label: string, value: unknown): void => {
     lines.push(`  [${label}]: ${describe(value, frames, lengthMax, seen).replaceAll('\n', '\n  ')}`);
   };
@@ -90,4 +90,12 @@ function pick(value: object, keys: readonly string[]): object {
   const picked = keys.slice(0, keysMax).map((key) => [key, fieldOf(value, key)]);
   if (keys.length > keysMax) picked.push(['…', `${keys.length - keysMax} more`]);
   return Object.fromEntries(picked) as object;
+}
+
+/** Removes the stack trace from an error text of Node.js, Java or Python. */
+export function withoutStack(error: string): string {
+  if (!error.startsWith('Traceback (most recent call last):')) return error.split(/\n[ \t]+at /, 1)[0]!;
+  // Python prints the exception after the indented frames.
+  const lines = error.trimEnd().split('\n');
+  return lines.slice(lines.findLastIndex((line) => line.startsWith('  ')) + 1).join('\n') || error;
 }

@@ -88,9 +88,12 @@ export class AlarmSender {
 
   #next(name: string, { quietMs }: Receiver): Attempt | undefined {
     const nowMs = this.#runtime.clock.monotonicMs();
-    const outbox = this.#table.outboxesOf(name).find((each) => nowMs >= (quietMs.get(keyOf(each)) ?? 0));
+    const outbox = this.#table
+      .outboxesOf(name)
+      .find((each) => nowMs >= (quietMs.get(keyOf(each)) ?? 0) && this.#table.sendable(each).length > 0);
     if (outbox === undefined) return undefined;
-    const { kind, isOver, waiting } = outbox;
+    const { kind, isOver } = outbox;
+    const waiting = this.#table.sendable(outbox);
     const first = waiting[0]!;
     const last = waiting.at(-1)!;
     const message = {

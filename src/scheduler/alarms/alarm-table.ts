@@ -81,6 +81,18 @@ export class AlarmTable implements Shard<void> {
     return own.sort((a, b) => Number(a.isOver) - Number(b.isOver));
   }
 
+  /** The outbox's first changes, up to one that would overtake an earlier change of the same alarm. */
+  sendable(outbox: Outbox): WaitingChange[] {
+    const idOf = ({ change: { alarm } }: WaitingChange): string => `${alarm.shard} ${alarm.key}`;
+    const earliest = new Map(
+      this.#opposite(outbox)
+        .waiting.toReversed()
+        .map((each) => [idOf(each), each.offset]),
+    );
+    const end = outbox.waiting.findIndex((each) => (earliest.get(idOf(each)) ?? Infinity) < each.offset);
+    return end < 0 ? outbox.waiting : outbox.waiting.slice(0, end);
+  }
+
   /** Undefined if the last message to this receiver was delivered. */
   failureOf(receiver: string): ReceiverFailure | undefined {
     return this.#failures.get(receiver);
@@ -143,11 +155,30 @@ export class AlarmTable implements Shard<void> {
     const count = Math.max(1, alarm.count);
     for (const receiver of alarm.receivers) {
       const outbox = this.#outbox(receiver, alarm.kind as AlarmKind, isOver);
+      if (this.#cancelsFlap(outbox, alarm)) continue;
       const waiting = { offset, atMs, count, change: { alarm, reason } };
       const last = outbox.waiting.at(-1);
       if (last === undefined || outbox.waiting.length < waitingMax) outbox.waiting.push(waiting);
       else outbox.waiting[waitingMax - 1] = { ...last, offset, count: last.count + count };
     }
+  }
+
+  /**
+   * Keeps a flapping alarm from building a backlog. If "began, over" are unsent and the alarm begins again, only the
+   * first "began" remains; likewise for "over, began, over". Returns true if the new change must be dropped.
+   */
+  #cancelsFlap(outbox: Outbox, alarm: taskd.Alarm): boolean {
+    const isSame = ({ change }: WaitingChange): boolean =>
+      change.alarm.key === alarm.key && change.alarm.shard === alarm.shard;
+    const { waiting } = this.#opposite(outbox);
+    const at = waiting.findLastIndex(isSame);
+    if (at < 0 || !outbox.waiting.some((each) => isSame(each) && each.offset < waiting[at]!.offset)) return false;
+    waiting.splice(at, 1);
+    return true;
+  }
+
+  #opposite({ receiver, kind, isOver }: Outbox): Outbox {
+    return this.#outbox(receiver, kind, !isOver);
   }
 
   #sent({ receiver, kind, over, next, givenUp }: taskd.AlarmsSent): void {

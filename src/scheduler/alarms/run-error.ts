@@ -1,9 +1,8 @@
+import { withoutStack } from '../../base/thrown.js';
 import { wholeRunView } from '../run-view.js';
 import type { ShardDriver } from '../shard-driver.js';
 
 const lengthMax = 300;
-/** Matches the start of a Node.js stack trace. */
-const stack = /\n +at /;
 
 /**
  * Reads the beginning of a run's error from the log, without the stack trace. Resolves with '' if the run has no error
@@ -16,8 +15,7 @@ export async function errorOf({ shard, core, records }: ShardDriver, run: number
     const { error } = await wholeRunView(shard, '', { ...found, isReplay: false, argumentsAt: -1 }, (offset) =>
       records.at(offset),
     );
-    const [text] = (error ?? '').split(stack, 1);
-    return text!.slice(0, lengthMax);
+    return withoutStack(error ?? '').slice(0, lengthMax);
   } catch {
     return '';
   }

@@ -94,3 +94,19 @@ t.test('a failed message is repeated unchanged, ever more seldom, and given up a
   t.equal(s.table.failureOf('chat'), undefined);
   t.same(s.table.outboxesOf('chat'), []);
 });
+
+t.test('the messages about a flapping alarm alternate, and the last one is true', async (t) => {
+  for (const changes of [2, 5, 6, 101]) {
+    const s = new Sending();
+    s.begin(9);
+    for (let i = 0; i < changes; i++) {
+      await s.pass(5_000);
+      if (i % 2 === 0) s.begin(1);
+      else s.write({ ended: { key: 'dead/1' } });
+    }
+    await s.pass(125_000);
+    const told = s.tries.slice(1).map(({ message }) => `${message.count} ${message.isOver ? 'over' : 'began'},`);
+    t.match(told.join(''), changes % 2 === 0 ? /^(1 began,1 over,)+$/ : /^1 began,(1 over,1 began,)*$/);
+    t.same(s.table.outboxesOf('chat'), []);
+  }
+});
