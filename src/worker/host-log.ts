@@ -7,6 +7,30 @@ import type { LogSink } from './run-logs.js';
 
 const sources = { stdout: taskd.LogSource.LOG_SOURCE_STDOUT, stderr: taskd.LogSource.LOG_SOURCE_STDERR };
 
+/** Collects pieces of stdout and stderr, and passes them on as whole lines. */
+export class OutputLines {
+  readonly #take: (line: LogLine) => void;
+  /** Output that doesn't end with a line break yet. */
+  readonly #partial = { stdout: '', stderr: '' };
+
+  constructor(take: (line: LogLine) => void) {
+    this.#take = take;
+  }
+
+  add(name: 'stdout' | 'stderr', text: string): void {
+    const end = text.lastIndexOf('\n');
+    const whole = end < 0 ? '' : this.#partial[name] + text.slice(0, end + 1);
+    this.#partial[name] = end < 0 ? this.#partial[name] + text : text.slice(end + 1);
+    if (whole !== '') this.#take({ source: sources[name], text: whole });
+    if (this.#partial[name].length > logLineBytesMax) this.add(name, '\n');
+  }
+
+  /** Passes on the unfinished lines. */
+  end(): void {
+    for (const name of ['stdout', 'stderr'] as const) if (this.#partial[name] !== '') this.add(name, '\n');
+  }
+}
+
 /**
  * The log of the current attempt in a processor's own thread or process. Enforces the limits before sending, so that a
  * flood of lines doesn't reach the worker. Sends each line immediately, because a CPU-bound processor may never yield
@@ -16,8 +40,7 @@ export class HostLog implements LogSink {
   readonly #clock: Clock;
   readonly #send: (leaseToken: number, lines: readonly LogLine[]) => void;
   #attempt: Attempt | undefined;
-  /** Output that doesn't end with a line break yet. */
-  readonly #partial = { stdout: '', stderr: '' };
+  readonly output: OutputLines = new OutputLines((line) => this.#attempt && this.write(this.#attempt, line));
 
   constructor(clock: Clock, send: (leaseToken: number, lines: readonly LogLine[]) => void) {
     this.#clock = clock;
@@ -25,16 +48,15 @@ export class HostLog implements LogSink {
   }
 
   begin(attempt: Attempt): void {
+    this.output.end();
     this.#attempt = attempt;
     attempt.lines = new AttemptLog(attempt.run, attempt.attempt);
-    this.#partial.stdout = '';
-    this.#partial.stderr = '';
   }
 
   /** Call this before the attempt's report is sent. */
   end(): void {
     if (this.#attempt === undefined) return;
-    for (const name of ['stdout', 'stderr'] as const) if (this.#partial[name] !== '') this.output(name, '\n');
+    this.output.end();
     this.#attempt.lines!.end();
     this.#flush(this.#attempt);
     this.#attempt = undefined;
@@ -45,15 +67,6 @@ export class HostLog implements LogSink {
     line.timeMs = this.#clock.wallMs();
     eachLine(line, (each) => attempt.lines!.add(each));
     this.#flush(attempt);
-  }
-
-  output(name: 'stdout' | 'stderr', text: string): void {
-    if (this.#attempt === undefined) return;
-    const end = text.lastIndexOf('\n');
-    const whole = end < 0 ? '' : this.#partial[name] + text.slice(0, end + 1);
-    this.#partial[name] = end < 0 ? this.#partial[name] + text : text.slice(end + 1);
-    if (whole !== '') this.write(this.#attempt, { source: sources[name], text: whole });
-    if (this.#partial[name].length > logLineBytesMax) this.output(name, '\n');
   }
 
   #flush({ lines, token }: Attempt): void {

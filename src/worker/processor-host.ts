@@ -4,7 +4,7 @@
  */
 import { NodeClock } from '../runtime/node/node-clock.js';
 import { watchOutput } from '../runtime/node/own-output.js';
-import { listenToParent, sideArguments } from '../runtime/node/side-script.js';
+import { listenToParent, onOwnExit, sideArguments } from '../runtime/node/side-script.js';
 import { taskd } from '../wire/generated/messages.js';
 import { Attempt } from './attempt.js';
 import { HostLog } from './host-log.js';
@@ -33,7 +33,8 @@ const answer = listenToParent((received) => {
 const log = new HostLog(new NodeClock(), (leaseToken, lines) => {
   answer({ kind: 'taskd log', leaseToken, lines } satisfies HostLines);
 });
-watchOutput((stream, text) => log.output(stream, text));
+watchOutput((stream, text) => log.output.add(stream, text));
+onOwnExit(() => log.end());
 
 async function run({ arguments: bytes, context, deadline, span }: HostRun): Promise<Report> {
   let attempt: Attempt | undefined;

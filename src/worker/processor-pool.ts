@@ -14,6 +14,7 @@ import { SideScript } from '../runtime/node/side-script.js';
 import { activeTraceparent } from '../runtime/node/tracing.js';
 import type { Attempt } from './attempt.js';
 import type { LogLine } from './attempt-log.js';
+import { OutputLines } from './host-log.js';
 import { SlotQueue } from './lease-core.js';
 import type { BytesProcessor, FileProcessor, RunContext } from './processor.js';
 import { checkFileProcessor } from './processor-file.js';
@@ -118,7 +119,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         const info = { attempt, leaseToken, job, runId, dueMs, traceparent };
         host.script.post({ kind: 'run', arguments: args, context: info, deadline, span } satisfies HostMessage);
       });
-      this.#idle.add(host);
+      if (this.#hosts.has(host)) this.#idle.add(host);
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report);
       return report.result;
     } finally {
@@ -134,20 +135,29 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   }
 
   #start(): Host {
+    const output = new OutputLines((line) => host.logged([line]));
+    const afterOutput = (end: () => void): void =>
+      script.afterOutput(() => {
+        output.end();
+        end();
+      });
     const script = new SideScript({
       runIn: this.#runIn,
       script: new URL('./processor-host.js', import.meta.url),
       arguments: [this.#url, this.#name],
+      onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
         const answer = (message ?? {}) as HostReport | HostLines;
         if (answer.leaseToken !== host.leaseToken) return;
-        if (answer.kind === 'taskd report') host.reported(answer.report);
+        if (answer.kind === 'taskd report') afterOutput(() => host.reported(answer.report));
         else if (answer.kind === 'taskd log') host.logged(answer.lines);
       },
       onEnd: (how, cause) => {
         this.#hosts.delete(host);
         this.#idle.delete(host);
-        host.failed(new Error(this.#endText(host, how), cause === undefined ? undefined : { cause }));
+        afterOutput(() =>
+          host.failed(new Error(this.#endText(host, how), cause === undefined ? undefined : { cause })),
+        );
       },
     });
     const host: Host = {

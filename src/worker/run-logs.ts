@@ -5,8 +5,9 @@ import {
   logUnconfirmedBytesMax,
   logWaitingBytesMax,
 } from '../base/run-log-limits.js';
+import { withoutStack } from '../base/thrown.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import type { taskd } from '../wire/generated/messages.js';
+import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js';
 
@@ -66,7 +67,19 @@ export class RunLogs implements LogSink {
 
   /** Queues one or more lines of text. `line.timeMs` defaults to the current time. */
   write(attempt: Attempt, line: LogLine): void {
-    if (attempt.report !== undefined || this.#isClosed || this.#target() === 'none') return;
+    if (attempt.report === undefined) this.#add(attempt, line);
+  }
+
+  /** Logs the error of a failed attempt, because the run itself only keeps the last error. Call it before `ended`. */
+  noteFailure(attempt: Attempt, workerId: string): void {
+    const { outcome, error } = attempt.report!;
+    if (outcome !== taskd.Outcome.OUTCOME_FAILED && outcome !== taskd.Outcome.OUTCOME_TIMED_OUT) return;
+    const text = `attempt ${attempt.attempt} failed on ${workerId}: ${withoutStack(error ?? '')}`;
+    this.#add(attempt, { source: taskd.LogSource.LOG_SOURCE_STDERR, text });
+  }
+
+  #add(attempt: Attempt, line: LogLine): void {
+    if (this.#isClosed || this.#target() === 'none') return;
     if (attempt.folder?.isReplaced) return;
     attempt.lines ??= new AttemptLog(attempt.run, attempt.attempt, attempt.folder);
     const log = attempt.lines;

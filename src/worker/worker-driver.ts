@@ -92,7 +92,7 @@ export class WorkerDriver {
   #returnedRuns: number[] = [];
   #returnedTokens: number[] = [];
   #attached: { readonly resolve: () => void; readonly reject: (error: Error) => void }[] = [];
-  /** The conditions that `drain` waits for. */
+  /** The conditions that `drain` and `reportStored` wait for. */
   #waits: Wait[] = [];
   #drained: Promise<void> | undefined;
 
@@ -108,6 +108,7 @@ export class WorkerDriver {
     );
     this.#core = new LeaseCore(options.slots, runtime.clock.monotonicMs());
     this.#runner = new AttemptRunner(runtime, this.#core, this.events, (attempt) => {
+      this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);
       this.#checkWaits();
       this.#planPump();
@@ -171,6 +172,14 @@ export class WorkerDriver {
     this.#planTick();
     this.#session.connect();
     return new Promise((resolve, reject) => this.#attached.push({ resolve, reject }));
+  }
+
+  /** Resolves with true once the report for this lease is on disk, or with false after `limitMs`. */
+  async reportStored(token: number, limitMs: number): Promise<boolean> {
+    const attempt = this.#core.lease(token);
+    const isStored = (): boolean => attempt === undefined || attempt.phase === LeasePhase.FORGOTTEN;
+    await this.#until(isStored, limitMs);
+    return isStored();
   }
 
   /**

@@ -49,15 +49,20 @@ t.test('the log lines of a run can be read while it runs, and after a restart', 
   const followed: RunLogLine[] = [];
   for await (const line of client.runs.logs(id, { follow: true })) {
     followed.push(line);
-    if (followed.length === 6) finish();
+    if (followed.length === 7) finish();
   }
   const attempt = (number: number): object[] => [
     { attempt: number, source: 'log', text: 'order 1' },
     { attempt: number, source: 'log', text: 'has two lines' },
     { attempt: number, source: 'progress', text: 'half', progress: 0.5 },
   ];
-  t.match(followed, [...attempt(1), ...attempt(2), { attempt: 2, text: 'done' }]);
-  t.equal(followed.length, 7);
+  t.match(followed, [
+    ...attempt(1),
+    { source: 'stderr', text: /^attempt 1 failed on .*: Error: again$/ },
+    ...attempt(2),
+    { attempt: 2, text: 'done' },
+  ]);
+  t.equal(followed.length, 8);
 
   const quiet = await client.runs.submit('shop', { processor: 'quiet' });
   await client.runs.result(quiet.id);

@@ -123,3 +123,22 @@ for (const runIn of ['thread', 'process'] as const) {
     t.match(spans, [{ name: 'process traced', parent: 'c'.repeat(16), isOver: true }]);
   });
 }
+
+t.test('the log has the output of programs that a process starts, and its unfinished line at an exit', async (t) => {
+  const folder = t.testdir({
+    'p.mjs': `import { execSync } from 'node:child_process';
+      export default ({ way }) => {
+        if (way === 'program') return void execSync('echo "# a program" >&2', { stdio: 'inherit' });
+        process.stderr.write(' ');
+        process.exit(3);
+      };`,
+  });
+  const pool = new ProcessorPool(new NodeClock(), 'pooled', { file: join(folder, 'p.mjs'), runIn: 'process' });
+  t.teardown(() => pool.close());
+  const texts: unknown[] = [];
+  const run = (way: string) => attemptOf(pool, way, undefined, { write: (_, { text }) => texts.push(text) }).call();
+  await run('program');
+  t.same(texts, ['# a program\n']);
+  await t.rejects(run('exit') as Promise<unknown>, /exited with code 3/);
+  t.equal(texts.at(-1), ' ');
+});

@@ -6,6 +6,8 @@ import { type Report, ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
 
+const storeMsMax = 20_000;
+
 /** A run that has started but has not been reported yet. */
 export interface HttpRun {
   readonly processor: string;
@@ -122,6 +124,13 @@ export class HttpWorker {
     if (isFinal) report.nonRetryable = true;
     else if (retryAfterMs !== undefined) report.retryAfterMs = retryAfterMs;
     run.reject(new ReportedFailure(report));
+  }
+
+  /** Resolves once the run's report is on disk. Rejects with OUTCOME_UNKNOWN if that takes too long. */
+  async stored(token: number): Promise<void> {
+    if (await this.#driver.reportStored(token, storeMsMax)) return;
+    const text = `the report is not on disk after ${storeMsMax} ms; this server keeps trying, so don't send it again`;
+    throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
   }
 
   /** Reports all of the worker's runs as lost. Resolves once the reports are on disk, or after several seconds. */

@@ -1,10 +1,17 @@
+import { writeSync } from 'node:fs';
+import { isMainThread } from 'node:worker_threads';
+
 type Write = typeof process.stdout.write;
+export type OnOutput = (stream: 'stdout' | 'stderr', text: string) => void;
+
+/** In a `SideScript` process, these file descriptors are the parent's stdout and stderr. */
+const parentFds = { stdout: 4, stderr: 5 };
 
 /**
- * Copies this thread's or process's stdout and stderr to `onText`, including `console` output. The output is still
- * written as usual. Output of native code and of other programs is not captured.
+ * Call this in a `SideScript`. Copies `process.stdout` and `process.stderr` to `onText`, including `console` output.
+ * The text still appears in the parent's output. It bypasses the pipes that `onOutput` reads, so it is captured once.
  */
-export function watchOutput(onText: (stream: 'stdout' | 'stderr', text: string) => void): void {
+export function watchOutput(onText: OnOutput): void {
   for (const name of ['stdout', 'stderr'] as const) {
     const stream = process[name];
     const write = stream.write.bind(stream) as (...parameters: unknown[]) => boolean;
@@ -13,11 +20,29 @@ export function watchOutput(onText: (stream: 'stdout' | 'stderr', text: string) 
       if (typeof chunk === 'string') onText(name, chunk);
       // A chunk may end in the middle of a character.
       else if (chunk instanceof Uint8Array) onText(name, decoder.decode(chunk, { stream: true }));
-      return write(chunk, ...others);
+      if (!isMainThread) return write(chunk, ...others);
+      const encoding = others.find((each) => typeof each === 'string') as BufferEncoding | undefined;
+      writeAll(parentFds[name], Buffer.from(chunk as string, encoding));
+      const done = others.at(-1);
+      if (typeof done === 'function') process.nextTick(done);
+      return true;
     }) as Write;
   }
-  // Node.js bypasses `process.stderr` when it prints an uncaught exception, so capture those separately.
+  if (isMainThread) return;
+  // A thread doesn't print its uncaught exception, so capture it separately.
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
     onText('stderr', `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
   });
+}
+
+/** Blocks while a pipe is full, as `process.stdout` does. Drops the bytes if the output is closed. */
+function writeAll(fd: number, bytes: Uint8Array): void {
+  for (let at = 0; at < bytes.length; ) {
+    try {
+      at += writeSync(fd, bytes, at);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
+    }
+  }
 }

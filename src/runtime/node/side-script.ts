@@ -1,7 +1,9 @@
 /** Runs a script in a separate thread or process, and exchanges messages with it. */
 import { type ChildProcess, fork } from 'node:child_process';
+import type { Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { parentPort, Worker as Thread, workerData } from 'node:worker_threads';
+import type { OnOutput } from './own-output.js';
 
 const readyMessage = 'taskd script is ready';
 
@@ -11,6 +13,8 @@ export interface SideScriptOptions {
   readonly arguments?: readonly string[];
   /** Run the script without the Node.js options of this program, for example --import. */
   readonly isPlain?: boolean;
+  /** For a process: gets the text written to its file descriptors 1 and 2, for example by programs that it starts. */
+  readonly onOutput?: OnOutput;
   readonly onMessage?: (message: unknown) => void;
   /**
    * Called once when the script has ended. `how` is a phrase for error messages, such as "was ended by SIGKILL".
@@ -29,12 +33,16 @@ export class SideScript {
   #waiting: unknown[] | undefined;
   #hasEnded = false;
 
-  constructor({ runIn, script, arguments: args = [], isPlain, onMessage, onEnd }: SideScriptOptions) {
+  constructor({ runIn, script, arguments: args = [], isPlain, onOutput, onMessage, onEnd }: SideScriptOptions) {
     const execArgv = { execArgv: isPlain === true ? [] : nodeOptions() };
     this.#target =
       runIn === 'thread'
         ? new Thread(script, { workerData: args, ...execArgv })
-        : fork(fileURLToPath(script), args, { serialization: 'advanced', ...execArgv });
+        : fork(fileURLToPath(script), args, {
+            serialization: 'advanced',
+            stdio: ['inherit', 'pipe', 'pipe', 'ipc', 1, 2],
+            ...execArgv,
+          });
     if (runIn === 'process') this.#waiting = [];
     let cause: unknown;
     const ended = (how: string): void => {
@@ -44,6 +52,7 @@ export class SideScript {
     };
     // Threads and processes both have the events used here.
     const target = this.#target as ChildProcess;
+    if (runIn === 'process') readOutput(target, onOutput);
     target.on('message', (message) => {
       if (this.#waiting === undefined) onMessage?.(message);
       else if (message === readyMessage) this.#isReady();
@@ -73,6 +82,13 @@ export class SideScript {
     else this.#target.send(message as object, () => {});
   }
 
+  /** Calls `then` after the output that the script has written so far was passed to `onOutput`. */
+  afterOutput(then: () => void): void {
+    if (this.#target instanceof Thread) then();
+    // Output and messages use different pipes. The event loop polls them all between two immediates.
+    else setImmediate(() => setImmediate(then));
+  }
+
   kill(): void {
     if (this.#target instanceof Thread) void this.#target.terminate();
     else this.#target.kill('SIGKILL');
@@ -83,6 +99,24 @@ export class SideScript {
     this.#waiting = undefined;
     for (const message of waiting) this.post(message);
   }
+}
+
+/** Copies a child's output to this process's output and to `onOutput`. */
+function readOutput(child: ChildProcess, onOutput: OnOutput | undefined): void {
+  for (const name of ['stdout', 'stderr'] as const) {
+    const decoder = new TextDecoder();
+    (child[name] as Socket | null)?.unref().on('data', (chunk: Buffer) => {
+      process[name].write(chunk);
+      onOutput?.(name, decoder.decode(chunk, { stream: true }));
+    });
+  }
+}
+
+/** Call this in the script. `last` is called when the script exits while it can still send messages to its parent. */
+export function onOwnExit(last: () => void): void {
+  process.on('exit', () => {
+    if (parentPort !== null || process.connected) last();
+  });
 }
 
 /** Call this in the script. Returns its arguments. */

@@ -35,8 +35,8 @@ t.test('a worker takes runs by HTTP and reports their ends', async (t) => {
   t.match(run, { id: first, processor: 'p', arguments: { big: 7 }, job: null, attempt: 1, deadline: /Z$/ });
   t.match((await ask('GET', '/apps/shop')).body.workers, [{ workerId: path.slice('/workers/'.length) }]);
   t.same((await post('heartbeat')).body, { stop: [] });
-  t.match(await report(run.leaseToken, { result: { sum: 3 } }), { status: 204 });
-  t.match(await ended(first), { state: 'SUCCEEDED', result: { sum: 3 }, lost: 0 });
+  t.match(await report(run.leaseToken, { result: { sum: 3 }, error: null }), { status: 204 });
+  t.match((await ask('GET', `/runs/${first}`)).body, { state: 'SUCCEEDED', result: { sum: 3 }, lost: 0 });
   t.match(await report(run.leaseToken, { result: 4 }), { status: 404, body: { error: { message: /reported/ } } });
 
   const second = await submit('shop', { attemptsMax: 2, delaysMs: [1] });
@@ -156,4 +156,17 @@ t.test('the number of workers and slots is limited', async (t) => {
     body: { error: { message: /at most 256 HTTP workers with 1024 slots/ } },
   });
   t.match(await ask('POST', '/apps/many/workers', { body: { processors: [] } }), { status: 400 });
+});
+
+t.test("null overrides a job's arguments, and the log keeps the error of each attempt", async (t) => {
+  const { take, report } = await login(t, 'python', { name: 'py' });
+  await ask('PUT', '/apps/python/jobs/j', { body: { processor: 'p', arguments: 7, delaysMs: [1] } });
+  const { id } = (await ask('POST', '/apps/python/jobs/j/run', { body: { arguments: null } })).body;
+  const [run] = await take();
+  t.equal(run.arguments, null);
+  await report(run.leaseToken, { error: 'Traceback (most recent call last):\n  File "a.py"\nKeyError: 1\n' });
+  await report((await take())[0].leaseToken);
+  let lines = [];
+  while (lines.length === 0) lines = (await ask('GET', `/runs/${id}/logs`)).body.lines;
+  t.match(lines, [{ text: /^attempt 1 failed on py-\S+: KeyError: 1$/ }]);
 });

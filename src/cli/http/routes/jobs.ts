@@ -108,11 +108,17 @@ export const jobRoutes: readonly Route[] = [
     path: `${jobPath}/run`,
     id: 'runJob',
     summary: 'Run a job now, in addition to its schedule.',
-    body: z.strictObject({ arguments: z.unknown().optional().describe("Overrides the job's arguments") }).optional(),
+    body: z
+      .strictObject({ arguments: z.unknown().optional().describe("Overrides the job's arguments; null means none") })
+      .optional(),
     status: 201,
     answer: newRun,
     handle: ({ client, path, body }) =>
-      client.jobs.run(path['app']!, path['job']!, workOf({ arguments: body?.arguments })),
+      client.jobs.run(
+        path['app']!,
+        path['job']!,
+        body?.arguments === null ? { arguments: new Uint8Array(0) } : workOf({ arguments: body?.arguments }),
+      ),
   }),
   route({
     method: 'GET',

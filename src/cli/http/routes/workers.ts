@@ -37,7 +37,7 @@ function takenJson({ processor, arguments: bytes, context }: HttpRun): z.infer<t
 interface ReportBody {
   readonly leaseToken: number;
   readonly result?: unknown;
-  readonly error?: string | undefined;
+  readonly error?: string | null | undefined;
   readonly final?: boolean | undefined;
   readonly retryAfterMs?: number | undefined;
 }
@@ -45,7 +45,7 @@ interface ReportBody {
 const report: z.ZodType<ReportBody> = z.strictObject({
   leaseToken,
   result: z.unknown().optional().describe('Any JSON value, at most 64 KiB. Omit it if there is no result'),
-  error: z.string().min(1).optional().describe('Why the attempt failed'),
+  error: z.string().min(1).nullish().describe('Why the attempt failed'),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
@@ -129,14 +129,15 @@ export const workerRoutes: readonly Route[] = [
     handle: ({ workers, token, path, body }) =>
       workers.use(path['worker']!, token, async (worker) => {
         const { leaseToken, result, error, final = false, retryAfterMs } = body;
-        if (error !== undefined && result === undefined) {
+        if (error != null && result == null) {
           worker.failed(leaseToken, { error, isFinal: final, retryAfterMs });
-        } else if (error === undefined && !final && retryAfterMs === undefined) {
+        } else if (error == null && !final && retryAfterMs === undefined) {
           worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
         } else {
           const remedy = 'send either a result, or an error (optionally with "final" and "retryAfterMs")';
           throw new HttpProblem(400, 'INVALID', `the body is invalid: ${remedy}`);
         }
+        await worker.stored(leaseToken);
       }),
   }),
   route({
