@@ -298,7 +298,7 @@ export class Broker {
       );
       this.#runtime.process.exit(1);
     };
-    const partitions = new Partitions(store, this.#runtime.logger);
+    const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1);
     const { clock } = this.#runtime;
     const fetches = new FetchService(partitions, this.#timers, this.#fetchQuota, clock);
     try {

@@ -24,19 +24,17 @@ const snapshotBytesMax = 64 * 1024 * 1024;
 export class Partitions {
   /** Called when the watermark or the state of any partition has changed. */
   onCommitted: (partition: Partition) => void = () => {};
+  /** Chosen at random each time the broker starts. Never 0. */
+  readonly startId: number;
   readonly #store: LogStore;
   readonly #host: { logger: Logger; snapshotBytes: number };
   readonly #byKey = new Map<number, Partition>();
   readonly #opening = new Map<number, Promise<void>>();
 
-  constructor(store: LogStore, logger: Logger) {
+  constructor(store: LogStore, logger: Logger, startId: number) {
+    this.startId = startId;
     this.#store = store;
     this.#host = { logger, snapshotBytes: snapshotBytesMax };
-  }
-
-  /** See `LogStore.startId`. */
-  get startId(): number {
-    return this.#store.startId;
   }
 
   find(topicId: number, partition: number): Partition | undefined {

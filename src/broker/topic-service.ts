@@ -165,7 +165,7 @@ export class TopicService {
     const wanted = prefixes.length === 0 ? all : all.filter(isWanted);
     const listed = wanted.filter(({ name }) => isListed(principal, name));
     if (principal === undefined || listed.length > 0 || wanted.length === 0) return listed;
-    throw principal.forbidden(`viewing the topics ${prefixes[0]}*`, 'consume:TOPIC for one of their topics');
+    throw principal.forbidden(`viewing the topics ${prefixes[0] ?? ''}*`, 'consume:TOPIC for one of their topics');
   }
 
   /** Returns the existing topics among `names`. With auto-creation, first creates the missing topics of `toCreate`. */

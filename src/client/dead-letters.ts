@@ -54,10 +54,7 @@ export class DeadLetters {
       await this.#schedulers.ask(shard, getRun, { shard, run: offset, atLeast: offset, jobsTopicId });
     } catch (error) {
       if (error instanceof TaskdError && error.code === ErrorCode.NOT_FOUND) {
-        throw new TaskdError(
-          ErrorCode.CONFLICT,
-          `run ${id} has just been replayed by another client: list the dead letters again`,
-        );
+        throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed: list the dead letters again`);
       }
       throw error;
     }

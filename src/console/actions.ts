@@ -81,12 +81,20 @@ export async function performAll<T>(
   return true;
 }
 
+export interface Startable {
+  readonly app: string;
+  readonly job: string | null;
+  readonly processor: string;
+  readonly attemptsMax: number | null;
+  readonly priority: number;
+}
+
 /** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
 export async function startRun(
-  { app, job, processor }: { app: string; job: string | null; processor: string },
+  { app, job, processor, attemptsMax, priority }: Startable,
   given: { arguments?: unknown },
 ): Promise<string | undefined> {
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const body = job === null ? { processor, ...given } : given;
+  const body = job === null ? { processor, attemptsMax, priority, ...given } : given;
   return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
 }

@@ -177,7 +177,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   allAlarms: '全部告警（{0}）',
   moreAlarms: '未显示更早的 {0} 条告警。',
   noAlarms: '当前没有告警。',
-  alarmsOff: '告警未启用。请用 --alarms FILE 启动 taskd。',
+  alarmsOff: '没有接收方：taskd 启动时未指定 --alarms FILE，或当前令牌无权查看。',
   receivers: '接收方',
   unsent: '待发送',
   noError: '正常',

@@ -176,7 +176,7 @@ export const english = {
   allAlarms: 'All alarms ({0})',
   moreAlarms: '{0} older alarms are not shown.',
   noAlarms: 'No active alarms.',
-  alarmsOff: 'Alarms are off. Start taskd with --alarms FILE.',
+  alarmsOff: 'No receivers: taskd was started without --alarms FILE, or your token may not see them.',
   receivers: 'Receivers',
   unsent: 'Not sent yet',
   noError: 'no error',

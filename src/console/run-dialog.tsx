@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { startRun } from './actions.js';
+import { type Startable, startRun } from './actions.js';
 import { Dialog } from './dialog.js';
 import { jsonText, parseJson } from './json.js';
 import { go } from './router.js';
@@ -8,7 +8,7 @@ import { text } from './texts.js';
 
 interface RunDialogProps {
   /** What to start. `job` is null for a one-off run. For "Run again", `id` is the original run's id. */
-  readonly of: { id?: string; app: string; job: string | null; processor: string; arguments: unknown };
+  readonly of: Startable & { id?: string; arguments: unknown };
   readonly onClose: () => void;
 }
 

@@ -54,8 +54,6 @@ export class LogStore {
   readonly clusterId: string;
   /** 32 hexadecimal digits, chosen at random when the folder was created. */
   readonly diskId: string;
-  /** Chosen at random each time the folder is opened. Never 0. */
-  readonly startId: number;
   readonly space: DiskSpace;
   /** Called once when the state journal can't be written. All appends then fail, and the process should exit. */
   onFailed: (error: TaskdError) => void = () => {};
@@ -85,7 +83,6 @@ export class LogStore {
   ) {
     this.clusterId = clusterId;
     this.diskId = toHex(diskId);
-    this.startId = runtime.random.u32() || 1;
     this.#runtime = runtime;
     this.#folder = folder;
     this.#lock = lock;

@@ -28,7 +28,7 @@ async function inBroker(
   world.process('broker').start(async (runtime: Runtime) => {
     try {
       const store = await LogStore.open(runtime, '/var/taskd');
-      const partitions = new Partitions(store, silentLogger);
+      const partitions = new Partitions(store, silentLogger, 1);
       await partitions.openTopic({ ...clusterTopic, topicId: 1, internal: false });
       partitions.get(1, 0).flushIntervalMs = 3_600_000;
       const service = new ProduceService(

@@ -71,11 +71,16 @@ export class ClusterMember {
     const folder = dataFolder === undefined ? undefined : new SecurityFolder(dataFolder);
     const kept = await keptAdmission(folder);
     const logged = new LoggedReasons();
+    const create = async (admission: Admission): Promise<ClusterMember> => {
+      const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, admission);
+      member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n'));
+      return member;
+    };
     for (;;) {
       try {
         const admission = await ask(runtime, { ...entry, credentials }, nodeId);
         if (folder !== undefined) await keep(folder, admission, kept !== undefined);
-        return new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, admission);
+        return await create(admission);
       } catch (error) {
         if (!isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE)) throw error;
         if (kept !== undefined) {
@@ -83,9 +88,7 @@ export class ClusterMember {
             { reason: error.message },
             'the server that created the cluster does not answer: using the certificate from the last start',
           );
-          const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, kept);
-          member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n'));
-          return member;
+          return create(kept);
         }
         const servers = entry.servers.map(formatAddress).join(', ');
         if (logged.add(error.message))
@@ -115,10 +118,11 @@ export class ClusterMember {
   async refresh(): Promise<void> {
     const { credentials } = this;
     const { ids } = await callKeeper(this.#runtime, { ...this.#entry, credentials }, this.#nodeId, listRevocations, {});
-    if (ids.join() === [...this.access.revoked].join()) return;
     this.access.revoked = new Set(ids);
+    const text = ids.join('\n');
+    if (text === ((await this.#folder?.read('revoked')) ?? '')) return;
     // Persist the list, so that tokens stay revoked if this server restarts while the cluster's creator is down.
-    await this.#folder?.write('revoked', ids.join('\n'));
+    await this.#folder?.write('revoked', text);
   }
 }
 

@@ -114,10 +114,7 @@ export class NodeConnection implements Connection {
   reset(): void {
     this.#held = [];
     this.#queue?.die();
-    if (this.#socket.destroyed) return;
-    // Node.js can't send RST for a TLS socket.
-    if (this.isEncrypted) this.#socket.destroy();
-    else this.#socket.resetAndDestroy();
+    this.#destroy();
   }
 
   pause(): void {
@@ -185,8 +182,15 @@ export class NodeConnection implements Connection {
     // A client disconnect is routine, so log it at debug level. An unreadable file is logged as an error.
     if (error instanceof NetError) this.#sender.logger.debug(fields, 'a connection was cut');
     else this.#sender.logger.error(fields, 'a connection was cut');
-    if (!this.#socket.destroyed) this.#socket.resetAndDestroy();
+    this.#destroy();
   };
+
+  #destroy(): void {
+    if (this.#socket.destroyed) return;
+    // Node.js can't send RST for a TLS socket.
+    if (this.isEncrypted) this.#socket.destroy();
+    else this.#socket.resetAndDestroy();
+  }
 }
 
 function hasRegion(pieces: readonly Piece[]): boolean {

@@ -43,7 +43,7 @@ t.test('a token for one app can do nothing in another app of the same shard', as
   const operations: Record<string, (app: string, run: string) => Promise<unknown>> = {
     submit: (app) => client.runs.submit(app, work),
     'get a run': (_, run) => client.runs.get(run),
-    'wait for a run': (_, run) => client.runs.result(run, 50),
+    'wait for a run': (app, run) => client.runs.result(run, app === 'ours' ? 50 : 10_000),
     'read the log of a run': (_, run) => client.runs.logPage(run),
     'list runs': (app) => client.runs.list(app),
     'put a job': (app) => client.jobs.put(app, 'job', work),
