@@ -34,5 +34,9 @@ export const clockMutants: MutantList = {
       name: 'a run waits for a time that only a wrong clock has shown',
       edits: [['scheduler/core/run-waits.js', 'Math.max(sinceMs, logMs)', 'logMs']],
     },
+    {
+      name: 'plans that were made with a wrong clock are corrected',
+      edits: [['scheduler/core/plan-review.js', 'if (epoch !== this.#epoch ||', 'if (false && ']],
+    },
   ],
 };

@@ -1,6 +1,6 @@
 import type { MutantList } from './mutant.js';
 
-/** The rules by which schedulers take over from each other, and by which jobs survive wrong clocks. */
+/** The rules by which schedulers take over from each other. */
 export const takeoverMutants: MutantList = {
   subject: 'takeover',
   simulation: 'takeover',
@@ -29,10 +29,6 @@ export const takeoverMutants: MutantList = {
         ['scheduler/core/replayer.js', 'fields.epoch !== this.#state.ownership.epoch', 'false'],
         ['scheduler/core/replayer.js', 'return epoch === this.#state.ownership.epoch', 'return true'],
       ],
-    },
-    {
-      name: 'plans that were made with a wrong clock are corrected',
-      edits: [['scheduler/core/plan-review.js', 'if (epoch !== this.#epoch ||', 'if (false && ']],
     },
     {
       name: 'an Acquire needs a higher generation',

@@ -39,7 +39,8 @@ interface Seen {
 const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 async function see(who: 'server' | 'client', stepMs: number): Promise<Seen> {
-  const world = new SimWorld(1);
+  // With a faster network, `from: 'latest'` would ask within the same millisecond, and no search by time would run.
+  const world = new SimWorld(1, { network: { typicalMs: 3, slowMs: 3, slowChance: 0 } });
   const seen: Seen = {
     ...{ fires: [], firesAfter: [], retries: [], delayedRuns: [], delayedRecords: [], recordRetries: [], latest: [] },
     ...{ recordsLeft: 0, groupsLeft: 0, hasLateRunStarted: false },
