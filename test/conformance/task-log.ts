@@ -1,3 +1,4 @@
+import { setTimeout } from 'node:timers/promises';
 import type { Test } from 'tap';
 import { BatchClass } from '../../src/batch/header.js';
 import type { StoredRecord } from '../../src/batch/record.js';
@@ -94,6 +95,9 @@ export function taskLogConformance(t: Test, name: string, open: () => Promise<Ta
 
   t.test(`${name}: records are found by the time of their append`, async (t) => {
     const { log, close } = await open();
+    // The log may begin with a control batch. Wait, so that the records get a later append time than that batch.
+    await log.append([{ type: 1 }], BatchClass.OWNER);
+    for (const beforeMs = Date.now(); Date.now() <= beforeMs + 1; ) await setTimeout(1);
     const [first] = await log.append([{ type: 1 }, { type: 1 }], BatchClass.OWNER);
     const reader = new Gatherer(log, first!);
     await reader.until(() => reader.records.length >= 2);
