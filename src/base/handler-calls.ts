@@ -65,7 +65,10 @@ class Wait {
   }
 }
 
-const waits: Wait[] = [];
+/** All waits, by number. The references are weak, so that a promise that never settles doesn't leak its handler. */
+const waits = new Map<number, WeakRef<Wait>>();
+const collected = new FinalizationRegistry<number>((number) => waits.delete(number));
+let nextNumber = 0;
 const free: Wait[] = [];
 /** The handler whose synchronous part is running. */
 let calling: object | undefined;
@@ -94,8 +97,9 @@ export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>):
   }
   let wait = free.pop();
   if (wait === undefined) {
-    wait = new Wait(waits.length);
-    waits.push(wait);
+    wait = new Wait(nextNumber++);
+    waits.set(wait.number, new WeakRef(wait));
+    collected.register(wait, wait.number);
   }
   wait.begin(result as PromiseLike<unknown>, handler, kind as HandlerKind<object>);
 }
@@ -106,7 +110,10 @@ export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>):
  */
 export function callingHandler(): object | undefined {
   if (calling !== undefined) return calling;
-  for (const wait of waits) awaitByName(wait);
+  for (const reference of waits.values()) {
+    const wait = reference.deref();
+    if (wait !== undefined) awaitByName(wait);
+  }
   const { stackTraceLimit, prepareStackTrace } = Error;
   let stack: unknown;
   try {
@@ -118,7 +125,7 @@ export function callingHandler(): object | undefined {
     if (prepareStackTrace !== undefined) Error.prepareStackTrace = prepareStackTrace;
   }
   const number = numberInStack.exec(String(stack))?.[1];
-  const handler = number === undefined ? noHandler : waits[Number(number)]!.handler;
+  const handler = waits.get(Number(number))?.deref()?.handler;
   return handler === noHandler ? undefined : handler;
 }
 

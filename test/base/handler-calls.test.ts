@@ -1,4 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import t from 'tap';
 import { callHandler, callingHandler } from '../../src/base/handler-calls.js';
 
@@ -55,5 +57,19 @@ t.test('errors of a handler are passed on unchanged', async (t) => {
     run({}, () => Promise.reject(fault)),
     fault,
   );
+  t.equal(callingHandler(), undefined);
+});
+
+t.test('a handler whose promise can never settle is garbage-collected', async (t) => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const start = (one: object): WeakRef<object> => {
+    void run(one, () => new Promise(() => {}));
+    return new WeakRef(one);
+  };
+  const reference = start({});
+  await turn();
+  collect();
+  t.equal(reference.deref(), undefined);
   t.equal(callingHandler(), undefined);
 });
