@@ -38,6 +38,19 @@ export class ByHost<T> {
     return most?.values().next().value;
   }
 
+  /** Removes and returns the oldest item of the next host, round-robin. */
+  shift(): T | undefined {
+    const [first] = this.#items;
+    if (first === undefined) return undefined;
+    const [key, items] = first;
+    const [item] = items;
+    items.delete(item!);
+    this.#size--;
+    this.#items.delete(key);
+    if (items.size > 0) this.#items.set(key, items);
+    return item;
+  }
+
   *[Symbol.iterator](): Generator<T> {
     for (const items of this.#items.values()) yield* items;
   }

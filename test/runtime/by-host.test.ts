@@ -45,3 +45,11 @@ t.test('all IPv6 addresses of a /64 network count as one host', (t) => {
   }
   t.end();
 });
+
+t.test('`shift` serves the hosts in turn', async (t) => {
+  const items = new ByHost<string>();
+  for (const item of ['a1', 'a2', 'a3', 'b1', 'c1', 'c2']) items.add(item[0]!, item);
+  const order = Array.from({ length: 7 }, () => items.shift());
+  t.strictSame(order, ['a1', 'b1', 'c1', 'a2', 'c2', 'a3', undefined]);
+  t.equal(items.size, 0);
+});

@@ -6,6 +6,9 @@
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
  * the oldest one from the busiest host is dropped. Each host is also limited to `hostConnectionsMax` connections,
  * pending or established.
+ *
+ * A handshake blocks the event loop for milliseconds. So handshakes start one at a time, round-robin by host, and
+ * established connections are served between them.
  */
 import type { Socket } from 'node:net';
 import * as tls from 'node:tls';
@@ -21,6 +24,8 @@ const handshakeByte = 0x16;
 const helloStartBytes = 9;
 /** Minimum interval between warnings of the same kind. */
 const logMs = 1_000;
+/** Pause between two handshakes. */
+const handshakePauseMs = 1;
 const failedHandshake = 'a TLS handshake failed';
 
 export class TlsAcceptor {
@@ -32,6 +37,9 @@ export class TlsAcceptor {
   readonly #open = new ByHost<Socket>();
   /** Sockets that haven't finished the handshake. */
   readonly #pending = new ByHost<Socket>();
+  /** Pending sockets whose handshake waits for its turn. */
+  readonly #queued = new ByHost<Socket>();
+  #isPausing = false;
   /**
    * Callbacks to run when a handshake ends. Keyed by peer address, because the TLS server reports a different socket
    * object than the one it was given.
@@ -116,6 +124,7 @@ export class TlsAcceptor {
     const settle = (): void => {
       clearTimeout(timeout);
       this.#pending.delete(host, socket);
+      this.#queued.delete(host, socket);
       if (this.#settle.get(peer) === settle) this.#settle.delete(peer);
     };
     socket.once('close', settle);
@@ -144,7 +153,8 @@ export class TlsAcceptor {
         socket.prependOnceListener('close', () => {
           if (this.#settle.get(peer) === settle) this.#warn(failedHandshake, host, 'the client left mid-handshake');
         });
-        this.#server.emit('connection', socket);
+        this.#queued.add(host, socket);
+        if (!this.#isPausing) this.#startHandshake();
         return;
       }
       settle();
@@ -154,6 +164,15 @@ export class TlsAcceptor {
     };
     socket.on('readable', read);
   }
+
+  readonly #startHandshake = (): void => {
+    const socket = this.#queued.shift();
+    this.#isPausing = socket !== undefined;
+    if (socket === undefined) return;
+    if (!socket.destroyed) this.#server.emit('connection', socket);
+    // Node.js does the work after this callback has returned. Start the pause after that.
+    setImmediate(() => setTimeout(this.#startHandshake, handshakePauseMs));
+  };
 
   #makeRoom(): void {
     if (this.#pending.size <= preHelloConnectionsMax) return;
