@@ -36,6 +36,8 @@ export class MemberSession {
   readonly #heartbeatMs: number;
   #stream: MemberStream | undefined;
   #dueMs: number;
+  /** When each partition that the member must release was revoked, oldest first. */
+  readonly #revokedMs = new Map<number, number>();
   #releaseDueMs = Number.POSITIVE_INFINITY;
   /**
    * When the member's lease was last extended. The lease lets the member start new work for one session timeout. Each
@@ -110,17 +112,20 @@ export class MemberSession {
     for (const key of this.load.keys()) if (!keys.has(key)) this.load.delete(key);
   }
 
-  /** Must be called when the member's partitions have changed. Starts or stops the release timeout. */
+  /** Must be called when the member's partitions have changed. Each revoked partition gets the full release timeout. */
   changed(nowMs: number): void {
-    if (this.member.revoking.size === 0) this.#releaseDueMs = Number.POSITIVE_INFINITY;
-    else if (this.#releaseDueMs === Number.POSITIVE_INFINITY) this.#releaseDueMs = nowMs + this.member.releaseTimeoutMs;
+    const { revoking, releaseTimeoutMs } = this.member;
+    for (const key of this.#revokedMs.keys()) if (!revoking.has(key)) this.#revokedMs.delete(key);
+    for (const key of revoking) if (!this.#revokedMs.has(key)) this.#revokedMs.set(key, nowMs);
+    const [oldestMs = Number.POSITIVE_INFINITY] = this.#revokedMs.values();
+    this.#releaseDueMs = oldestMs + releaseTimeoutMs;
   }
 
   /** Resets all timeouts after this process was paused. */
   restartTimers(nowMs: number): void {
     this.#dueMs = nowMs + this.member.sessionTimeoutMs;
     this.#grantedMs = nowMs;
-    this.#releaseDueMs = Number.POSITIVE_INFINITY;
+    this.#revokedMs.clear();
     this.changed(nowMs);
   }
 

@@ -1,0 +1,15 @@
+import t from 'tap';
+import type { Member } from '../../../src/broker/groups/core/member.js';
+import { MemberSession } from '../../../src/broker/groups/member-session.js';
+
+t.test('a partition that is revoked during the release of another one gets the full release timeout', async (t) => {
+  const revoking = new Set([1]);
+  const session = new MemberSession({ revoking, releaseTimeoutMs: 5_000, sessionTimeoutMs: 9_000 } as Member, 0, 1_000);
+  revoking.add(2);
+  session.changed(3_000);
+  t.ok(session.isReleaseOverdue(5_000), 'the first partition keeps its deadline');
+  revoking.delete(1);
+  session.changed(4_000);
+  t.notOk(session.isReleaseOverdue(7_999));
+  t.ok(session.isReleaseOverdue(8_000));
+});
