@@ -385,7 +385,8 @@ export class Cluster {
         void server.stop().then(() => runtime.process.exit(0));
       });
     } catch (error) {
-      if (!isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL)) throw error;
+      const { STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN } = ErrorCode;
+      if (!isTaskdError(error, STORAGE_FAILED, STORAGE_FULL, OUTCOME_UNKNOWN)) throw error;
       runtime.logger.warn({ reason: error.message }, 'the server did not start');
       runtime.process.exit(1);
     }

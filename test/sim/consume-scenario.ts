@@ -85,11 +85,12 @@ class Comings {
     });
   }
 
-  /** Drops the packets of a member. Connections stay open, and sends report no error. */
+  /** Drops the packets of a member. Sometimes its connections are reset first; otherwise sends report no error. */
   #silence(name: string): void {
     const { random, network } = this.#world;
     const forMs = random.unit() * silenceMsMax;
     this.#silences++;
+    if (random.below(3) === 0) network.cut(name, this.#consume.broker.name);
     network.block(name, this.#consume.broker.name, forMs);
     network.block(this.#consume.broker.name, name, forMs);
   }

@@ -54,6 +54,8 @@ export class Faults {
   readonly #plan: FaultPlan<Fault>;
   /** The power will fail at the next promise, which is any event that the keeper must not forget. */
   #isLurking = false;
+  /** Number of planned restarts after failed syncs. */
+  #repairsDue = 0;
   /** The power will fail at the next answer to a submit. */
   #isLurkingForSubmit = false;
   #isSyncFailing = false;
@@ -104,8 +106,8 @@ export class Faults {
     this.#plan.stop();
     this.#world.network.heal();
     const { disk } = this.#keeper;
-    // A sync may have failed just now, without being noticed. A restart repairs that.
-    if (this.#isSyncFailing) this.#keeper.kill();
+    // A sync may have failed just now. A restart repairs that.
+    if (this.#isSyncFailing || this.#repairsDue > 0) this.#keeper.kill();
     this.#isSyncFailing = false;
     mendDisk(disk);
     for (const process of this.#processes) {
@@ -135,7 +137,10 @@ export class Faults {
       }
       if (this.#isSyncFailing && this.#keeper.disk.failingSyncs === 0) {
         this.#isSyncFailing = false;
+        this.#repairsDue++;
         this.#world.after(this.#random.unit() * mendMsMax, () => {
+          this.#repairsDue--;
+          if (!this.#plan.isOn) return;
           this.#keeper.kill();
           this.#isMended = true;
         });

@@ -3,6 +3,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { RegistryCluster } from './registry/cluster.js';
 import { truthMs } from './registry/convergence.js';
 import { RegistryFaults } from './registry/faults.js';
+import { harmlessFaults, runHarmlessFault } from './registry/harmless-faults.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
 /** Time without faults at the start, so that all processes are running. */
@@ -36,6 +37,9 @@ export async function runRegistrySeed(seed: number, options: ScenarioOptions = {
     cluster.start();
     const elapse = (forMs: number): Promise<boolean> => world.run({ untilMs: world.nowMs + forMs });
     await elapse(calmMs);
+    // Three seeds in twenty begin with a harmless fault.
+    const harmless = harmlessFaults[seed % 20];
+    if (harmless !== undefined) await runHarmlessFault(world, cluster, harmless);
     const faultsMs = faultsMsMin + random.unit() * (faultsMsMax - faultsMsMin);
     faults.start(faultsMs);
     await elapse(faultsMs);
