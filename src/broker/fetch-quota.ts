@@ -1,9 +1,11 @@
 /**
- * Applies the fetch quota. The fetches of one client are answered one after another, in the order in which they came.
- * Each fetch waits until the client is within its limit. So a client gains nothing by sending fetches concurrently.
- * When a fetch starts, its maximum size is reserved, because its real size is known only after the read. The
- * reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't come before its
- * deadline, or if the client's queue is full.
+ * Limits how many bytes per second each client may fetch. The fetches of one client are answered one after another, in
+ * the order in which they came. Each fetch waits until the client is within its limit. So a client gains nothing by
+ * sending fetches concurrently.
+ *
+ * The size of an answer is known only after the read. So when a fetch starts, it reserves its `bytesMax` from the
+ * quota. The reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't come before
+ * its deadline, or if the client's queue is full.
  */
 import type { ServerCall } from '../rpc/service.js';
 import type { Clock } from '../runtime/clock.js';
@@ -11,7 +13,7 @@ import type { Timers } from '../timer/timers.js';
 import type { taskd } from '../wire/generated/messages.js';
 import type { ClientQuota } from './client-quota.js';
 
-/** Limit on the fetches of one client that wait for its quota. */
+/** Maximum number of queued fetches per client. */
 const waitingMax = 256;
 /** Answer a fetch at least this long before the caller's deadline, so that the answer arrives in time. */
 export const answerEarlyMs: number = 20;

@@ -27,7 +27,7 @@ const notEncrypted =
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
  * The API answers only on loopback addresses, because its tokens grant write access and would be sent unencrypted. If
- * other machines can reach the port, `/metrics` and the API require a token. This applies even to local requests,
+ * other machines can reach the port, `/metrics` and the API require a token. Even local requests then need a token,
  * because a proxy on this machine may have forwarded them.
  */
 export class AdminServer {
@@ -38,7 +38,7 @@ export class AdminServer {
   readonly #access: () => AccessControl | undefined;
   readonly #api: () => Promise<HttpApi> | undefined;
   #isReachable = false;
-  /** Number of metrics and families that were added to the registry. */
+  /** Number of metrics and families that were added to prom-client's registry. */
   #registered = 0;
   #closed = false;
 
@@ -168,8 +168,8 @@ export class AdminServer {
     const read = () =>
       Array.from(family.read(), ({ labels, value, suffix = '' }) => ({ labels, value, metricName: name + suffix }));
     this.#registry.removeSingleMetric(name);
-    // Register a plain object, because prom-client's metric classes would keep stale label sets. The registry only
-    // calls `get`.
+    // Register a plain object, because prom-client's metric classes would keep reporting label sets that the family no
+    // longer has. The registry only calls `get`.
     const metric = {
       name,
       help,

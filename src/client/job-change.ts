@@ -15,7 +15,7 @@ export interface JobChange {
   readonly retry?: Retry | null;
   readonly timeoutMs?: number | null;
   readonly priority?: number;
-  /** Pauses or resumes the job, as `jobs.pause` and `jobs.resume` do, after the other settings were changed. */
+  /** Pauses or resumes the job, like `jobs.pause` and `jobs.resume`. Applied after the other settings. */
   readonly paused?: boolean;
   /**
    * The `version` of the job that you want to change. If the job has a different version, the call rejects with
@@ -64,10 +64,10 @@ export function jobChange(change: JobChange): {
 }
 
 /**
- * Applies a change to `job` and returns the complete definition that replaces its current version.
+ * Returns the complete new definition of `job`: its current settings with `change` applied.
  *
- * The legacy dialect `format-1` is sent as `cron`. The scheduler keeps using the legacy rules for such a job until its
- * cron expression or time zone changes.
+ * Jobs from taskd's first release have the legacy dialect `format-1`. For them, the result has `dialect: 'cron'`. The
+ * scheduler keeps using the legacy rules for such a job until its cron expression or time zone changes.
  */
 export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;

@@ -1,4 +1,4 @@
-/** The options of jobs and runs. They are checked here, so that a mistake is reported by the call that made it. */
+/** The options of jobs and runs. They are checked here, so that an invalid option fails the call that passed it. */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { newNameProblem } from '../base/name-rules.js';

@@ -129,7 +129,10 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     return found;
   }
 
-  /** Resolves with true if the range's last run is missing from the log because an older copy was restored. */
+  /**
+   * Resolves with true if the log no longer contains the last run of the `RunRange`. This happens when the broker is
+   * restored from an older copy.
+   */
   async #isReplaced(shard: number, { jobsTopicId, to, toMs }: RunRange): Promise<boolean> {
     const marks = [{ topicId: jobsTopicId, partition: shard, offset: to, appendMs: toMs }];
     return (await this.#schedulers.ask(shard, checkShardMarks, { marks })).replaced;
@@ -253,8 +256,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 }
 
 /**
- * True if the run was created later than the last run in `range`. This means that either its id was reused or the
- * broker's clock was set back.
+ * True if the run was created later than the last run in `range`. The range covers runs that this client submitted,
+ * including this run's id. So a later creation time means that either the id was reused or the broker's clock was set
+ * back.
  */
 function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
   return range?.startId !== undefined && createdMs > range.toMs;

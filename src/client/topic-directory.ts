@@ -1,6 +1,7 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
- * finds that a leader has changed. Only one refresh is in flight at a time, and it batches the pending topics.
+ * finds that a leader has changed. Only one refresh is in flight at a time, and it looks up the waiting topics
+ * together.
  */
 import { ErrorCode, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
@@ -71,8 +72,8 @@ export class TopicDirectory {
 
   /**
    * Looks a topic up by name. If the topic does not exist, the broker creates it when auto-creation is on; otherwise
-   * the call rejects with NOT_FOUND. `verb` is what the caller will do with the topic. If the caller's token doesn't
-   * allow this, the call rejects with FORBIDDEN.
+   * the call rejects with NOT_FOUND. `verb` is what the caller will do with the topic. If the caller's access token
+   * doesn't allow `verb`, the call rejects with FORBIDDEN.
    */
   async named(
     name: string,
@@ -111,7 +112,10 @@ export class TopicDirectory {
     return leader;
   }
 
-  /** As `leader`, but returns NOT_FOUND if brokers have just answered that the topic or partition does not exist. */
+  /**
+   * Like `leader()`, but returns a NOT_FOUND error if a lookup within the last `freshMs` showed that the topic or
+   * partition does not exist.
+   */
   locate(topicId: number, partition: number): Address | TaskdError | undefined {
     const metadata = this.#byId.get(topicId);
     if (metadata === undefined || partition >= metadata.partitions) {
@@ -133,13 +137,13 @@ export class TopicDirectory {
     if (this.#byName.get(metadata.name) === metadata) this.#byName.delete(metadata.name);
   }
 
-  /** As `forget`, by name. For callers that have changed the topic. */
+  /** Like `forget`, but takes the topic's name. Call this after changing the topic. */
   forgetNamed(name: string): void {
     const metadata = this.#byName.get(name);
     if (metadata !== undefined) this.forget(metadata.topicId);
   }
 
-  /** Call this when the address from `leader` is not the leader, or does not answer. */
+  /** Call this when the broker that `leader()` returned doesn't answer, or no longer leads the partition. */
   stale(topicId: number): void {
     this.#want(topicId);
   }
@@ -208,8 +212,8 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks up the missing topics and calls the listeners. If a partition still has no leader, pauses before the next
-   * lookup. Callers that still need this leader add the topic to `#missing` again during the pause.
+   * Looks up the topics in `#missing` and calls the listeners. If a partition still has no leader, pauses before the
+   * next lookup. Callers that still need this leader add the topic to `#missing` again during the pause.
    */
   async #refresh(): Promise<void> {
     while (this.#missing.size > 0 && !this.#isClosed) {

@@ -63,8 +63,8 @@ const recheckMs = 60_000;
 
 /**
  * Stores records in topics. One producer serves any number of topics and concurrent calls. Records that are sent in the
- * same turn of the event loop share batches. Records of one partition are stored in the order of the calls, each once,
- * even if connections break or brokers restart.
+ * same turn of the event loop share batches. Each record is stored once, and the records of one partition are stored in
+ * call order. This holds even if connections break or brokers restart.
  *
  * The promise of a record resolves once the record is on the broker's disk. In a topic with a flush interval, it
  * resolves earlier: when the broker has accepted the record.
@@ -79,7 +79,7 @@ export class TopicProducer {
   readonly #targets = new Map<string, Target>();
   readonly #levels = new Map<number, Target>();
   readonly #onClosed: (producer: TopicProducer) => void;
-  /** Delayed records without an outcome. */
+  /** Sends of delayed records that have not resolved or rejected yet. */
   readonly #delayed = new Set<Promise<Delivered>>();
   #pendingBytes = 0;
   #isClosed = false;
@@ -96,7 +96,7 @@ export class TopicProducer {
     this.#producer = new Producer(network.runtime, network.callers, network.topics, options);
   }
 
-  /** Bytes of records that have no outcome yet. */
+  /** Bytes of the records whose `send` has not resolved or rejected yet. */
   get bufferedBytes(): number {
     return this.#producer.bufferedBytes + this.#pendingBytes;
   }
@@ -114,7 +114,8 @@ export class TopicProducer {
       const delay = isDelayed(record) ? record : undefined;
       if (delay !== undefined) {
         deliverAtOf(delay, topics.clock.delayFrom(since));
-        // Force a topic lookup, because the response includes the broker's current time.
+        // If our estimate of the broker's clock may be wrong, force a topic lookup. Its response includes the broker's
+        // current time.
         if (topics.clock.isDoubtful) topics.forgetNamed(topic);
       }
       const wanted = { made, partition: record.partition, delay, since };
@@ -159,11 +160,11 @@ export class TopicProducer {
   }
 
   /**
-   * Resolves once every record sent so far has an outcome. It never rejects: the promise of each call reports that
-   * record's error.
+   * Resolves once every record sent so far is stored or has failed. Never rejects: a record's error is reported by the
+   * promise that `send` returned.
    */
   async flush(): Promise<void> {
-    // A delayed record waits for two lookups before it reaches the producer: first its topic, then its delay level.
+    // A delayed record waits for two lookups before it reaches `#producer`: first its topic, then its delay level.
     for (const targets of [this.#targets, this.#levels]) {
       await Promise.all([...targets.values()].map((target) => this.#lookedUp(target)));
     }
@@ -172,8 +173,8 @@ export class TopicProducer {
   }
 
   /**
-   * Waits up to 5 seconds for the records that were sent, then closes the producer. Records without an outcome reject.
-   * To wait without a limit, call `flush` first.
+   * Waits up to 5 seconds for the records that were sent, then closes the producer. Any remaining sends reject. To wait
+   * without a limit, call `flush` first.
    */
   async close(): Promise<void> {
     const { clock } = this.#network.runtime;
@@ -220,7 +221,7 @@ export class TopicProducer {
     }
   }
 
-  /** Calls `send` once the topic has been looked up, in the order of the calls. */
+  /** Calls the `send` callback once the topic has been looked up. Waiting callbacks run in order of arrival. */
   #whenFound(
     target: Target,
     made: NewRecord,
@@ -266,8 +267,8 @@ export class TopicProducer {
 
   /**
    * Stores a record in a delay level. The level is chosen from our estimate of the broker's time, so the broker may
-   * reject it after a clock jump. On a rejection, this method refreshes the estimate and retries once if the clock did
-   * jump.
+   * reject the record after a clock jump. On a rejection, this method refreshes the estimate. If the new estimate shows
+   * a jump, it retries once.
    */
   async #delay(
     target: { readonly topicId: number; readonly partition: number },

@@ -1,5 +1,6 @@
 /**
- * The instances that this process keeps registered, over the current connection of its session.
+ * Keeps the instances of this process registered at a name server, and registers them again on each new connection. A
+ * registration is *superseded* if the name server reports a competing version of the same instance (see claim.ts).
  *
  *   WANTED ──registered──▶ CONFIRMED ──superseded, or a new connection──▶ WANTED, with a higher version
  *   WANTED, CONFIRMED ──superseded more than 3 times in a minute──▶ refused with DUPLICATE_ID
@@ -24,12 +25,12 @@ import type { NameServerSession } from './name-server-session.js';
 
 /** Delay before a request is retried on the same connection after a temporary error. */
 const againMs = 1_000;
-/** How long `close` waits for a deregistration, and the deadline of each request. */
+/** How long `close` waits for a deregistration. Also the deadline of each deregister request. */
 const closeMs = 2_000;
 /** After this time without a connection, name servers remove the instance by themselves. */
 const endingMs = 15_000;
 
-/** The first counter is a random number below this; see `UsedVersions`. */
+/** The version counter starts at a random number below this limit. `UsedVersions` explains why. */
 const counterStarts = 2 ** 20;
 
 /** One instance that this process keeps registered. */
@@ -91,7 +92,7 @@ export class Registrations {
   readonly #runtime: Runtime;
   readonly #versions: UsedVersions;
   readonly #session: () => NameServerSession;
-  /** Registrations by `nameOf`. */
+  /** The instances to keep registered. The key is the result of `nameOf`. */
   readonly #wanted = new Map<string, RegistrationEntry>();
   readonly #ending = new Set<EndingEntry>();
   #forgetTimer: Timer | undefined;
@@ -99,7 +100,7 @@ export class Registrations {
   #connection: OwnConnection | undefined;
   #isClosed = false;
 
-  /** `session` returns the session that calls `up` and `beatAnswered`. */
+  /** `session` returns the name server session. Its events arrive here through `up`, `down` and `beatAnswered`. */
   constructor(runtime: Runtime, session: () => NameServerSession) {
     this.#runtime = runtime;
     this.#session = session;
@@ -158,8 +159,8 @@ export class Registrations {
     const connection = this.#connection;
     if (connection === undefined) return;
     for (const report of superseded) this.#superseded(report);
-    // Compare the counts only when no request is in flight or awaiting a retry. Such a request may or may not have been
-    // applied.
+    // `held` is the name server's count of our instances. Skip the comparison with our own count while a registration
+    // or deregistration is unconfirmed, because the name server may or may not have applied it.
     const isSettled = this.#ending.size === 0 && [...this.#wanted.values()].every(({ isConfirmed }) => isConfirmed);
     const expected = this.#wanted.size;
     if (!isSettled || !this.#held.isWrong(held, expected, sentMs, this.#runtime.clock.monotonicMs())) return;
@@ -255,7 +256,7 @@ export class Registrations {
       entry.isConfirmed = false;
       const seen = parseVersion(error.hint) ?? { incarnation: 0, counter: 0 };
       const outcome = entry.claim.refused(seen, this.#runtime.clock.monotonicMs());
-      // `stale` means that our version is higher by now, so try again.
+      // `stale` means that our version is already higher than the one that the name server reported. Try again.
       if (outcome === 'stale') this.#sendLater(entry, connection, againMs);
       else this.#applyOutcome(entry, outcome);
       return;

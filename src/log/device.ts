@@ -1,14 +1,12 @@
 import { SlotQueue } from '../base/slot-queue.js';
 
 /**
- * Maximum number of concurrent syncs over all logs of a store. Each sync occupies a thread of Node's thread pool.
- * `bin/taskd.cjs` gives the pool 32 threads, so 8 threads stay free for reads.
+ * Maximum number of concurrent syncs across all logs of a `LogStore`. Each sync occupies a thread of Node's thread
+ * pool. `bin/taskd.cjs` gives the pool 32 threads, so 8 threads stay free for reads.
  */
 export const syncsMax = 24;
 
-/**
- * Limits the concurrent syncs of all logs of a store, which share one disk. `SlotQueue` decides which sync runs next.
- */
+/** Limits concurrent syncs on the disk that all logs of a store share. `SlotQueue` decides which sync runs next. */
 export class Device {
   readonly #queue = new SlotQueue<() => void>(syncsMax);
 

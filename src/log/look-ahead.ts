@@ -75,8 +75,9 @@ export async function* findBatches(
 /**
  * Looks for proof that the unreadable bytes at position `bad` were once synced.
  *
- * Batches are written in groups, and each group is synced before the next is written. Any batch from a later group is
- * therefore proof, and the first such batch is returned. If there is none, the bytes may just be a torn write.
+ * Batches are written in groups, and each group is synced before the next is written. So a batch from a later group
+ * proves that the unreadable bytes were synced. Returns the first such batch. If there is none, the bytes may just be a
+ * torn write.
  */
 export async function findLaterGroup(
   handle: FileHandle,

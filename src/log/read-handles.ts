@@ -12,8 +12,8 @@ interface Opening {
  * Segment files that are open for reading, shared by all logs of a store. They stay open because opening a file for
  * each read would cost a trip through the thread pool. If too many are open, the least recently used file is closed.
  *
- * Callers must hold a reference (`Segment.acquire`) while they use a handle. The reference keeps the handle from being
- * evicted.
+ * Callers must hold a reference to the segment (`Segment.acquire`) while they use its handle. The reference keeps the
+ * handle from being evicted.
  */
 export class ReadHandles {
   readonly #files: Files;
@@ -68,7 +68,9 @@ export class ReadHandles {
     return entry;
   }
 
-  /** Closes the file of an unreferenced segment, and drops the index from memory if it can be loaded again. */
+  /**
+   * Closes the file of an unreferenced segment. Also frees the segment's in-memory index if there is a copy on disk.
+   */
   drop(segment: Segment): void {
     const entry = this.#handles.get(segment);
     if (entry === undefined) return;

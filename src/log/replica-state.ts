@@ -1,4 +1,7 @@
-/** What the state journal stores about one replica. Changes are durable after the journal's next flush. */
+/**
+ * What the state journal stores about one replica, which is this broker's copy of a partition. Changes are durable
+ * after the journal's next flush.
+ */
 export interface ReplicaState {
   readonly topicId: number;
   readonly partition: number;
@@ -15,9 +18,12 @@ export interface ReplicaState {
   recoveryPoint: number;
   /** Set on a clean shutdown. When the log is reopened, this field is cleared on disk before any append. */
   clean: CleanEnd | undefined;
-  /** Where the last batch below the recovery point lies. If undefined, recovery reads its segment from the start. */
+  /**
+   * Position of the last batch below the recovery point. If undefined, recovery reads that batch's segment from the
+   * start.
+   */
   point: SegmentPosition | undefined;
-  /** End offset of the current snapshot, whose file is on disk. */
+  /** The offset at which the partition's current snapshot was taken. Set only once the snapshot file is on disk. */
   snapshotEnd: number | undefined;
   /**
    * The log's new end while a truncation is in progress. It is persisted before any file changes, so that recovery can
@@ -32,8 +38,8 @@ export interface SegmentPosition {
 }
 
 /**
- * Describes the end of a log after a clean stop. If the last segment matches in every field, the next start doesn't
- * scan it.
+ * Describes the end of a log after a clean stop. If the last segment still matches all these fields at the next start,
+ * recovery doesn't scan the segment.
  */
 export interface CleanEnd {
   readonly end: number;

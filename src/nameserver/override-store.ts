@@ -1,5 +1,6 @@
 /**
- * Keeps the overrides of a name server in memory and on disk, and exchanges them with its peers.
+ * Keeps the overrides of a name server in memory and on disk, and exchanges them with its peers. An override is an
+ * operator's setting for one instance, for example to disable it.
  *
  * An operator's change is written to disk first. Only then is it applied in memory, sent to peers and watchers, and
  * acknowledged to the operator. Changes that arrive during a write are written together in the next write. If a write
@@ -72,7 +73,7 @@ export class OverrideStore {
     });
   }
 
-  /** Compares the checksums in a peer's digest with this node's. If they differ, asks the peer for its overrides. */
+  /** Compares a peer's override checksums with this node's. If they differ, asks the peer for its overrides. */
   compare(from: string, sums: readonly [number, number], nowMs: number): void {
     const [a, b] = this.overrides.hash;
     if (sums[0] === a && sums[1] === b) return;

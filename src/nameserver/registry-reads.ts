@@ -39,8 +39,8 @@ export class RegistryReads {
   }
 
   /**
-   * Returns one page of a service's instances. If `service` is '', lists the whole group. The instances are sorted by
-   * service and instance id.
+   * Returns one page of a service's instances. If `service` is '', lists the instances of all services in
+   * `request.group`. The instances are sorted by service and instance id.
    */
   instances(request: taskd.ListInstancesRequest): taskd.ListInstancesResponse.$Properties {
     const { namespace, group, service, after } = request;

@@ -26,7 +26,7 @@ export interface Answer<A> {
   readonly payload: Uint8Array;
 }
 
-/** Receives the pushes of a stream. */
+/** Receives the messages that the server pushes on a stream. */
 export interface StreamEvents<A> {
   /** `message` and `payload` may be views of the receive buffer: copy what must outlive this callback. */
   push(message: A, payload: Uint8Array): void;

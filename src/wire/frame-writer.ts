@@ -1,7 +1,7 @@
 /**
- * Encodes frames into a large buffer, the slab. Its bytes are then sent without another copy. Protobuf writes the meta
- * directly into the slab, and the header is filled in afterwards. Small payloads are copied into the slab. Large
- * payloads are sent from their own buffers.
+ * Encodes frames into a large buffer, the slab. Its bytes are then sent without another copy. A frame consists of a
+ * header, a Protobuf message (the *meta*) and a payload. The meta is encoded directly into the slab, and the header is
+ * filled in afterwards. Small payloads are copied into the slab. Large payloads are sent from their own buffers.
  *
  * Bytes that `take` has returned are never overwritten. The next frames are written after them. When the slab is nearly
  * full, the writer allocates a new one.
@@ -41,11 +41,11 @@ export class OutboundFrame {
   correlation = 0;
   /** Without a codec the meta is empty. */
   codec: Codec<unknown> | undefined;
-  /** The message for `codec`, or an `Encoded`. */
+  /** The message for `codec` to encode, or an `Encoded` object with bytes that are already encoded. */
   message: unknown;
-  /** If the flag CRC is set, the payload must not contain file regions, because their bytes are not read here. */
+  /** With `Flag.CRC`, must not contain file regions. The writer doesn't read files, so it couldn't checksum them. */
   payload: readonly Piece[] | undefined;
-  /** If `credit` or `deadlineMs` isn't 0, it is appended to the meta. */
+  /** `credit` and `deadlineMs` are appended to the meta. A value of 0 is omitted. */
   credit = 0;
   deadlineMs = 0;
 }
@@ -56,7 +56,7 @@ export class FrameWriter {
   readonly #writer: SlabWriter = new protobuf.BufferWriter();
   /** Position in the slab of the first byte that `take` has not returned yet. */
   #start = 0;
-  /** Pieces that must be sent before the slab's bytes from `#start` on. */
+  /** Output that is ready for `take`. The slab's remaining bytes, which begin at `#start`, follow these pieces. */
   #pieces: Piece[] = [];
   #pieceBytes = 0;
   /** Bytes written to the slab since the last `take`. */
@@ -159,7 +159,7 @@ export class FrameWriter {
     releasePieces(this.take());
   }
 
-  /** Appends the slab's bytes from `#start` on to `#pieces`. */
+  /** Adds one piece to `#pieces`: the slab's bytes between `#start` and the write position. */
   #cut(): void {
     const { buf, pos } = this.#writer;
     if (pos === this.#start) return;

@@ -4,8 +4,8 @@ const reader = new FieldReader();
 const view = range();
 
 /**
- * The fields of an encoded `EndedRun` that the index needs. For speed, only these fields are decoded, and one `Entry`
- * is reused for many runs. A full decode would cost more than scheduling the run did.
+ * The fields of an encoded `EndedRun` that the history's index needs. For speed, only these fields are decoded, and one
+ * `Entry` is reused for many runs. A full decode would cost more than scheduling the run did.
  */
 export class Entry {
   value: Uint8Array = new Uint8Array(0);
@@ -14,7 +14,7 @@ export class Entry {
   run = 0;
   state = 0;
   endedMs = 0;
-  /** The run that this run replays, or -1 if it is not a replay. */
+  /** If this run was created by replaying a dead letter, the id of the dead run. Otherwise -1. */
   replayOf = -1;
   readonly app: Range = range();
   readonly job: Range = range();

@@ -1,7 +1,9 @@
 /**
- * Removes expired runs from the history, and the oldest runs of apps that exceed their size limit. Dead letters are
- * kept while they can be replayed. A file is rewritten only if at least half of it can be removed, so some runs stay
- * longer. Dead letters left over from adjacent files are merged into one file.
+ * Removes expired runs from the history, and the oldest runs of apps that exceed their size limit. A file is rewritten
+ * only if at least half of it can be removed, so some runs stay longer.
+ *
+ * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
+ * many tiny files, the surviving runs of adjacent files are merged into one file.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -30,7 +32,7 @@ interface Shrinking {
   readonly keptMax: number;
 }
 
-/** Replaces the adjacent files `old` with `fresh`, or just removes them if `fresh` is undefined. */
+/** `old` lists adjacent files to remove. `fresh`, if defined, is the file that takes their place. */
 export type ReplaceBlocks = (old: readonly BlockFile[], fresh: BlockFile | undefined) => void;
 
 export class HistoryRetention {
@@ -38,8 +40,8 @@ export class HistoryRetention {
   readonly #folder: string;
   readonly #limits: RetentionLimits;
   /**
-   * Files that hold only dead letters. They are skipped until the number of replayed runs changes. The value is that
-   * number as of the file's last check.
+   * Files that hold only dead letters. Replaying a dead letter makes it removable, so such a file is checked again only
+   * when the total number of replayed runs changes. Maps each file to that total at the time of the file's last check.
    */
   readonly #complete = new WeakMap<BlockFile, number>();
 
@@ -50,8 +52,8 @@ export class HistoryRetention {
   }
 
   /**
-   * Applies retention to `blocks`, which must list all files, oldest first. The newest file is always kept, because it
-   * records where the history ends.
+   * Applies retention. `blocks` must list all files of the history, oldest first. The newest file is always kept,
+   * because it records where the history ends.
    */
   async apply(blocks: readonly BlockFile[], replace: ReplaceBlocks): Promise<void> {
     const replayed = new Set<string>();
@@ -119,7 +121,10 @@ export class HistoryRetention {
     return new BlockFile(this.#files, path, head);
   }
 
-  /** Swaps in `fresh` and deletes the old files. After a crash, leftover files are deleted at the next start. */
+  /**
+   * Replaces the group's files with the file `fresh`, then deletes the old files. After a crash, leftover files are
+   * deleted at the next start.
+   */
   async #replace(group: readonly Shrinking[], fresh: BlockFile | undefined, replace: ReplaceBlocks): Promise<void> {
     const old = group.map(({ block }) => block);
     replace(old, fresh);

@@ -40,7 +40,7 @@ interface ListFlags {
   readonly limit: number;
 }
 
-/** Returns the command `runs`. */
+/** Adds the `runs` command to `program`, and returns the new command. */
 export function addRuns(program: Command, withSession: WithSession): Command {
   const runs = program.command('runs').description('submit, list, show and cancel runs, and show their logs');
 

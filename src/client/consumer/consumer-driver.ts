@@ -7,13 +7,15 @@
  * A partition is released in this order:
  *
  * 1. Reading stops, and the partition's work queue is *stopped* (see `work-queue.ts`).
- * 2. The driver waits for running handlers. It aborts their signals after 80 % of the time limit.
+ * 2. The driver waits for running handlers. It aborts their signals after 80 % of `releaseTimeoutMs`, or of
+ *    `closeTimeoutMs` if the consumer is closing.
  * 3. `onRevoked` is called.
  * 4. The progress is committed durably.
  * 5. The member reports to the coordinator that it has released the partition.
  *
- * A lost partition is dropped immediately. The signals of its handlers are aborted, and none of its records is
- * committed or moved to a retry topic.
+ * A partition is *lost* if it may already belong to another member, for example after missed heartbeats. It is dropped
+ * immediately, without these steps. The signals of its handlers are aborted, and none of its records is committed or
+ * moved to a retry topic.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -43,7 +45,7 @@ export type ConsumerState = 'new' | 'running' | 'closing' | 'closed';
 const positionsMs = 10_000;
 /** Delay before retrying a failed lookup. */
 const againMs = 500;
-/** Final commits and leaving the group each get at least this long, even if the deadline has passed. */
+/** Minimum time allowed for a final commit or for leaving the group, even if the deadline has passed. */
 const commitLeastMs = 500;
 
 /** @internal */
@@ -100,7 +102,7 @@ export class ConsumerDriver {
     this.#callbacks = new Callbacks(runtime, settings, this.#retryTopics, () => this.#state === 'running');
     this.#consumption = new Consumption(network, this.#leaders, this.#queue, settings, this.#retryTopics, {
       progress: () => this.#groupless?.checkEnd(),
-      // Nothing to do in a group: its coordinator unassigns the partition.
+      // The partition no longer exists. A group member needn't react, because the coordinator unassigns the partition.
       gone: (partition) => this.#groupless?.gone(partition),
       stopped: (partition, error) => {
         this.#callbacks.trouble(error, partition);
@@ -246,8 +248,8 @@ export class ConsumerDriver {
   // ---- taking partitions
 
   /**
-   * Starts to consume newly assigned partitions. Partitions of known topics start together. If a topic is unknown, its
-   * lookup is retried in the background.
+   * Starts to consume newly assigned partitions. First looks up their topics, then starts the partitions together. If a
+   * topic isn't found, its partitions start later: `#takeLater` retries the lookup in the background.
    */
   async #take(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     const ids = [...new Set(holdings.map(({ topicId }) => topicId))];
@@ -337,8 +339,8 @@ export class ConsumerDriver {
       await within(clock, drainEndMs, drained);
       if (holding.isGone) return;
       if (partition.work !== undefined && !this.#queue.isIdle(partition.work)) {
-        // A handler still runs although its signal was aborted. Commit the progress so far, which does not include its
-        // record.
+        // A handler still runs although its signal was aborted. Commit the progress so far. The record that this
+        // handler is working on stays uncommitted.
         await this.#commitUntil(endMs, holding);
         if (!isClosing) await drained;
         if (holding.isGone) return;

@@ -78,7 +78,7 @@ export class Handling {
     this.startedMs = startedMs;
   }
 
-  /** Created on first use, because most handlers don't use it. */
+  /** Created lazily, because most handlers never read the signal. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();

@@ -40,7 +40,10 @@ export class LeaderCaller {
     return topics.known(topicId);
   }
 
-  /** The topic with this id. Waits until brokers know it, and rejects with NOT_FOUND after about ten seconds. */
+  /**
+   * Like `look`, but keeps asking. Rejects with NOT_FOUND if the topic is still unknown after `looksMax` lookups, which
+   * take up to a second each.
+   */
   async topic(topicId: number): Promise<TopicMetadata> {
     for (let looks = 0; looks < looksMax; looks++) {
       const known = await this.look(topicId);
@@ -50,7 +53,7 @@ export class LeaderCaller {
     throw new TaskdError(ErrorCode.NOT_FOUND, `there is no topic with the id ${topicId}: was it removed?`);
   }
 
-  /** The leader of a partition. Waits until there is one, and rejects with NOT_READY at `untilMs`. */
+  /** The leader of a partition. Waits for one, and rejects with NOT_READY if there is still none at `untilMs`. */
   async leader(topicId: number, partition: number, untilMs: number): Promise<Caller> {
     const { topics, runtime, callers } = this.#network;
     for (;;) {
@@ -98,7 +101,7 @@ export class LeaderCaller {
     return this.#ask(find, () => this.coordinatorIsStale(), method, request, deadlineMs);
   }
 
-  /** As `askCoordinator`, for the leader of a partition. */
+  /** Like `askCoordinator`, but sends the request to the leader of a partition. */
   async askLeader<Q, A, QIn, AIn>(
     partitionId: { readonly topicId: number; readonly partition: number },
     method: Method<Q, A, QIn, AIn>,

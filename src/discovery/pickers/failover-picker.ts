@@ -5,10 +5,10 @@ import { type Candidate, type Picker, type PickOutcome, usable } from '../picker
 const passedOverMs = 10_000;
 
 /**
- * `failover`: picks the first usable candidate of the list that didn't fail recently. So one candidate gets all calls,
- * and the others are in reserve, in the order of the list. (The registry sorts its lists by instance id.) If all have
- * failed recently, picks the one whose last failure is the oldest. A pick takes one step per skipped candidate.
- * Processing a new list takes O(n).
+ * `failover`: picks the first usable candidate in the list, skipping candidates that failed recently. So one candidate
+ * gets all calls, and the others are in reserve, in the order of the list. (The registry sorts its lists by instance
+ * id.) If all have failed recently, picks the one whose last failure is the oldest. A pick takes one step per skipped
+ * candidate. Processing a new list takes O(n).
  */
 export class FailoverPicker implements Picker {
   readonly #clock: Clock;

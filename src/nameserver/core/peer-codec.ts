@@ -12,7 +12,7 @@ export const frameBytesAim: number = 256 * 1_024;
 export const frameChangesMax = 2_000;
 const endBytes = 64;
 
-/** Reads a claim and its health from another name server. Throws INVALID if the message is invalid. */
+/** Decodes a claim and its health, as sent by another name server. Throws INVALID if the message is invalid. */
 export function entryFrom(message: taskd.Instance.$Properties): { claim: InstanceClaim; health: Health } {
   const claim = claimFrom(message as taskd.Instance);
   return { claim, health: message.health === taskd.Health.HEALTH_UP ? 'up' : 'suspect' };
@@ -60,8 +60,8 @@ export function endMessage(key: InstanceKey, version: InstanceVersion): taskd.In
 }
 
 /**
- * Encodes a tombstone that is sent separately from its log. The message includes the log position at which the
- * tombstone was first written.
+ * Encodes a tombstone (the record that an instance has ended) for sending outside of its log. The message includes the
+ * log position at which the tombstone was first written.
  */
 export function tombstoneMessage(instance: InstanceKey, tombstone: Tombstone): taskd.InstanceEnd.$Properties {
   const { version, origin } = tombstone;

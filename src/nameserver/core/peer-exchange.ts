@@ -20,7 +20,8 @@ import { SnapshotSender } from './snapshot-sender.js';
 import type { Tombstones } from './tombstones.js';
 
 /**
- * If a tombstone has hidden a live owner's claim for this long, the tombstone is sent to that owner (rule `tombSend`).
+ * A claim's owner may not know that a tombstone hides the claim. After this long, the tombstone is sent to the owner,
+ * if the owner is reachable (rule `tombSend`).
  */
 const sendTombstoneAfterMs = 3_000;
 const sentTombstonesMax = 256;
@@ -40,10 +41,15 @@ export interface CoreParts {
 }
 
 /**
- * Copies logs between nodes. An owner sends its changes to all peers. A node detects missing changes by a gap in the
- * sequence numbers or by a digest. It then pulls the changes from any node that has them. The answer contains either
- * these changes or a snapshot of the whole log. A node never accepts a log of an old incarnation (rule `staleInc`), and
- * never applies changes if earlier ones are missing (`gapPull`).
+ * Copies logs between name servers (nodes). Each node is the *owner* of one log, which lists the changes to the
+ * instances registered at that node. src/nameserver/README.md explains the other terms and the named rules.
+ *
+ * An owner sends its changes to all peers. A node notices missing changes from a gap in the sequence numbers, or from a
+ * peer's *digest*, a periodic summary of the peer's logs. The node then requests (*pulls*) the changes from any node
+ * that has them. The answer contains either these changes or a snapshot of the whole log.
+ *
+ * A node refuses a log from an old incarnation of its owner (rule `staleInc`). It applies a change only after all
+ * earlier changes of the same log (rule `gapPull`).
  */
 export class PeerExchange {
   readonly #parts: CoreParts;
@@ -68,7 +74,7 @@ export class PeerExchange {
     this.#sender = new SnapshotSender(known.tombstones, known.ghosts);
   }
 
-  /** Handles a frame from another node. `id`: the node id that the frame contains. */
+  /** Handles a frame from another node. `id` is the sender's node id, as given in the frame. */
   receive(id: string, frame: PeerMessage, wallMs: number): void {
     const { digests, identity, owners } = this.#parts;
     const from = isName(id) ? (owners.get(id) ?? owners.admit(id, 0)) : undefined;
@@ -124,9 +130,9 @@ export class PeerExchange {
   }
 
   /**
-   * Asks a peer for the "remains": the claims that this node held before it restarted, plus ghosts and tombstones.
-   * Normally triggered by an `incarnationTold` frame. In case that frame is lost, a digest with the wrong incarnation
-   * for this node triggers it too.
+   * Asks a peer for the "remains": the claims that this node held before it restarted, plus the peer's ghosts and
+   * tombstones. Normally called when an `incarnationTold` frame arrives. That frame can be lost, so this method is also
+   * called when the peer's digest lists the wrong incarnation for this node.
    */
   #pullRemains(from: Owner): void {
     if (this.#receiver.mayPull(remainsOf(from), from.id, this.#parts.time.nowMs, 0)) {
@@ -135,8 +141,8 @@ export class PeerExchange {
   }
 
   /**
-   * Call this when the connection to a peer is new, or when a frame to the peer couldn't be sent. Forgets the in-flight
-   * pulls to that peer, which may be lost, so that they can be retried with any peer.
+   * Call this when the connection to a peer is new, or when a frame to the peer couldn't be sent. Pulls that were sent
+   * to this peer may then be lost. This method forgets them, so that they can be retried with any peer.
    */
   relinked(to: string): void {
     this.#receiver.forget(to);
@@ -184,7 +190,8 @@ export class PeerExchange {
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
     // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and failed to
-    // learn its previous incarnation at startup, so resend that number (rule `floorSend`).
+    // learn its previous incarnation at startup, so send it `floor`, the highest incarnation reported for it (rule
+    // `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -255,7 +262,10 @@ export class PeerExchange {
     for (const snapshotChunk of chunks) this.#send(from.id, { snapshotChunk });
   }
 
-  /** Returns the tombstones of other logs that hide claims in these changes (rule `hideShip`). */
+  /**
+   * A claim in `changes` may be hidden by a tombstone from a different log. Returns those tombstones, so that they can
+   * be sent along with the changes (rule `hideShip`).
+   */
   #hiding(changes: readonly Change[], log: OwnerLog): taskd.InstanceEnd.$Properties[] {
     const found = new Map<KnownInstance, taskd.InstanceEnd.$Properties>();
     for (const change of changes) {
@@ -301,8 +311,8 @@ export class PeerExchange {
   }
 
   /**
-   * Shows claims of this node's earlier incarnations until 15 s after its start, so that their clients can register
-   * again (rule `ghostTill`).
+   * Applies the answer to `#pullRemains`. Claims from before the restart stay visible as ghosts until 15 s after this
+   * node started. This gives their clients time to register again (rule `ghostTill`).
    */
   #takeRemains(state: ReceivedState): void {
     const { ghosts, instances, time, tombstones } = this.#parts;
@@ -347,8 +357,8 @@ export class PeerExchange {
   }
 
   /**
-   * Pulls a log directly from its owner (rule `hidMark`). Used when a peer's copy was rejected because the peer wrongly
-   * considers the owner dead.
+   * Pulls a log directly from its owner (rule `hidMark`). Called when the peer `from` has sent a copy that marks the
+   * owner as dead. This node knows that the owner is alive, so it has rejected the copy.
    */
   #askOwner(owner: Owner, from: Owner): void {
     this.#receiver.answered(owner.id, from.id);

@@ -7,13 +7,15 @@
  * containers that share a volume don't see each other's socket.
  *
  * The second socket is therefore a file in the folder, `lock.<random>`. Every process on this machine that sees the
- * folder can connect to this file. If nothing listens on it, its process is dead, and the file is removed. Names are
- * never reused, so this can't remove the lock of a live process.
+ * folder can connect to this file. If nothing listens on the file, its creator is dead, and the next process that locks
+ * the folder removes the file. Names are never reused, so this can't remove the lock of a live process.
  *
  * A new socket file looks stale until its owner starts listening, so another process could remove it. To avoid this
- * race, the file is created as `lock.<random>.new`, and renamed once the process listens. If the rename fails, the
- * folder is not locked. After the rename, the process looks for other lock files. So if two processes start at the same
- * time, both may fail, but they can't both succeed.
+ * race, the file is created as `lock.<random>.new`, and renamed once the process listens. If another process has
+ * removed the file before the rename, locking fails.
+ *
+ * A process checks for other lock files only after its own rename. So if two processes start at the same time, at least
+ * one sees the other's file. Both may fail, but they can't both succeed.
  *
  * If the file system is read-only or doesn't support sockets, only the first socket is used. The lock doesn't exclude
  * other machines that share a network file system.
@@ -65,8 +67,8 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The second socket, which is a file. Exported so that it can be tested directly. A test that used `lockFolder` would
- * always be stopped by the first socket.
+ * The second socket, which is a file. Exported so that it can be tested directly. With `lockFolder`, a competing lock
+ * attempt would fail on the abstract socket and never reach the file.
  */
 export class LockFile {
   readonly #path: string;
@@ -128,8 +130,8 @@ async function expectNobody(folder: string, short: string, own: string): Promise
 }
 
 /**
- * Returns true if a process listens on the socket. This works even under SIGSTOP, because the kernel accepts the
- * connection.
+ * Returns true if a process listens on the socket. This works even if that process is paused by SIGSTOP, because the
+ * kernel accepts the connection.
  */
 function isAnswered(path: string): Promise<boolean> {
   return new Promise((resolve, reject) => {

@@ -80,8 +80,8 @@ function openWithoutWaiting(): number {
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = fs.constants;
     return fs.openSync('/proc/self/fd/1', O_WRONLY | O_NONBLOCK | O_NOCTTY);
   } catch {
-    // Standard output is a socket or belongs to another user. Accessing `process.stdout` makes Node.js switch sockets
-    // and pipes to non-blocking mode.
+    // Reopening fails if standard output is a socket or belongs to another user. Accessing `process.stdout` makes
+    // Node.js switch sockets and pipes to non-blocking mode.
     void process.stdout;
     return 1;
   }

@@ -13,20 +13,20 @@ const shareBytesMin = 64 * 1024;
  * Maximum number of concurrent reads for all sockets. The limit leaves threads of Node's thread pool for other work.
  */
 const readsMax = 6;
-/** Memory for reading regions and writing their bytes to sockets. When it is used up, sockets get small buffers. */
+/** Memory limit for the buffers that copy file data to sockets. Once it is reached, sockets get small buffers. */
 const bufferBytesMax = 64 * 1024 * 1024;
 const bufferBytes = 256 * 1024;
 const smallBufferBytes = 8 * 1024;
 /** Buffers kept for reuse. */
 const spareMax = 8;
 
-/** A socket with file regions to send. */
+/** A socket with file regions (byte ranges of files) to send. */
 export interface RegionSource {
   /** Sends at most `bytesMax` bytes with `sendfile`. Returns the number of bytes sent. */
   send(bytesMax: number): number;
   /** Called when the source may read from its file. The source must call `readDone` when the read has ended. */
   read(): void;
-  /** Called in a separate turn of the event loop after `noteDrained`. */
+  /** Lets the source report that it has sent bytes. Called in a later event-loop turn than `noteDrained`. */
   tellDrained(): void;
 }
 

@@ -17,11 +17,14 @@ import { Traces } from './traces.js';
 import { Verdicts } from './verdicts.js';
 import { type WorkerIdentity, workerIdentities } from './worker-identity.js';
 
-/** Callbacks during replay. They are also called if this process doesn't own the shard. */
+/**
+ * Callbacks during replay. They are called whether or not this process owns the shard. `row` is the run's row in the
+ * run table.
+ */
 export interface Observer {
   /**
-   * The run's lease is about to end. The run table still contains the lease's token. If a session holds the lease
-   * (`holder` isn't 0), the observer must remove the run from this session's leases.
+   * The run's lease is about to end. The run table still contains the lease's token. If a session holds the lease (the
+   * run's `holder` column isn't 0), the observer must remove the run from this session's leases.
    */
   leaseEnds(row: number): void;
   /** The run's attempt must be stopped. */
@@ -99,6 +102,6 @@ export class ShardState {
   }
 }
 
-/** Payloads of the timers in `ShardState.wheel` are even for runs and odd for jobs. */
+/** Each timer in `ShardState.wheel` carries a number, its payload. Even payloads identify runs, odd ones jobs. */
 export const runPayload = (row: number): number => row * 2;
 export const jobPayload = (index: number): number => index * 2 + 1;

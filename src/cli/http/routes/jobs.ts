@@ -16,7 +16,8 @@ const page = z.strictObject({
 
 /**
  * Converts a PATCH body to a job change for the client library. Null values, which reset a setting, are passed through.
- * `attemptsMax` and `delaysMs` are merged into the library's single `retry` setting.
+ * `attemptsMax` and `delaysMs` are merged into the library's single `retry` setting. If the body has only one of the
+ * two, the other is copied from `before`, the job's current settings.
  */
 function changeOf(body: JobChangeBody, before: { attemptsMax: number; delaysMs: readonly number[] } | undefined) {
   const { arguments: args, attemptsMax, delaysMs, ...rest } = body;
@@ -90,7 +91,7 @@ export const jobRoutes: readonly Route[] = [
       const [app, name] = [path['app']!, path['job']!];
       const changesRetry = body.attemptsMax !== undefined || body.delaysMs !== undefined;
       const before = changesRetry ? await client.jobs.get(app, name) : undefined;
-      // The new `retry` value is partly copied from `before`, so fail if the job has changed since it was read.
+      // The new `retry` value is partly copied from the job read above, so fail if the job has changed meanwhile.
       const expected = before === undefined ? {} : { expectedVersion: before.version };
       return jobJson(await client.jobs.update(app, name, { ...expected, ...changeOf(body, before) }));
     },
