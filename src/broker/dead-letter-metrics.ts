@@ -6,7 +6,7 @@ import type { Partitions } from './partitions.js';
 const rowsMax = 100;
 const prefix = 'dlq.';
 
-/** Registers the size of the dead-letter topics, so that operators notice when consumers give up on records. */
+/** Registers a gauge for the size of dead-letter topics, so that operators notice when consumers give up on records. */
 export function addDeadLetterMetrics(metrics: MetricSet, shard: ClusterShard, partitions: Partitions): void {
   metrics.gauges({
     name: 'dead_letter_topic_records',

@@ -30,8 +30,8 @@ export interface PartitionSnapshot {
   readonly trimOffset: number;
   readonly logTimeMs: number;
   /**
-   * Number of control records immediately before the snapshot's end offset. 0 if there are none, or if the number is
-   * unknown.
+   * Number of control records (the broker's own bookkeeping) immediately before the snapshot's end offset. 0 if there
+   * are none, or if the number is unknown.
    */
   readonly controlTail: number;
   readonly producers: ReadonlyMap<number, ProducerState>;

@@ -1,9 +1,11 @@
 /**
  * The idempotent producers of one partition. Pure: its input is batch headers, and it has no clock.
  *
- * For each producer it keeps the epoch and the last five batches, with their sequences and offsets. A producer may have
- * at most five unacknowledged batches, so a retry of any of them is recognised. A new batch is checked against the
- * *overlay*, which includes all appended batches. The *committed* map has only the durable ones. Truncating the log
+ * For each producer, the table keeps the epoch and the last five batches, with their sequences and offsets. A producer
+ * may have at most five unacknowledged batches, so a retry of any of them is recognised.
+ *
+ * The state has two layers. The *committed* map covers only durable batches. The *overlay* on top of it adds the
+ * batches that are appended but not yet durable. A new batch is checked against the combined state. Truncating the log
  * removes batches from the overlay, never from the committed map.
  *
  * | batch, compared with the state of its producer | verdict                                      |
@@ -20,10 +22,12 @@
  * | anything else (a gap, other batch boundaries)  | OUT_OF_ORDER_SEQUENCE                        |
  * | from a mover                                   | see `mover-table.ts`                         |
  *
- * The window and the verdicts follow Kafka's idempotent producer (KIP-98, KIP-360), with two differences: an old
- * duplicate is a success, and expiry uses only append timestamps, so that all replicas make the same decisions. Expiry
- * is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch. The cap
- * keeps a clock jump from expiring all producers at once.
+ * The window of five batches and the verdicts follow Kafka's idempotent producer (KIP-98, KIP-360), with two
+ * differences. First, a duplicate that is older than the window counts as a success. Second, the expiry of idle
+ * producers depends only on append timestamps, so that all replicas make the same decisions.
+ *
+ * Idle time is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch.
+ * This cap keeps a clock jump from expiring all producers at once.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';
@@ -51,7 +55,7 @@ export interface AppendedBatch extends SequencedBatch {
 
 export type Verdict =
   | MoverVerdict
-  /** Already appended, at `baseOffset`. Answer once the watermark has reached `endOffset`. */
+  /** Already appended, at `baseOffset`. Answer once the high watermark has reached `endOffset`. */
   | {
       readonly kind: 'repeat';
       readonly baseOffset: number;
@@ -70,17 +74,17 @@ export interface WindowBatch {
 
 export interface ProducerState {
   readonly epoch: number;
-  /** Its last batches, oldest first; 1 to `producerWindowBatches`. */
+  /** The producer's last batches, oldest first; 1 to `producerWindowBatches`. */
   readonly window: readonly WindowBatch[];
 }
 
 interface KnownProducer extends ProducerState {
-  /** Log time of its last batch. */
+  /** Log time of the producer's last batch. */
   readonly seenMs: number;
 }
 
 interface SeenBatch extends AppendedBatch {
-  /** Log time when it was appended. */
+  /** Log time when the batch was appended. */
   readonly seenMs: number;
 }
 
@@ -145,7 +149,7 @@ export class ProducerTable {
     return outOfOrder(batch, `the next sequence must be ${last.lastSequence + 1}`);
   }
 
-  /** Notes that `batch` was appended. `check` must have returned `append` for it in the same turn. */
+  /** Notes that `batch` was appended. `check` must have returned `append` for it in the same event-loop turn. */
   appended(batch: AppendedBatch): void {
     this.#passed(batch.appendTimestamp);
     if (batch.producerId === 0) return;
@@ -222,7 +226,7 @@ export class ProducerTable {
   }
 
   #passed(appendTimestamp: number): void {
-    // 0: no batch yet.
+    // `#lastMs` is 0 before the first batch, so the log time starts at that batch's timestamp.
     const advanceMs = this.#lastMs === 0 ? appendTimestamp : Math.min(appendTimestamp - this.#lastMs, advanceMsMax);
     this.#logTimeMs += Math.max(0, advanceMs);
     this.#lastMs = appendTimestamp;

@@ -46,7 +46,7 @@ export interface Listed<T> {
   readonly isFrozen: boolean;
 }
 
-/** A change to the override of one instance. */
+/** A change to an instance's override: the mode and weight that an operator has set for the instance. */
 export interface Word {
   readonly namespace: string;
   readonly group: string;
@@ -85,8 +85,8 @@ export interface NameServers {
 }
 
 /**
- * Sends the requests over the network, to the first name server that answers. Prefers name servers that can reach most
- * of the others.
+ * Sends the requests over the network, to the first name server that answers. Prefers a name server that can reach most
+ * of its peers.
  */
 export class NameServerClient implements NameServers {
   readonly tokens: TokenManager;
@@ -98,8 +98,8 @@ export class NameServerClient implements NameServers {
   #registry: Registry | undefined;
 
   /**
-   * `patience` retries requests while a server is starting, and may update `cluster` between attempts. By default, the
-   * client doesn't wait for a starting server.
+   * The `patience` function retries requests while a server is starting. It may update `cluster` before each try,
+   * because a new server may have just written its connection string. The default, `noPatience`, never retries.
    */
   constructor(cluster: ClusterEntry, patience: Patience = noPatience) {
     this.#cluster = cluster;

@@ -14,8 +14,8 @@ function rateOf(text: string): [rate: number, problem: string] {
 }
 
 /**
- * Parses a list of rates. In `10MiB,importer=100MiB`, the first rate is for every client, and the second one only for
- * the client with the id `importer`.
+ * Parses a list of rates. In `10MiB,importer=100MiB`, the client with the id `importer` gets 100 MiB/s, and every other
+ * client gets 10 MiB/s.
  */
 export function parseQuota(text: string): QuotaRates {
   const rates = new Map<string, number>();

@@ -2,9 +2,16 @@
  * Runs all roles of one process, with one server for their connections. The simulator can run this code unchanged,
  * because the code accesses the operating system only through the interfaces in `runtime/`.
  *
- * - Start: bind the port, before anything on disk changes; start the broker and the name server; accept connections;
- *   check that no other server has the same node id; wait until the scheduler has started; register with the name servers.
- * - Stop: deregister from the name servers and release the shards; ask peers to disconnect; close the logs.
+ * To start:
+ * 1. Bind the port, before anything on disk changes.
+ * 2. Start the broker and the name server, then accept connections.
+ * 3. Check that no other server has the same node id.
+ * 4. Wait until the scheduler has started, and register with the name servers.
+ *
+ * To stop:
+ * 1. Deregister from the name servers, and release the shards.
+ * 2. Ask connected clients and servers to disconnect.
+ * 3. Close the logs.
  */
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
@@ -43,7 +50,7 @@ export interface RolesOptions {
   readonly listen: Address;
   /** The address that other processes connect to. Default: the address in `listen`. */
   readonly advertise?: Address | undefined;
-  /** Certificates and tokens of the cluster. Without them, the server can listen on loopback addresses only. */
+  /** Certificates and tokens of the cluster. Without them, the server by default listens on loopback addresses only. */
   readonly protection?: Protection | undefined;
   /** If false, the server accepts other hosts even without `protection`. */
   readonly isProtected?: boolean;
@@ -58,7 +65,7 @@ export interface RolesOptions {
   readonly onPeerLoss?: 'freeze' | 'expire';
   /** For name servers. Default: none. */
   readonly staticInstances?: readonly InstanceClaim[];
-  /** For brokers and schedulers: the file with the last known servers. Default: none. */
+  /** For brokers and schedulers: the file that caches the last known servers (the discovery cache). Default: none. */
   readonly discoveryCacheFile?: string;
   /** For schedulers. Default: no alarms. */
   readonly alarms?: AlarmOptions | undefined;
@@ -272,7 +279,7 @@ class RolesProcess implements RunningRoles {
     await Promise.all([this.#registry?.close(), this.#within(releaseMsMax, released)]);
     await this.#within(releaseMsMax, this.#logs?.close() ?? Promise.resolve());
     await this.#connections.close();
-    // `leave` ends the watches of clients. Otherwise `drain` would wait for them.
+    // `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those open calls.
     await this.#nameServer?.leave();
     await this.#server.drain();
     await this.#nameServer?.stop();
@@ -293,8 +300,9 @@ class RolesProcess implements RunningRoles {
       connection?.close();
       return connection !== undefined;
     };
-    // Don't probe our own address if the broker is in this process. If that address is unreachable, so is the broker,
-    // and handing the shards to another scheduler wouldn't help.
+    // A scheduler probes its own advertised address, and gives up its shards if that address stops answering. Skip this
+    // probe if the broker is in this process. The broker would be unreachable too, because it has the same address, so
+    // handing the shards to another scheduler wouldn't help.
     const isIndirect = this.#broker === undefined && formatAddress(this.address) !== formatAddress(this.#listen);
     this.#assignment = new ProbedAssignment(this.#runtime, create, {
       answers,

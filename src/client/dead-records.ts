@@ -32,7 +32,7 @@ const perSecondMax = 100_000;
 
 /**
  * Dead letters of consumer groups: records that the consumers of a group could not process in the allowed number of
- * attempts. Each group has its own dead-letter topics, `dlq.GROUP.TOPIC`. They keep records for 30 days.
+ * attempts. Each group has its own dead-letter topics, `dlq.GROUP.TOPIC`. These topics keep records for 30 days.
  */
 export class DeadRecords {
   readonly #network: BrokerNetwork;
@@ -111,7 +111,7 @@ export class DeadRecords {
 
   /**
    * Discards dead letters: they are no longer listed or replayed. Their bytes stay on disk until the topic's retention
-   * deletes them. Returns their ids.
+   * deletes them. Returns the ids of the discarded dead letters.
    */
   async purge(
     group: string,
@@ -148,7 +148,8 @@ export class DeadRecords {
 
   /**
    * The group's dead-letter topics that match the filter. If the filter specifies no topic, the result is limited to
-   * topics that the client's token may read. Rejects with FORBIDDEN if the token may read none of them.
+   * topics that the client's token may read. Rejects with FORBIDDEN if the token may read none of the group's
+   * dead-letter topics.
    */
   async #topics(group: string, filter: DeadFilter): Promise<DeadTopic[]> {
     checkName(group, 'the group');

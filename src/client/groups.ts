@@ -21,7 +21,7 @@ export interface GroupSummary {
 
 export interface GroupMemberInfo {
   readonly memberId: string;
-  /** The option `instanceId` of a static member; empty for other members. */
+  /** The consumer's `instanceId` option; empty if the consumer didn't set it. */
   readonly instanceId: string;
   readonly clientId: string;
   readonly host: string;
@@ -95,8 +95,8 @@ export class Groups {
     const asked = new Set<string>();
     for (let partition = 0; partition < partitions; partition++) {
       const address = this.#network.topics.leader(topicId, partition);
-      // A broker lists the groups of all partitions that it leads, so ask it only once. If a partition has no leader,
-      // the request below waits for one.
+      // A broker lists the groups of all partitions that it leads, so ask each broker only once. If a partition has no
+      // leader, the request below waits until it has a leader.
       if (address !== undefined && asked.has(formatAddress(address))) continue;
       if (address !== undefined) asked.add(formatAddress(address));
       for (let after = ''; ; ) {

@@ -14,13 +14,13 @@ export interface ProducerOptions {
    * batches are acknowledged, the batch is sent immediately. In milliseconds, 0 to 5. Default 2.
    */
   readonly lingerMs?: number;
-  /** Maximum time from the call until its promise settles, retries included. Default 2 minutes. */
+  /** Maximum time from a call of `send` until its promise settles, retries included. Default 2 minutes. */
   readonly deliveryTimeoutMs?: number;
   /**
    * Size of the buffer for records that are not acknowledged yet. When it is full, further sends wait for room. Default
    * 64 MiB.
    *
-   * Waiting sends have a separate, fixed limit of 64 MiB. Beyond that limit, sends reject with BUSY.
+   * The records that wait for room have a separate, fixed limit of 64 MiB. Beyond that limit, sends reject with BUSY.
    */
   readonly bufferBytesMax?: number;
   /** Compression of batches, on the network and on disk. Default 'none'. */

@@ -15,9 +15,9 @@ export interface RunRange {
 }
 
 /**
- * Remembers the broker's data folder for each submitted run. This matters because run ids can be reused after the
- * folder is replaced or restored from an older copy. Run numbers increase within a shard, so only the first and last
- * number of each range are stored.
+ * Remembers which data folder the broker was using when each run was submitted. This matters because run ids can be
+ * reused after the folder is replaced or restored from an older copy. Run ids increase within a shard, so only the
+ * first and last id of each `RunRange` are stored.
  */
 export class RunFolders {
   /** Indexed by shard. Each shard's ranges are ordered newest first. */

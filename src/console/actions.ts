@@ -8,7 +8,7 @@ export interface Action<T> {
   readonly name: TextKey;
   applies(row: T): boolean;
   perform(row: T): Promise<unknown>;
-  /** Confirmation prompt shown before the action. Its `{0}` is replaced by the row's name or the number of rows. */
+  /** Confirmation prompt shown before the action. `{0}` stands for the row's name, or for the count of several rows. */
   readonly question?: TextKey;
 }
 

@@ -21,7 +21,7 @@ interface CachedList {
 }
 
 export class CachedLists {
-  /** Lists by target. The list that changed last is at the end. */
+  /** Keyed by what is watched (see `targetKey`). The list that changed last is at the end. */
   readonly #lists = new Map<string, CachedList>();
 
   find(target: WatchTarget): readonly Instance[] | undefined {
@@ -38,7 +38,7 @@ export class CachedLists {
     }
   }
 
-  /** Adds lists from an earlier process. Existing lists take precedence, because they are newer. */
+  /** Adds the lists that an earlier process has cached. Lists already in this object are newer, so they win. */
   addOlder(older: CachedLists): void {
     const newer = [...this.#lists.values()];
     this.#lists.clear();

@@ -6,14 +6,14 @@ const againMs = 30_000;
 /**
  * Detects lost registrations by comparing the name server's count of our instances with our own count. Does no I/O.
  *
- * The name server notifies us when one of our registrations is replaced by a higher version, but that message can be
+ * The name server notifies us when a newer registration of the same instance replaces ours, but that message can be
  * lost. Without this check, we wouldn't notice until the next reconnect (rule `pongVer` in src/nameserver/README.md).
  */
 export class HeldCount {
   #changedMs = Number.NEGATIVE_INFINITY;
   #foundMs = Number.NEGATIVE_INFINITY;
 
-  /** Call this when sending a request that may change the instance count. Updates don't change the count. */
+  /** Call this when sending a new registration or a deregistration. Updating an instance doesn't change the count. */
   changed(nowMs: number): void {
     this.#changedMs = nowMs;
   }

@@ -8,15 +8,17 @@ interface Entry {
 }
 
 /**
- * The list of instances of one watch. Pure. While no name server answers, the list stays as it is.
+ * The instance list of one watch, which is a client's subscription to changes in the registry. Pure. While no name
+ * server answers, the list stays as it is.
  *
  * A name server may send an incomplete list. This happens if it has just started, can't reach its peers, or is
  * *behind*. A server is behind if it lacks changes that this watch has already seen. An incomplete list only adds and
  * changes instances. A complete list also removes the instances that are missing from it (rule `complete` of
  * src/nameserver/README.md).
  *
- * Events also report removals. The watch ignores removals from a name server that is behind, because the instances may
- * have registered again in the meantime. For the same reason, it ignores older versions of instances.
+ * After the list, the name server sends events with changed and removed instances. If the server is behind, the watch
+ * ignores its removals, because those instances may have registered again in the meantime. The watch also ignores an
+ * instance from such a server if the list already has a newer version of that instance.
  */
 export class WatchView {
   readonly #entries = new Map<string, Entry>();
@@ -29,7 +31,7 @@ export class WatchView {
   /** The keys of the list, in its order. */
   #order: readonly string[] = [];
 
-  /** Sorted by service, then instance id. Undefined until the first whole list has arrived. */
+  /** Sorted by service, then instance id. Undefined until `seed` is called or all parts of a list have arrived. */
   get list(): readonly Instance[] | undefined {
     return this.#list;
   }

@@ -1,7 +1,7 @@
 import type { Address } from '../runtime/net.js';
 import type { ShardAssignment } from './shard-assignment.js';
 
-/** What the driver of a shard needs to know about its process. */
+/** What the driver of a shard needs to know about the scheduler process in which it runs. */
 export interface SchedulerProcess {
   readonly nodeId: string;
   readonly address: () => Address;
@@ -14,7 +14,7 @@ export interface SchedulerProcess {
   readonly logReplaced: () => void;
   /**
    * Call this if the broker can't find a shard's log. If the broker has switched to a different data folder, the
-   * scheduler rebuilds its state. If not, it calls `isSameFolder`.
+   * scheduler rebuilds its state. If the folder is unchanged, the scheduler calls the `isSameFolder` callback.
    */
   readonly logMissing: (isSameFolder: () => void) => void;
 }

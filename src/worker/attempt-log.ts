@@ -16,8 +16,8 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
  *                                     └────── the attempt ends ──► the note, then the last lines
  * ```
  *
- * Lines over a limit are cut (dropped). The most recent of them are set aside and sent if the attempt ends in CUTTING,
- * because the end of a log usually explains a failure.
+ * Lines over a limit are cut (dropped). The most recently cut lines are set aside as the *tail*. If the attempt ends in
+ * the CUTTING state, the tail is sent after all, because the end of a log usually explains a failure.
  */
 export class AttemptLog {
   readonly run: number;
@@ -49,7 +49,7 @@ export class AttemptLog {
     return this.#lines.length === 0;
   }
 
-  /** Adds a line. `hasRoom`: the worker has memory for it. */
+  /** Adds a line. `hasRoom` is false if the worker has no memory for the line, which is then cut. */
   add(line: LogLine, hasRoom = true): void {
     const bytes = lineBytes(line);
     const reason = this.#refusal(line, bytes, hasRoom);
@@ -84,7 +84,7 @@ export class AttemptLog {
     return this.#lines.splice(0, count);
   }
 
-  /** Queues a "lines are missing" note for lines that `take` returned but that could not be stored. */
+  /** Call this if lines returned by `take()` could not be stored. Queues a "lines are missing" note in their place. */
   lost(lines: readonly LogLine[], reason: string): void {
     const count = lines.reduce((sum, { cut }) => sum + (cut || 1), 0);
     const note = cutLine(count, lines.at(-1)?.timeMs ?? 0, reason);
@@ -93,7 +93,8 @@ export class AttemptLog {
   }
 
   #refusal({ cut, timeMs = 0 }: LogLine, bytes: number, hasRoom: boolean): string | undefined {
-    // Always keep "lines are missing" notes, such as those from a processor's own thread or process.
+    // Always keep "lines are missing" notes. They come, for example, from a processor that runs in its own thread or
+    // process and has cut lines there.
     if (cut) return undefined;
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {
@@ -146,8 +147,8 @@ function cutLine(count: number, timeMs: number, reason: string): LogLine {
 }
 
 /**
- * Calls `take` for each line of a text. Lines that are too long are shortened. A line break at the end is ignored. A
- * short, single-line `message` is passed on without copying.
+ * Splits the text of `message` into lines, and passes each line to the `take` callback. Lines that are too long are
+ * shortened. A line break at the end is ignored. A short, single-line `message` is passed on without copying.
  */
 export function eachLine(message: LogLine, take: (line: LogLine) => void): void {
   const text = message.text ?? '';

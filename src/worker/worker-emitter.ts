@@ -9,7 +9,7 @@ import type { AttemptInfo, WorkerEvents } from './worker-events.js';
 
 type Listener = (...details: never[]) => unknown;
 
-/** If there is no listener for `failed`, the failures of each processor are logged at most once per interval. */
+/** Minimum time between two logged failures of one processor. See `#logFailure`. */
 const failureLogMs = 10_000;
 /** Maximum size of `#loggedMs`. */
 const processorsMax = 1_000;
@@ -63,7 +63,7 @@ export class WorkerEmitter {
     if (this.#listeners.stopped.length > 0) this.#emit('stopped', this.#info(attempt), cause);
   }
 
-  /** Logs a problem of the worker itself, and emits `error`. */
+  /** Logs a problem of the worker itself, and emits the `error` event. */
   trouble(thrown: unknown, message: string, fields: object = {}): void {
     const error = isTaskdError(thrown) ? thrown.message : describeThrown(thrown, errorTextMax, 0);
     this.#logger.warn({ ...fields, error }, message);
@@ -97,8 +97,8 @@ export class WorkerEmitter {
   }
 
   /**
-   * Logs a failed attempt if the program has no listener for `failed`. Without this warning, retries could hide a
-   * broken processor for hours.
+   * Logs a failed attempt if the program has no listener for the `failed` event. Without this warning, retries could
+   * hide a broken processor for hours.
    */
   #logFailure(attempt: Attempt, error: Error): void {
     const { processorName: processor, runId: run } = attempt;

@@ -1,7 +1,7 @@
 /**
- * The last level of one delay partition: it delivers records to their target partitions when they are due. Before a
- * delivery, it appends a *Fire* to its log, a record that lists the due records. Pure: its only inputs are the records
- * of the log, and the time.
+ * Delayed records wait in levels. This is the last level of one delay partition. It delivers due records to target
+ * partitions. Its log also holds *Fires*, which list the due records before each delivery, and *Cancels*, which each
+ * withdraw one record. A record's *origin* identifies it in all levels. Pure: the only inputs are the log and the time.
  *
  * ```
  *  arrived ──▶ pending ──due──▶ ready ──Fire appended──▶ named ──Fire read back──▶ open ──produced──▶ done
@@ -10,11 +10,11 @@
  *     └── Cancel read back earlier: dropped
  * ```
  *
- * If memory is short and a target accepts no records, its ready records can go to another partition instead (`divert`).
+ * If memory is short, ready records whose target is unavailable are *parked*: `divert` sends them to a higher level.
  *
- * Only reading the log back (`arrived`, `fired`, `fireDone`, `cancelled`) changes the durable state. *ready* and
- * *named* exist only in this process and are lost when it ends. A Fire takes effect when it is read back, because only
- * then is it known to be committed. Its records are then no longer pending, and can't be cancelled any more.
+ * Only reading the log back (`arrived`, `fired`, `fireDone`, `cancelled`) changes the durable state. The states *ready*
+ * and *named* (listed in a Fire) exist only in memory. A Fire takes effect when it is read back, because only then is
+ * it known to be committed. Its records are then no longer pending, and can't be cancelled any more.
  *
  * A trim of the log must keep pending records, Fires that are not done, and Cancels whose record may still arrive. If a
  * Cancel precedes its record in the log, a trim must remove both or neither. Removing only the Cancel would deliver the
@@ -34,8 +34,8 @@ export interface NewFire extends Fire {
 }
 
 /**
- * A Cancel whose record has not arrived yet. If a record has several Cancels, only the one with the latest due time is
- * kept.
+ * A Cancel is *live* while its record has not arrived from a higher level. If a record has several Cancels, only the
+ * one with the latest due time is kept.
  */
 interface LiveCancel {
   readonly offset: number;
@@ -44,16 +44,11 @@ interface LiveCancel {
   readonly topicId: number;
 }
 
-/** Limit per delay partition on Cancels whose record has not arrived yet. */
+/** Maximum number of live Cancels per delay partition. */
 export const liveCancelsMax = 1_000_000;
-/**
- * A last level with this many records in memory accepts no new ones. It still reads records that are already in its
- * log.
- */
+/** With this many records in memory, the level accepts no new ones. It still reads those already in its log. */
 const heldMax = 100_000;
-/**
- * Limit on the bytes of records kept in memory. Records above this limit are read from the log again when they are due.
- */
+/** Maximum bytes of records kept in memory. Records that don't fit are read from the log again when they are due. */
 const payloadBytesMax = 16 * 1024 * 1024;
 /** Keep a Cancel at least this long after its record was due. */
 const cancelKeepMs = 30_000;
@@ -63,12 +58,9 @@ export class LastLevelCore {
   readonly #byOrigin = new Map<number, Pending>();
   readonly #targets = new Map<number, FireTarget>();
   readonly #open = new Map<number, OpenFire>();
-  /** By the origin of the record (see `originOf`), in the order of the Cancels' offsets. */
+  /** Live Cancels in log order, keyed by the origin of their record (see `originOf`). */
   readonly #cancels = new Map<number, LiveCancel>();
-  /**
-   * Origins of Cancels that have been kept long enough. They are dropped once no higher level can still hold their
-   * record.
-   */
+  /** Keys of `#cancels` whose `cancelKeepMs` has passed. `dropCancels` drops each once its record can't arrive. */
   #outlived: number[] = [];
   /**
    * Records that were cancelled or fired before their due time, as measured by the log's timestamps. Keyed by origin,
@@ -144,8 +136,9 @@ export class LastLevelCore {
   // Input: records read back from the log
 
   /**
-   * Notes a delayed record. A record arrives only once, unless it was parked (see parked-record.ts): clients can't set
-   * a record's origin, and repeated moves are recognised. So a Cancel can be dropped once its record has arrived.
+   * Notes a delayed record. If a live Cancel waits for it, drops both. The Cancel isn't needed again, because no second
+   * record with this origin will arrive: clients can't set origins, and the broker deduplicates repeated moves between
+   * levels. Only parked records arrive more than once (see parked-record.ts).
    *
    * A trim may remove a record and keep the later Cancel that dropped it. When the log is read again, this Cancel waits
    * for a record that never arrives, and is dropped after some time.
@@ -173,9 +166,9 @@ export class LastLevelCore {
   }
 
   /**
-   * Notes a Fire. If the clock was set back, the timestamps of the Fire and of later Cancels may be earlier than the
-   * due time of its records. Such records are remembered until the timestamps of the log have reached their due time,
-   * so that a later Cancel is still recognised as too late.
+   * Notes a Fire. From now on, Cancels of its records must be refused. Normally a Cancel's timestamp shows it is too
+   * late. But if the clock was set back, the Fire and later Cancels may have timestamps before a record's due time.
+   * `#early` remembers such a record until the log's timestamps reach its due time.
    */
   fired(offset: number, fire: Fire, appendTimestampMs: number): void {
     this.#forgetEarly(appendTimestampMs);
@@ -256,14 +249,17 @@ export class LastLevelCore {
 
   // Decisions, made by the driver
 
-  /** Must be called when the log has been read to its end. From then on, records become due. */
+  /** Must be called when the log has been read to its end. Before this call, `advance` marks no record as ready. */
   activate(): void {
     this.#isActive = true;
     for (const { offset, dueMs } of this.#pending.values()) this.#wheel.add(dueMs, offset);
     for (const [origin, { dueMs }] of this.#cancels) this.#cancelWheel.add(dueMs + cancelKeepMs, origin);
   }
 
-  /** Reschedules records `byMs` earlier if they were created while the clock was ahead and are not due yet. */
+  /**
+   * Call this when the clock was `byMs` ahead and has been corrected. Records created in that period have due times
+   * that are too late. Those that are not due yet are rescheduled `byMs` earlier.
+   */
   clockWasAhead(byMs: number): void {
     for (const { offset, dueMs, timestampMs } of this.#pending.values()) {
       if (Math.min(dueMs, timestampMs) > this.#nowMs + setBackMsMax) this.#wheel.add(dueMs - byMs, offset);
@@ -285,8 +281,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Returns the Fires to append now. Their records enter the *named* state. Skips targets for which `takes` returns
-   * false. Their records stay *ready*, so that they can still be diverted.
+   * Returns the Fires to append now. Their records enter the *named* state. If `takes(target)` returns false, that
+   * target gets no Fire. Its records stay *ready*, so that they can still be diverted.
    */
   compose(takes: (target: FireTarget) => boolean = () => true): NewFire[] {
     const fires: NewFire[] = [];
@@ -333,7 +329,10 @@ export class LastLevelCore {
     return fires;
   }
 
-  /** Adds the records of a Fire that were read from the log again. Records that the log no longer has are lost. */
+  /**
+   * Fills in the Fire's records that were not kept in memory. `found` holds the records that the driver has read from
+   * the log again. A record that is missing there is lost, and is removed from the Fire.
+   */
   readBack(fire: OpenFire, found: ReadonlyMap<number, Delayed>): void {
     for (let i = fire.records.length - 1; i >= 0; i--) {
       const pending = fire.records[i]!;
@@ -461,8 +460,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Removes entries from the front, up to the first one that is still needed. Later entries may stay longer than
-   * needed.
+   * Removes the oldest entries of `#early` that are due by `logTimeMs`. Stops at the first entry that is not due, so
+   * the entries after it may stay longer than needed.
    */
   #forgetEarly(logTimeMs: number): void {
     for (const [origin, { dueMs }] of this.#early) {
@@ -491,7 +490,7 @@ function isFor(topicId: number, targetTopicId: number): boolean {
 
 /**
  * Returns the key of a target. The log may hold records for partition numbers that no topic can have, because earlier
- * versions accepted them for deleted topics. Such records go to `dlq.delay`.
+ * versions of taskd accepted such numbers for deleted topics. Such records go to `dlq.delay`.
  */
 function targetKey(topicId: number, partition: number): number {
   return partitionKey(topicId, isPartition(partition) ? partition : 0);

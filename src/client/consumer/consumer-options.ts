@@ -38,7 +38,8 @@ export interface ConsumerOptions {
   /** Where to start in partitions without a committed offset. Default 'earliest'. */
   readonly from?: Position;
   /**
-   * True: the consumer ends once it has processed all records that were stored when it started. Not allowed in a group.
+   * True: the consumer ends once it has processed all records that already existed at its start. Not allowed in a
+   * group.
    */
   readonly stopAtEnd?: boolean;
   /** How partitions are distributed among the members. All members must use the same value. Default 'sticky'. */
@@ -49,16 +50,19 @@ export interface ConsumerOptions {
    */
   readonly instanceId?: string;
   /**
-   * The group removes a member after this time without a heartbeat. Heartbeats continue while handlers run. Default 6
-   * s.
+   * The group removes a member after this time without a heartbeat. Default 6 s. Heartbeats continue while handlers
+   * run.
    */
   readonly sessionTimeoutMs?: number;
-  /** When a partition moves to another member, its handlers have this long to finish. Default 60 s. */
+  /**
+   * When a partition moves to another member, the handlers still running for that partition have this long to finish.
+   * Default 60 s.
+   */
   readonly releaseTimeoutMs?: number;
   /**
-   * How many records are handled at the same time, within the limit `concurrency`:
+   * How many records are handled at the same time, up to a total of `concurrency`:
    * - 'partition' (default): one record of each partition.
-   * - 'key': one record of each key. Records without a key don't wait.
+   * - 'key': one record of each key. Records without a key don't wait for each other.
    * - 'none': any records, in any order.
    *
    * `runBatch` ignores this option: it handles one batch of each partition at a time.
@@ -84,7 +88,7 @@ export interface ConsumerOptions {
    * - By default, the record is retried once for each delay in the topic's `retryDelaysMs`. If the last attempt
    *   fails too, the record becomes a dead letter.
    * - `{ delaysMs }` uses these delays instead of the topic's.
-   * - `false` disables retries, so `run` rejects with the error. Consumers without a group never retry.
+   * - `false` disables retries, so `run()` rejects with the error. Consumers without a group never retry.
    */
   readonly retry?: false | { readonly delaysMs: readonly number[] };
   /**
@@ -101,23 +105,24 @@ export interface ConsumerOptions {
   readonly onAssigned?: (partitions: readonly TopicPartition[]) => unknown;
   /**
    * Called with partitions that move to another member, after their handlers have ended. Once the returned promise has
-   * resolved, their offsets are committed and the other member takes over.
+   * resolved, the partitions' offsets are committed and the other member takes over.
    */
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => unknown;
   /**
-   * Called with partitions that this consumer has lost. Another member may be processing them already, beginning at the
-   * last committed offset. Without a group, partitions are lost only when their topic is deleted.
+   * Called with partitions that this consumer has lost without a handover, for example after a session timeout. Another
+   * member may be processing them already, beginning at the last committed offset. Without a group, partitions are lost
+   * only when their topic is deleted.
    */
   readonly onLost?: (partitions: readonly TopicPartition[]) => unknown;
   /**
    * Called when records can't be read: they are lost (the error is DATA_LOSS) or their format is invalid (MALFORMED).
-   * Return 'skip' to continue after these records, or 'stop' to stop reading this partition. Default 'stop'. In a
-   * group, the consumer continues with its other partitions. Without a group, `run` rejects.
+   * Return 'skip' to continue after these records, or 'stop' to stop reading this partition. Default 'stop'. After
+   * 'stop', a consumer in a group continues with its other partitions. Without a group, 'stop' makes `run()` reject.
    */
   readonly onDataLoss?: (lost: LostData) => 'skip' | 'stop';
   /**
-   * Called with errors from which the consumer recovers by itself, and when it stops reading a partition. Default: the
-   * errors are logged.
+   * Called with errors from which the consumer recovers by itself. Also called when an error makes the consumer stop
+   * reading a partition. Default: the errors are logged.
    */
   readonly onTrouble?: (error: Error, partition: TopicPartition | undefined) => void;
 }

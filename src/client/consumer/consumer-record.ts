@@ -20,7 +20,7 @@ export class ConsumerRecord {
   readonly timestampMs: number;
   /** 1 at the first delivery; one more each time the record is retried. */
   readonly attempt: number;
-  /** The errors of earlier attempts; undefined at the first one. */
+  /** The errors of earlier attempts; undefined on the first attempt. */
   readonly failure: Failure | undefined;
   readonly #rawHeaders: readonly RecordHeader[];
   #headers: RecordHeaders | undefined;

@@ -15,18 +15,21 @@ const pointsEach = 160;
 const pointsMax = 2 ** 20;
 
 /**
- * `consistent-hash`: equal keys go to the same candidate, in every process with the same list. When a candidate is
- * added or removed, only about 1/n of the keys move. Loads are bounded (Mirrokni, Thorup, Zadimoghaddam, 2016): if a
- * candidate already has 1.25 times its share of the calls in flight, rounded up, the call goes to the next candidate on
- * the ring. A call without a key starts at a random place on the ring.
+ * `consistent-hash`: equal keys go to the same candidate, in every process with the same candidate list. When a
+ * candidate is added or removed, only about 1/n of the keys move.
+ *
+ * Loads are bounded (Mirrokni, Thorup, Zadimoghaddam, 2016). A candidate's limit is 1.25 times its fair share of the
+ * calls in flight, rounded up. If a candidate is at its limit, the call goes to the next candidate on the ring. A call
+ * without a key starts at a random place on the ring.
  *
  * A candidate with the mean weight has 160 points on the ring. Other candidates have more or fewer points, in
- * proportion to their weight. The mean ignores temporary changes (slow start and ejection), so those changes move only
- * the affected candidate's keys. If a new candidate changes the mean by 1 %, about 1 % of the other candidates' keys
- * move too.
+ * proportion to their weight. The mean ignores two temporary changes: the reduced weight of a new candidate (slow
+ * start), and the exclusion of a failing one (ejection). So these changes move only the affected candidate's keys. If a
+ * new candidate changes the mean by 1 %, about 1 % of the other candidates' keys move too.
  *
- * Needs `done` for every pick. O(points) for a new list with changes, O(1) for a pick. A pick that skips fully loaded
- * candidates takes more steps: at most 5 on average, by the paper's bound for independent points.
+ * Call `done()` once for every pick. A changed candidate list costs O(points), and a pick O(1). Skipping candidates
+ * that are at their limit takes more steps: at most 5 on average. This bound comes from the paper above, and assumes
+ * that the points are independent.
  */
 export class ConsistentHashPicker implements Picker {
   readonly #random: Random;
@@ -93,7 +96,7 @@ export class ConsistentHashPicker implements Picker {
     let next = 0;
     for (const candidate of candidates) {
       const row = this.#roster.rowOf(candidate.id)!;
-      // `ready` is in the order of the list.
+      // `ready` is a subset of `candidates` in the same order, so comparing with its next element is enough.
       const isReady = ready[next] === candidate;
       const weight = isReady ? candidate.weight : 0;
       this.#candidates[row] = candidate;
@@ -108,7 +111,10 @@ export class ConsistentHashPicker implements Picker {
   }
 }
 
-/** The mean full weight of all listed candidates that have a weight, including disabled and suspect ones. */
+/**
+ * Returns the mean of the weights that the candidates have once slow start is over. Every candidate with a positive,
+ * finite weight counts, even if it is disabled or suspect.
+ */
 function meanWeight(candidates: readonly Candidate[]): number {
   let total = 0;
   let count = 0;

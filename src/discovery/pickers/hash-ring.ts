@@ -1,6 +1,6 @@
 /**
- * Each point is stored as one number: `position * membersMax + owner`. The number is below 2^53, so it is exact. Points
- * sort by position.
+ * Each point on the ring is stored as one number: `position * membersMax + member`. The result is below 2^53, so a
+ * double holds it exactly. Sorting these numbers sorts the points by position.
  */
 const membersMax = 2 ** 21;
 
@@ -21,13 +21,13 @@ function spread(hash: number): number {
 }
 
 /**
- * A hash ring with 2^32 positions (Karger and others, 1997). Each owner has a number of points on the ring, and a key
- * belongs to the owner of the next point. An owner's n-th point is always at the same position. So if an owner gets
- * more points, some keys move to it, and all other keys stay where they are. If it gets fewer points, only its own keys
- * move.
+ * A hash ring with 2^32 positions (Karger and others, 1997). Each member has a number of points on the ring. A key
+ * belongs to the member that has the first point at or after the key's position. A member's n-th point is always at the
+ * same position. So if a member gains points, some keys move to that member, and all other keys stay where they are. If
+ * a member loses points, only its own keys move.
  *
- * Owners are small integers. A change copies all points. A look-up is O(1), because the `#starts` table gives the index
- * at which to start searching.
+ * Members are identified by small integers. Applying changes copies all points. A look-up is O(1), because the
+ * `#starts` table gives the index at which to start searching.
  */
 export class HashRing {
   #points: Float64Array = new Float64Array(0);
@@ -37,7 +37,7 @@ export class HashRing {
    */
   #starts: Uint32Array = new Uint32Array(1);
   #startBits = 0;
-  /** Indexed by owner. */
+  /** Indexed by member. */
   readonly #counts: number[] = [];
   readonly #seeds: number[] = [];
   readonly #stepSeeds: number[] = [];
@@ -49,17 +49,14 @@ export class HashRing {
     return this.#points.length;
   }
 
-  /**
-   * Adds an owner without points. `member` must be a number that no other owner uses. `name` decides where the owner's
-   * points will lie.
-   */
+  /** Adds a member without points. The number `member` must be unused. `name` determines the points' positions. */
   join(member: number, name: string): void {
     this.#counts[member] = 0;
     this.#seeds[member] = keyHash(name);
     this.#stepSeeds[member] = keyHash(name, 0x9747_b28c);
   }
 
-  /** Sets how many points an owner has after the next `apply`. */
+  /** Sets how many points a member has after the next `apply`. */
   setPoints(member: number, count: number): void {
     const before = this.#counts[member]!;
     for (let i = before; i < count; i++) this.#added.push(this.#point(member, i));

@@ -17,7 +17,7 @@ interface OutgoingSnapshot {
   readonly id: number;
   readonly to: string;
   readonly head: taskd.SnapshotChunk.$Properties;
-  /** The log's entries when the snapshot began. They are immutable. */
+  /** The log's entries when the snapshot began. Entries are immutable, so later changes don't affect them. */
   readonly entries: readonly LogEntry[];
   readonly tombstones: readonly KnownInstance[];
   readonly ghosts: readonly { readonly instance: KnownInstance; readonly ghost: Ghost }[];
@@ -30,9 +30,13 @@ interface OutgoingSnapshot {
 }
 
 /**
- * Sends snapshots of logs in chunks. The receiver asks for more after every `windowChunks` chunks, and chunks are
- * created only when they are requested. So the sender needs little memory even for a large log, and never sends faster
- * than the receiver reads.
+ * Sends snapshots of the registry's change logs to other name servers ("nodes"). A snapshot contains the claims in one
+ * log, plus tombstones and ghosts. A *tombstone* records that an instance has ended. A *ghost* is a claim that is no
+ * longer in any log, but is still shown as suspect for a few seconds.
+ *
+ * A snapshot is sent in chunks. The receiver asks for more after every `windowChunks` chunks, and chunks are created
+ * only when they are requested. So the sender needs little memory even for a large log, and never sends faster than the
+ * receiver reads.
  */
 export class SnapshotSender {
   readonly #tombstones: Tombstones;
@@ -53,11 +57,11 @@ export class SnapshotSender {
   }
 
   /**
-   * Begins a snapshot for a node that has restarted. It contains the claims that the node held before the restart, plus
-   * all ghosts and tombstones.
+   * Begins a snapshot for the node `to`, which has restarted. The snapshot contains the claims that `to` held before
+   * the restart, plus all ghosts and tombstones.
    */
   beginRemains(to: string, log: OwnerLog | undefined, liveMs: number): taskd.SnapshotChunk.$Properties[] {
-    // Send only claims that this node shows (rule `ghostShown`).
+    // Send only claims that are visible on this node. The others have ended (rule `ghostShown` in ../README.md).
     const entries = [...(log?.entries.values() ?? [])].filter(
       ({ instance, claim }) => instance.visible?.owner === to && instance.visible.claim === claim,
     );

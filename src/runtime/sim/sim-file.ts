@@ -14,9 +14,9 @@ const zeroPage = new Uint8Array(pageBytes);
 const writebackChance = 0.03;
 
 /**
- * The content of a file, in two versions. Processes see the page cache. After a power loss, only the durable content is
- * left. Without a sync, the kernel may write any dirty page of 4 KiB to disk at any time, or not at all. A power loss
- * can tear a page write at any 512-byte sector boundary.
+ * The content of a file, in two versions: the page cache and the durable content. Processes see the page cache. After a
+ * power loss, only the durable content is left. Without a sync, the kernel may write any dirty page of 4 KiB to disk at
+ * any time, or not at all. A power loss can tear a page write at any 512-byte sector boundary.
  *
  * The two versions share clean pages, using copy-on-write.
  */
@@ -124,7 +124,9 @@ export class SimFile {
     if (this.#random.below(2) === 0) this.#setDurableSize(this.size);
   }
 
-  /** Drops some clean pages from memory. After a failed sync, processes then see that data is lost. */
+  /**
+   * Drops some clean pages from memory. Reads then return the durable content, which reveals what a failed sync lost.
+   */
   evict(): void {
     for (const page of [...this.#pages.keys()]) {
       if (this.#dirty.has(page) || this.#random.below(2) === 0) continue;
@@ -135,8 +137,8 @@ export class SimFile {
   }
 
   /**
-   * Simulates a power loss. Each unsynced sector may survive. If the size was not synced, the file gets the old size,
-   * the new size or one between them.
+   * Simulates a power loss. Each unsynced sector survives with probability `share`. If the file's size was not synced,
+   * the file gets the old size, the new size or one between them.
    */
   losePower(share: number): void {
     for (const page of this.#dirty.keys()) this.#persistSectors(page, share);
@@ -196,7 +198,7 @@ export class SimFile {
     this.#durable.set(page, durable);
   }
 
-  /** Removes durable content beyond the size, so that it reads as zeros if the file grows again. */
+  /** Removes durable content beyond `size`, so that this range reads as zeros if the file grows again. */
   #setDurableSize(size: number): void {
     this.#durableSize = size;
     const boundary = Math.floor(size / pageBytes);

@@ -12,11 +12,11 @@ export interface RunFact {
   /** The job's name, or empty. */
   readonly job: string;
   readonly processor: string;
-  /** Offset of the record that ended its last attempt, or -1. */
+  /** Offset of the record that ended the run's last attempt, or -1. */
   readonly causeAt: number;
   /** For a dead letter, when it failed. For a leased run, when it got its lease. */
   readonly sinceMs: number;
-  /** Token of its last lease. */
+  /** Token of the run's last lease. */
   readonly token: number;
   /** Timeout of an attempt, or 0. */
   readonly timeoutMs: number;
@@ -58,7 +58,10 @@ export class AlarmFacts {
     return found.sort((a, b) => a.causeAt - b.causeAt);
   }
 
-  /** Returns a dead letter's status. `dropped` means it was evicted to make room, or the run is no longer known. */
+  /**
+   * Returns a dead letter's status. `dropped` means that it was evicted to make room for newer dead letters, or that
+   * the run is no longer known.
+   */
   fateOf(run: number): 'dead' | 'replayed' | 'dropped' {
     const { runs } = this.#state;
     const row = runs.find(run);

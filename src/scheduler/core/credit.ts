@@ -2,11 +2,13 @@
 const windowMs = 100;
 
 /**
- * Limits how many leases a worker, or one of its processors, may have at the same time. The limit is one lease per
- * slot, plus one lease for each attempt that ended in the last 100 ms or so. So if runs are short, the worker already
- * has its next runs when a slot becomes free. If runs are long, they wait at the scheduler, which can give them to any
- * worker. A lease stops counting toward the limit as soon as the worker's report arrives, before that report is on
- * disk.
+ * Limits how many leases a worker, or one of its processors, may have at the same time. A *slot* is the capacity to
+ * execute one attempt at a time.
+ *
+ * The limit is one lease per slot, plus one lease for each attempt that ended in the last 100 ms or so. So if runs are
+ * short, the worker already has its next runs when a slot becomes free. If runs are long, they wait at the scheduler,
+ * which can give them to any worker. A lease stops counting toward the limit as soon as the worker's report arrives,
+ * before that report is on disk.
  */
 export class Credit {
   readonly #slots: number;

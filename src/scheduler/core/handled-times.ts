@@ -11,17 +11,20 @@ interface Period {
  * run or been skipped. The job fires only outside these periods. As a result, setting the wall clock back never repeats
  * a fire, and a temporary forward jump doesn't stall the job.
  *
- * Example: a job fires every hour, and at 03:00 the clock jumps ahead by a day, then is corrected a few minutes later.
- * The handled periods are now 00:00 to 03:00 today and the single instant 03:00 tomorrow, so the next fire is at 04:00
- * today.
+ * Example: a job fires every hour, starting at 00:00. At 03:00 the clock jumps ahead by a day, and the job fires for
+ * 03:00 tomorrow. A few minutes later, the clock is corrected. The handled periods are now 00:00 to 03:00 today and the
+ * single instant 03:00 tomorrow, so the next fire is at 04:00 today.
  */
 export class HandledTimes {
   /** Disjoint, in ascending order. */
   #periods: Period[] = [];
-  /** The period that the next fire extends; undefined after missed fires, so that a new period starts. */
+  /** The period that the next fire extends. Undefined after fires were missed, so the next fire starts a new period. */
   #current: Period | undefined;
 
-  /** Records that the job was planned at `atMs`. Starts a new period, unless one already contains `atMs`. */
+  /**
+   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. Starts a new
+   * period, unless an existing period already contains `atMs`.
+   */
   planned(atMs: number): void {
     const known = this.#periods.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs);
     this.#current = known ?? { fromMs: atMs, toMs: atMs };

@@ -1,7 +1,7 @@
 /**
- * Finds the row of a run by its offset. Row numbers are stored in pages of 4,096 offsets each. When only a few runs
- * remain in a page (old dead letters, for example), they move to a hash table and the page is freed. Row 0 means "no
- * run".
+ * Maps a run's id, which is a log offset, to the run's row in the run table. Row numbers are stored in pages of 4,096
+ * offsets each. When only a few runs remain in a page (old dead letters, for example), they move to a hash table and
+ * the page is freed. Row 0 means "no run".
  */
 const pageShift = 12;
 const pageOffsets = 1 << pageShift;
@@ -70,7 +70,7 @@ export class OffsetIndex {
     if (page.count <= sparseMax && number !== this.#highest) this.#thin(number);
   }
 
-  /** Calls `each` with the rows of the offsets below `before`, highest offset first, until it returns false. */
+  /** Visits the rows of the offsets below `before`, highest offset first. Stops when the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
     const starts = [...this.#pages.keys()].sort((a, b) => b - a);
     const sparse = [...this.#sparse.keys()].filter((offset) => offset < before).sort((a, b) => b - a);

@@ -9,12 +9,12 @@ import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerS
 import type { Starts } from './starts.js';
 
 const { RunState } = taskd;
-/** Maximum number of runs to check for one page. A full scan blocks the event loop for a few milliseconds. */
+/** Maximum number of runs to check for one page. Such a scan blocks the event loop for a few milliseconds. */
 const checkedMax = 100_000;
 
 const isDead = (state: taskd.RunState): boolean => state === RunState.DEAD || state === RunState.TIMED_OUT;
 
-/** Answers queries from the state. Changes nothing. */
+/** Answers queries from a shard's state. Changes nothing. */
 export class Views {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
@@ -112,8 +112,8 @@ export class Views {
   }
 
   /**
-   * Calls `each` with the dead letters of an app, highest id first. The app's own list is sorted by the time of
-   * failure, so the ids must be sorted here.
+   * Visits the dead letters of an app, highest id first. The list `app.dead` is ordered by time of failure, so the ids
+   * must be sorted here.
    */
   #walkDead(appId: number, before: number, each: (row: number) => boolean): void {
     const { runs, queues } = this.#state;

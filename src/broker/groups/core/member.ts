@@ -4,7 +4,7 @@ import type { taskd } from '../../../wire/generated/messages.js';
 export class Member {
   readonly group: string;
   readonly memberId: string;
-  /** Empty for a dynamic member. */
+  /** A name that stays the same when the member's process restarts. Empty if the consumer didn't set one. */
   readonly instanceId: string;
   clientId = '';
   host = '';
@@ -12,15 +12,15 @@ export class Member {
   topics: readonly string[] = [];
   sessionTimeoutMs = 0;
   releaseTimeoutMs = 0;
-  /** Epoch of the latest change of `assigned`. */
+  /** Epoch of the latest change of `assigned`. The epoch of a change is the offset of its record plus one. */
   epoch = 0;
-  /** Epoch of its latest join. */
+  /** Epoch of the member's latest join. */
   joinEpoch = 0;
   /** Partitions that the member may consume. */
   readonly assigned: Set<number> = new Set<number>();
   /** Partitions that the member still owns, but must release. */
   readonly revoking: Set<number> = new Set<number>();
-  /** Partitions that the member should own according to the latest plan. */
+  /** Partitions that the member should own according to the assignor's latest plan. */
   readonly target: Set<number> = new Set<number>();
 
   constructor(group: string, memberId: string, instanceId: string) {
@@ -44,12 +44,12 @@ export class Member {
     return keys;
   }
 
-  /** True if the member owns the partition, even while it is being revoked. */
+  /** True if the member owns the partition, even while the partition is being revoked. */
   owns(key: number): boolean {
     return this.assigned.has(key) || this.revoking.has(key);
   }
 
-  /** Stores the settings from the member's join record. Returns true if its topics have changed. */
+  /** Stores the settings from the member's join record. Returns true if the member's topics have changed. */
   describe(fields: taskd.MemberJoined): boolean {
     const topics = [...new Set(fields.topics)].sort();
     const isOther = topics.length !== this.topics.length || topics.some((topic, i) => topic !== this.topics[i]);
