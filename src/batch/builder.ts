@@ -14,7 +14,7 @@ const nothing = new Uint8Array(0);
 export class BatchBuilder {
   readonly #bytesWanted: number;
   readonly #memory: BatchMemory;
-  /** Allocated when the first record is added, with the size of the previous batch. */
+  /** Allocated when the first record is added. Its initial size is based on the size of the previous batch. */
   #bytes: Uint8Array = nothing;
   #capacity = 1024;
   #length: number = headerBytes;
@@ -39,7 +39,7 @@ export class BatchBuilder {
     return this.#length;
   }
 
-  /** Adds `record`. Returns false if the batch has no room for it. In that case, call `finish` first. */
+  /** Adds `record`. Returns false if the batch has no room for it. In that case, call `finish` and try again. */
   append(record: NewRecord): boolean {
     const end = this.#length + recordLength(record);
     if (this.#count >= batchRecordsMax) return false;

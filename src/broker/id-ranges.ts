@@ -8,14 +8,15 @@ export interface IdSpace {
   readonly idMax: number;
 }
 
-/** Maximum fraction of the remaining ids to skip at startup, so that frequent restarts don't exhaust them. */
+/** At startup, skip at most this fraction of the remaining ids, so that frequent restarts don't use up all ids. */
 const skippedShareMax = 1 / 16_384;
 
 /**
- * The topic ids or producer ids issued from a data folder, in ascending order. A folder begins at a random id, and each
- * start of the broker skips a random number of ids. Clients may still hold ids after the folder is replaced or restored
- * from a backup, and the randomness makes collisions with those ids very unlikely. Folders created by the first release
- * begin at 1.
+ * The topic ids or producer ids issued from a data folder, in ascending order.
+ *
+ * If the folder is replaced or restored from a backup, clients may still hold ids that the folder has no record of. Two
+ * random choices make it very unlikely that the broker issues those ids again: a new folder's first id is random, and
+ * each start of the broker skips a random number of ids. In folders created by taskd's first release, ids begin at 1.
  */
 export class IdRanges {
   /** `end` is exclusive. */

@@ -1,6 +1,7 @@
 /**
- * Lets clients detect that a log was replaced, for example by a backup. A client sends *marks*, the offsets and append
- * times of records that it has seen, and the broker compares them with its logs. See `client/log-mark.ts`.
+ * Lets clients detect that a log was replaced, for example with a backup. A *mark* is the offset and append time of a
+ * record that a client has seen. The client sends its marks, and the broker compares them with the stored records. See
+ * `client/log-mark.ts`.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { checkedMarksMax } from '../base/limits.js';
@@ -21,7 +22,7 @@ export async function answerMarks(
   return { replaced, startId: partitions.startId };
 }
 
-/** Deleted or damaged records don't count as replaced, because reading them already fails with a specific error. */
+/** Deleted or damaged records don't count as replaced. A client that reads them gets a more specific error anyway. */
 async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
   const partition = partitions.find(mark.topicId, mark.partition);
   if (partition === undefined || partition.problem !== undefined) return false;

@@ -29,8 +29,8 @@ export async function applyJobs(client: ControlClient, entries: readonly JobFile
     try {
       jobs.push(await step.apply());
     } catch (error) {
-      // Roll back the jobs applied so far. Include the job that failed, since the change may have been stored anyway.
-      // The exception is a definite rejection by the server.
+      // Roll back the jobs applied so far. The failed change may have been stored despite the error, so roll it back
+      // too, unless the server definitely refused it.
       const changed = steps.slice(0, jobs.length + (exitCodeOf(error) === ExitCode.REFUSED ? 0 : 1));
       const outcome = await restore(client, changed);
       return await at(step.place, outcome, () => Promise.reject(error));

@@ -78,8 +78,10 @@ export type Retry = RetryPolicy;
  * Manages jobs, submits runs, and produces and consumes records. Create one client per process: it discovers the
  * servers, keeps connections open, and combines concurrent submissions into batches.
  *
- * All methods reject with a `TaskdError`; its `code` and `retry` say how to react. With a map of tasks as type
- * parameter, the compiler checks the names, arguments and results of processors.
+ * When a method fails, it rejects with a `TaskdError`. The error's fields `code` and `retry` say how to react.
+ *
+ * The optional type parameter `T` maps each processor's name to the types of its arguments and result (see `TaskMap`).
+ * If you pass it, the compiler checks processor names, arguments and results.
  */
 export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly jobs: Jobs<T>;
@@ -95,7 +97,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   #groups: Groups | undefined;
   #deadRecords: DeadRecords | undefined;
 
-  /** Connects at the first call. Throws INVALID for an invalid option. */
+  /** The client connects when it is first used. Throws INVALID for an invalid option. */
   constructor(options?: ClientOptions);
   /** @internal */
   constructor(options: ClientOptions, network: ClientNetwork);

@@ -2,10 +2,14 @@
  * Chooses the partition of a record. Pure.
  *
  * Records with a key use Kafka's murmur2 hash: a key maps to the same partition for every client, even if that
- * partition is down. Records without a key use the *sticky* strategy of KIP-794: they go to one partition until it has
- * received as many bytes as a batch holds. Then another partition is chosen at random, from all partitions whose leader
- * answers. A partition with a short queue is more likely to be chosen. The switch is triggered by bytes, not by
- * batches. Batches for a slow broker grow larger, so counting batches would send that broker more than its share.
+ * partition is down.
+ *
+ * Records without a key use Kafka's *sticky* strategy (KIP-794): they go to one partition until it has received one
+ * full batch's worth of bytes. The next partition is then chosen at random, from all partitions whose leader answers. A
+ * partition with a short queue is more likely to be chosen.
+ *
+ * The chooser counts bytes, not batches. Batches for a slow broker wait longer, so they collect more records. Switching
+ * after each batch would therefore send that broker more than its share.
  */
 import { keyPartition } from '../base/murmur2.js';
 import type { Random } from '../runtime/random.js';

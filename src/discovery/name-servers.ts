@@ -20,8 +20,8 @@ const defaultServer = '127.0.0.1:7400';
 
 /**
  * Returns the name servers and credentials in `servers`. If `servers` is undefined, uses the environment variable
- * TASKD_SERVER, like taskctl. If that isn't set either, uses the local standalone server. Throws INVALID if a part is
- * invalid.
+ * TASKD_SERVER, as taskctl does. Without that variable, uses the local standalone server. Throws INVALID for an invalid
+ * address or connection string.
  */
 export function parseServers(servers: Servers | undefined): ClusterEntry {
   if (servers === undefined) {
@@ -45,8 +45,8 @@ export function parseServers(servers: Servers | undefined): ClusterEntry {
 }
 
 /**
- * Like `parseServers`, but only for text. `where` is a prefix for error messages that identifies the source of the
- * text. Throws INVALID if the text is invalid.
+ * Like `parseServers`, but only for text. Throws INVALID if the text is invalid. The parameter `where` names the source
+ * of the text, such as 'TASKD_SERVER: ', and is put in front of the error message.
  */
 export function parseServerText(text: string, where: string): ClusterEntry {
   if (!isConnectionString(text)) return { servers: textAddresses(text, where), credentials: undefined };

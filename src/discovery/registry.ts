@@ -22,16 +22,16 @@ export type { InstancesListener, Watch } from './watches.js';
 /** Fall back to the cache file after this long without a connection, even if some name servers are still untried. */
 const useCacheAfterMs = 1_000;
 
-/** How long `known` waits for a list from a name server. */
+/** How long `Registry.known` waits for a name server to send a service's list of instances. */
 const firstListMs = 10_000;
 
-/** A caller that waits for a name server, or for a list from one. */
+/** A caller that waits for a connection to a name server, or for a list of instances. */
 interface Waiting {
   readonly reached: (connection: OwnConnection) => void;
   readonly failed: (error: Error) => void;
 }
 
-/** A watch that `known` keeps open for its next call. */
+/** A watch that `Registry.known` keeps open, so that its next call for the same service resolves immediately. */
 interface LookupWatch {
   readonly target: WatchTarget;
   readonly watch: Watch;
@@ -52,7 +52,7 @@ export class Registry {
   readonly #watches: Watches;
   readonly #session: NameServerSession;
   readonly #waiting = new Set<Waiting>();
-  /** Watches opened by `known`, by target, least recently used first. */
+  /** The watches that `known()` has opened, keyed by `targetKey`, least recently used first. */
   readonly #lookupWatches = new Map<string, LookupWatch>();
   #cacheTimer: Timer | undefined;
   /** Failure reasons already logged during the current outage. */
@@ -61,7 +61,7 @@ export class Registry {
 
   /**
    * Immediately starts to look for a name server among `servers`. `cachePath` is the absolute path of the file that
-   * keeps the lists of watched services. No other process may use this file.
+   * caches the instances of each watched service. No other process may use this file.
    * @internal
    */
   constructor(
@@ -117,13 +117,15 @@ export class Registry {
   }
 
   /**
-   * Calls `listener` with the service's list as soon as it is known, and again after each change. An empty service name
-   * means all services of the group. `onRefused` is called with one of these errors if a name server refuses the watch:
+   * Calls `listener` with the service's list of instances as soon as the list is known, and again after each change. An
+   * empty service name means all services in `scope.group`. `onRefused` is called with one of these errors if a name
+   * server refuses the watch:
    *
    * - INVALID: the request is invalid, for example because of a malformed selector.
    * - QUOTA: there are too many watches. The watch begins as soon as there is room.
    *
-   * Errors thrown by a listener are logged and don't affect other listeners. Throws CANCELLED if this registry is closed.
+   * Errors thrown by a listener are logged and don't affect other listeners. Throws CANCELLED if this registry is
+   * closed.
    */
   watch(
     service: string,
@@ -145,8 +147,10 @@ export class Registry {
 
   /**
    * Resolves with the service's instances. The first call opens a watch, so later calls for the same service resolve
-   * immediately. If there are too many watches, watches from earlier calls are evicted, and reopened on demand. Rejects
-   * if no list is known and no name server sends one within 10 s, or if the name server refuses the watch.
+   * immediately. If there are too many watches, watches from earlier calls are evicted, and reopened on demand.
+   *
+   * If the list of instances isn't known yet, waits up to 10 s for a name server to send it. Rejects if the list
+   * doesn't arrive, or if the name server refuses the watch.
    */
   async known(service: string, scope: WatchScope = {}): Promise<readonly Instance[]> {
     const target = targetOf(service, scope);
@@ -190,8 +194,8 @@ export class Registry {
   }
 
   /**
-   * Asks a name server for the current instances of one service, or of all services of the group if `service` is ''.
-   * Rejects if no name server answers.
+   * Asks a name server for the current instances of a service. An empty service name means all services in
+   * `scope.group`. Rejects if no name server answers.
    */
   async list(service = '', scope: WatchScope = {}): Promise<readonly Instance[]> {
     const target = targetOf(service, scope);
@@ -280,8 +284,9 @@ export class Registry {
   }
 
   /**
-   * Evicts a watch opened by `known`. Prefers a service without instances, whose name is probably misspelled. Otherwise
-   * evicts the least recently used watch. Returns false if there is nothing to evict.
+   * Evicts one of the watches that `known()` has opened. Prefers the watch of a service that has no instances, because
+   * that service's name is probably misspelled. Otherwise evicts the least recently used watch. Returns false if there
+   * is nothing to evict.
    */
   #closeLookup(): boolean {
     const lookups = [...this.#lookupWatches];

@@ -1,6 +1,6 @@
 /**
  * Repairs a log with lost records, in the way that an operator has chosen. No byte is deleted. If a repair removes a
- * whole segment from the log, the segment's file is renamed to `.cut`.
+ * whole segment from the log, the segment's file gets the suffix `.cut`.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Files } from '../runtime/files.js';
@@ -14,9 +14,10 @@ import { segmentBase, segmentName } from './segment.js';
 export type Decision = 'keep' | 'cut';
 
 /**
- * Number of offsets that a repair skips when the end of the log is lost. The last acknowledged offset is then unknown,
- * and offsets must never be reused. A million is enough, because the journal records the log's synced end every second,
- * and no log receives a million records per second.
+ * Number of offsets that a repair skips when the end of the log is lost. Offsets must never be reused, but the repair
+ * can't know which offset was acknowledged last. It does know where the log ended up to a second earlier, because the
+ * state journal records the synced end every second. No log receives a million records per second, so skipping a
+ * million offsets is enough.
  */
 export const unknownEndOffsets = 1_000_000;
 

@@ -14,8 +14,11 @@
  * 40 content
  * ```
  *
- * The state journal references a snapshot only after its file and folder have been synced. A referenced snapshot is
- * therefore complete, unless the disk lost data. Unreferenced snapshots are ignored.
+ * A *replica* is this broker's copy of a partition. Its *salt* is a random number, chosen when the replica is created.
+ *
+ * The state journal (state-journal.ts) records which snapshots to use; all others are ignored. A snapshot is recorded
+ * there only after its file and folder have been synced. A recorded snapshot is therefore complete, unless the disk
+ * lost data.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -29,7 +32,7 @@ const headBytes = 40;
 export const snapshotBytesMax: number = 64 * 1024 * 1024;
 const namePattern = /^(\d{20})\.snapshot$/;
 
-/** File name of the snapshot at `end`. */
+/** File name of the snapshot that covers the records below the offset `end`. */
 export function snapshotName(end: number): string {
   return `${String(end).padStart(20, '0')}.snapshot`;
 }
@@ -57,7 +60,7 @@ export function encodeSnapshot(salt: number, { end, bytes: content, endPosition 
   return bytes;
 }
 
-/** Returns undefined if the bytes are not a valid snapshot of this replica at `end`. Never throws. */
+/** Returns undefined if the bytes are not a valid snapshot of this replica at the offset `end`. Never throws. */
 export function decodeSnapshot(bytes: Uint8Array, salt: number, end: number): LogSnapshot | undefined {
   if (bytes.length < headBytes || readU32(bytes, 4) !== magic) return undefined;
   if (readU32(bytes, 8) !== bytes.length - headBytes) return undefined;

@@ -29,8 +29,10 @@ export class Waiters {
   }
 
   /**
-   * Calls `done` once the record at `offset` has been applied. If the record doesn't exist, `done` is called once a
-   * read that began after `arrivedMs` reaches the end of the log.
+   * Calls `done` once the record at `offset` has been applied. `arrivedMs` is when the caller's request arrived.
+   *
+   * The log may have no such record. So `done` is also called when a read reaches the end of the log, provided that the
+   * read began after `arrivedMs`.
    */
   awaitApplied(offset: number, arrivedMs: number, waiter: Waiter): () => void {
     if (offset < this.#lowestOffset) this.#lowestOffset = offset;

@@ -6,8 +6,8 @@ import { cronMacros } from './cron-text.js';
 /**
  * Reads cron expressions as the first release did, for jobs that were stored under its rules. These rules are frozen:
  * the accepted expressions and their fire times must not change, even where they are odd. For example:
- * - If both day fields are restricted, a day only has to match one of them. This holds even for a field that starts
- *   with `*`.
+ * - If day-of-month and day-of-week are both restricted, a day only has to match one of them. Even a field that starts
+ *   with `*`, such as `*` with a step of 2, counts as restricted.
  * - In day-of-week, steps run up to 7 (Sunday), so `1/2` means Monday, Wednesday, Friday and Sunday.
  *
  * Only this file uses the package cron-parser.
@@ -16,7 +16,10 @@ import { cronMacros } from './cron-text.js';
 const expressionLengthMax = 256;
 
 const numbers = String.raw`(?:\*|\d{1,2}(?:-\d{1,2})?)(?:\/\d{1,2})?`;
-/** Valid list items of each field. `cron-parser` alone would accept `JANFEB` as 12. */
+/**
+ * For each field, the pattern that each of its comma-separated items must match. Without this check, `cron-parser`
+ * would accept `JANFEB` as month 12.
+ */
 const items: readonly RegExp[] = [
   new RegExp(`^${numbers}$`),
   new RegExp(`^${numbers}$`),

@@ -7,7 +7,7 @@ import type { Handler } from './handler.js';
 
 const nowhere: Address = { host: 'embedded', port: 0 };
 
-/** A connection without a socket. Records writes and method calls. */
+/** A connection without a socket. It remembers what was written and which methods were called. */
 class EmbeddedConnection implements Connection {
   readonly local: Address = nowhere;
   readonly remote: Address = nowhere;
@@ -91,7 +91,7 @@ export class EmbeddedChannel {
     this.#connection.events!.drained();
   }
 
-  /** Returns the bytes sent since the last call. They must not include a file region. */
+  /** Returns the bytes sent since the last call. If a file region was sent, use `takePieces` instead. */
   take(): Buffer {
     return Buffer.concat(this.takePieces() as Uint8Array[]);
   }

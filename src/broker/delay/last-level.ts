@@ -1,10 +1,21 @@
 /**
- * Drives one partition of the last level: passes the records of the log to `LastLevelCore`, and carries out the core's
- * decisions.
+ * Drives one partition of the last delay level, which delivers delayed records when they are due (see
+ * `base/delay-level.ts`). Passes the records of the log to `LastLevelCore`, and carries out the core's decisions.
  *
- * A Fire is a log record that lists the due records for one target partition. Order of effects in a turn: read
- * committed records; advance the time; append Fires for records that have become due; produce the records of Fires that
- * were read back; every second, write which Fires are done, and trim the log.
+ * The other levels, in which records wait before they arrive here, are called the *higher* levels.
+ *
+ * A delayed record's *target* is the partition to which it must be delivered. Besides the delayed records, the log
+ * holds three kinds of bookkeeping records:
+ * - A *Fire* lists the due records for one target. It is unrelated to the fires of a job.
+ * - A *FireDone* says which Fires have been delivered.
+ * - A *Cancel* asks that one delayed record not be delivered.
+ *
+ * Each turn has these steps:
+ * 1. Read the committed records.
+ * 2. Advance the core's time.
+ * 3. Append Fires for the records that have become due.
+ * 4. For each Fire that was read back, produce its records to the target.
+ * 5. Once a second, append FireDones and trim the log.
  *
  * The records of a Fire are produced only after the Fire is committed. They are sent as one batch, with the Fire's
  * offset as its sequence number, so that the target can detect duplicates.
@@ -44,11 +55,11 @@ export type Rewrite = (record: Pending, timestampDelta: number) => ForwardedReco
 export type Destination =
   | { readonly kind: 'serving'; readonly partition: Partition; readonly rewrite: Rewrite; readonly isLevel?: true }
   /**
-   * The topic was deleted. Its records go to the dead-letter topic with the id `instead`; undefined until that topic
-   * exists.
+   * The topic was deleted, so its records go to the dead-letter topic. The field `instead` holds the id of the
+   * dead-letter topic, or undefined if it doesn't exist yet.
    */
   | { readonly kind: 'gone'; readonly instead: number | undefined }
-  /** The partition accepts no records now; `why` is the reason. */
+  /** The partition accepts no records at the moment. The field `why` holds the reason. */
   | { readonly kind: 'away'; readonly why: string };
 
 export interface LastLevelHost {
@@ -63,11 +74,11 @@ export interface LastLevelHost {
   parked: number;
   target(topicId: number, partition: number): Destination;
   /**
-   * Returns the topic id of a level, or undefined if its partition accepts no records. Starts to create the topic if it
-   * does not exist.
+   * Returns the topic id of the given level, so that records can be parked there. Returns undefined if the given
+   * partition of that level accepts no records. If the level's topic doesn't exist, starts to create it.
    */
   parking(level: number, partition: number): number | undefined;
-  /** True when no higher level has a record for this partition that is due by `dueMs`. */
+  /** True once all records of this partition that are due by `dueMs` have left the higher levels. */
   hasPassed(partition: number, dueMs: number): boolean;
 }
 
@@ -77,7 +88,8 @@ interface CancelWaiter {
 }
 
 /**
- * The cursor number in the producer id of this mover. Part of the format. The movers of the other levels use 1 and 2.
+ * Goes into the producer id under which this level delivers records (see `moverProducerId`). The movers of the other
+ * levels use 1 and 2. These numbers are part of the format on disk.
  */
 const fireCursor = 3;
 const doneEveryMs = 1_000;
@@ -86,7 +98,10 @@ const retryMs = 100;
 const lookMs = 1_000;
 /** Bytes of the log that are read back in one turn. */
 const turnBytes = 4 * 1024 * 1024;
-/** Limit on the live Cancels that are copied to the end of the log in one batch. */
+/**
+ * A Cancel must stay in the log while its delayed record may still arrive. So that old Cancels don't block a trim, they
+ * are copied to the end of the log. This is the maximum number of copies in one batch.
+ */
 const carriedMax = 10_000;
 
 export class LastLevel implements CommitListener {
@@ -99,7 +114,7 @@ export class LastLevel implements CommitListener {
   readonly #pump: Pump;
   /** Start of the log. The first batch may also contain trimmed records, below this offset. */
   readonly #from: number;
-  /** End of the log at startup. Records become due once the log has been read to this offset. */
+  /** End of the log at startup. Nothing is delivered until the log has been read up to this offset. */
   readonly #startEnd: number;
   readonly #cancels = new Map<number, CancelWaiter>();
   #isActive = false;
@@ -201,7 +216,10 @@ export class LastLevel implements CommitListener {
     this.#settleLost();
   }
 
-  /** Rejects the calls of `cancel` whose Cancel record the disk has lost. Such a record is never read back. */
+  /**
+   * Rejects each `cancel` call whose Cancel record was lost on disk. Otherwise the call would wait forever for the
+   * record to be read back.
+   */
   #settleLost(): void {
     for (const [offset, { reject }] of this.#cancels) {
       if (offset >= this.#batches.offset) return;
@@ -231,8 +249,8 @@ export class LastLevel implements CommitListener {
   }
 
   /**
-   * Fires the ready records. If a target accepts no records, its records wait. When memory is short, they are moved
-   * back to a higher level (see parked-record.ts).
+   * Appends Fires for the due records. If a target accepts no records, the records for it wait in memory. When memory
+   * is short, the waiting records are moved back to a higher level (see parked-record.ts).
    */
   #fire(): void {
     const stuck: FireTarget[] = [];

@@ -21,15 +21,15 @@ export class LogTrimmer {
     this.#trimBytes = trimBytes;
   }
 
-  /** True when a trim is due; then call `trim`. */
+  /** True when the caller should try `trim`. */
   get isTime(): boolean {
     const { bytes, bytesAppended } = this.#partition;
     return !this.#isTrimming && bytes >= this.#trimBytes && bytesAppended - this.#appendedBytes >= this.#trimBytes / 4;
   }
 
   /**
-   * Trims the log to `low` and calls `trimmed` when that is durable. Returns false, without trimming, if more than half
-   * of the log must stay.
+   * Removes the records below the offset `low`, and calls `trimmed` once the trim is durable. Returns false, without
+   * trimming, if more than half of the log must stay.
    */
   trim(low: number, trimmed: () => void = () => {}): boolean {
     const { logStart, logEnd, topicId, partition } = this.#partition;

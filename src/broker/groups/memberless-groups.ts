@@ -1,7 +1,7 @@
 /**
- * Per-client limit on creating groups without members, so that no client can exhaust `memberlessGroupsMax` alone. Such
- * a group is created by a commit without a member id, or by a reset of offsets. Clients are identified by their client
- * id. Pure.
+ * Limits how many groups without members each client may create, so that one client can't use up the shared limit,
+ * `memberlessGroupsMax`. A group without members is created by a commit that has no member id, or by a reset of
+ * offsets. Clients are identified by their client id. Pure.
  *
  * Creators are tracked only in memory. Groups that existed before this process started don't count for any client, but
  * `memberlessGroupsMax` still applies.
@@ -20,8 +20,8 @@ export class MemberlessGroups {
   }
 
   /**
-   * Returns a QUOTA error if the client has reached its limit. Only groups that still exist and have no members count.
-   * All other groups are removed from the list.
+   * Returns a QUOTA error if the client has reached its limit. A group stops counting once it is deleted or has
+   * members. This method also removes such groups from `#creators`.
    */
   problem(group: string, clientId: string): TaskdError | undefined {
     let count = 0;
@@ -33,8 +33,8 @@ export class MemberlessGroups {
   }
 
   /**
-   * Must be called when the record that creates the group is being written. If several clients race to create it, the
-   * first is recorded as its creator.
+   * Must be called when the record that creates the group is being written. If several clients race to create the
+   * group, the first is recorded as its creator.
    */
   created(group: string, clientId: string): void {
     if (!this.#creators.has(group)) this.#creators.set(group, clientId);

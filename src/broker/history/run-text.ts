@@ -1,10 +1,11 @@
 /**
- * The searchable text of a run, and the signatures that let a search skip whole groups of runs. A signature is a Bloom
- * filter in which each trigram (three consecutive bytes) sets one bit. A group can contain the search text only if all
- * of that text's bits are set.
+ * The searchable text of a run, and the signatures that let a search skip many runs at once. Each group of `groupRuns`
+ * runs has one signature. A signature is a Bloom filter: each trigram (three consecutive bytes) in the text of these
+ * runs sets one bit. A search computes the bits of its search text in the same way. If a group's signature lacks any of
+ * these bits, the search skips the group.
  *
- * Signatures start with 32,768 bits. Sparse signatures are folded by ORing the second half into the first. A bit's
- * index in a folded signature is its original index modulo the new length.
+ * Signatures start with 32,768 bits. To save space, a sparse signature is *folded*: its second half is ORed into the
+ * first, and then dropped. A bit's index in a folded signature is its original index modulo the new length.
  */
 import { historyTextBytesMax } from '../../base/history-limits.js';
 import type { Range } from '../../wire/fields.js';
@@ -71,7 +72,7 @@ export function foldCase(text: Buffer): Buffer {
 }
 
 const bitOf = (bytes: number): number => Math.imul(bytes, 0x9e37_79b1) >>> 17;
-/** The signature bit for the trigram that starts at `at`. */
+/** The signature bit for the trigram that starts at `text[at]`. */
 const bitAt = (text: Uint8Array, at: number): number => bitOf((text[at]! << 16) | (text[at + 1]! << 8) | text[at + 2]!);
 
 /** Returns the signature bits for the trigrams of `text`. Empty if `text` is shorter than three bytes. */
@@ -93,7 +94,9 @@ export function runBits(shard: number, run: number): Uint16Array {
   return bitsOfId;
 }
 
-/** Adds a run to the signature at `at`, which is `signatureBytesMax` bytes long. */
+/**
+ * Adds a run to the signature that starts at `signatures[at]`. The signature must be `signatureBytesMax` bytes long.
+ */
 export function sign(signatures: Uint8Array, at: number, entry: Entry): void {
   const length = writeText(entry);
   for (let i = 0; i + 2 < length; i++) setBit(signatures, at, bitAt(scratch, i));
@@ -105,13 +108,13 @@ function setBit(signatures: Uint8Array, at: number, bit: number): void {
   signatures[at + (bit >>> 3)]! |= 1 << (bit & 7);
 }
 
-/** True if all `bits` are set in the `size`-byte signature at `at`. */
+/** True if all `bits` are set in the `size`-byte signature that starts at `signatures[at]`. */
 export function hasBits(signatures: Uint8Array, at: number, size: number, bits: readonly number[]): boolean {
   for (const bit of bits) if ((signatures[at + ((bit >>> 3) & (size - 1))]! & (1 << (bit & 7))) === 0) return false;
   return true;
 }
 
-/** Folds `groups` signatures of `signatureBytesMax` bytes each, all to the same size. */
+/** Folds all signatures to the same size. The input has one signature of `signatureBytesMax` bytes per group. */
 export function foldSignatures(signatures: Uint8Array, groups: number): { bytes: Uint8Array; size: number } {
   let size = signatureBytesMax;
   let words = new Int32Array(signatures.buffer, signatures.byteOffset, (groups * size) / 4);

@@ -1,9 +1,9 @@
 /**
- * Searches the blocks of the history, newest first. For each block, the index says which runs can match. Only their
- * entries are read.
+ * Searches the history block by block, newest first. A *block* holds a few thousand ended runs: one *entry* per run,
+ * and an index (see block-file.ts). The index shows which runs can match, so only the entries of those runs are read.
  *
- * A search ends after a limited time, even if it has found nothing, so that no request blocks the broker. The caller
- * continues with the next page.
+ * A search ends after a limited time, even if it has found nothing, so that no request blocks the broker. It returns
+ * the matches so far as one page, and the caller asks for the next page to continue.
  */
 import { historyPageBytes } from '../../base/history-limits.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -39,9 +39,9 @@ export interface HistoryQuery {
   readonly untilMs: number;
   /** Lowercase search text; see `textOf`. If empty, any text matches. */
   readonly text: Buffer;
-  /** Bits that must be set in the signature of a matching run. */
+  /** Bits that must be set in the signature of a matching run. See run-text.ts. */
   readonly bits: readonly number[];
-  /** The run's id, or undefined. */
+  /** If set, only the run with this id matches. */
   readonly id: { readonly shard: number; readonly run: number } | undefined;
   readonly countMax: number;
   /** Match only runs whose offset in taskd.history is below this value. */
@@ -50,7 +50,7 @@ export interface HistoryQuery {
 
 interface Page {
   readonly runs: taskd.EndedRun[];
-  /** The value of `before` for the next page. Undefined: there are no more runs. */
+  /** The value of `HistoryQuery.before` for the next page. Undefined if there are no more runs. */
   readonly next: number | undefined;
 }
 
@@ -138,12 +138,14 @@ class Search {
   }
 
   /**
-   * Returns a prefilter that reports whether the entry between `from` and `to` may contain the search text. This is
-   * much faster than decoding the entry. Call the prefilter on entries in reverse order, last entry first.
+   * Returns a prefilter. Given the byte range of one entry in `entries`, the prefilter reports whether that entry may
+   * contain the search text. This is much faster than decoding the entry. Call the prefilter on entries in reverse
+   * order, last entry first.
    */
   #finder(entries: Buffer): (from: number, to: number) => boolean {
     const text = this.#query.text.toString('latin1').toLowerCase();
-    // Run ids are stored as numbers, so skip the prefilter if the text could be part of an id.
+    // Entries store run ids as binary numbers, which a text search would miss. So skip the prefilter if the search text
+    // could be part of an id.
     if (/^[\d:]*$/.test(text)) return () => true;
     const all = entries.toString('latin1').toLowerCase();
     let at = Number.POSITIVE_INFINITY;
@@ -154,7 +156,7 @@ class Search {
     };
   }
 
-  /** Reads the entries of the runs in `found`, which are sorted from the newest to the oldest. */
+  /** Reads the entries of some runs, and adds the matches to the page. `found` lists these runs, newest first. */
   async #read({ positions, offsets }: BlockIndex, found: readonly number[], reader: EntryReader): Promise<void> {
     const { text, id, countMax } = this.#query;
     const start = positions[found.at(-1)!]!;

@@ -35,7 +35,8 @@ export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs
     case 'wecom':
       return json(url, { msgtype: 'text', text: { content: wecomText(message) } });
     case 'dingtalk':
-      // Messages of type `text` are shown unchanged; `markdown` would need escapes. Only `at` can mention people.
+      // DingTalk shows a `text` message unchanged, whereas a `markdown` message would need escaping. The text can't
+      // mention people: that takes a separate field, `at`.
       return json(dingtalkUrl(url, receiver.secret, nowMs), {
         msgtype: 'text',
         text: { content: textOf(message, chatBytesMax) },
@@ -54,8 +55,8 @@ export function refusalIn({ type }: HttpReceiver, status: number, text: string):
   if (type === 'webhook') return isAccepted ? undefined : `the server answered with the HTTP status ${status}`;
   // Slack explains errors with a word, such as `no_service`.
   if (type === 'slack') return isAccepted ? undefined : `Slack answered ${status} ${text}`;
-  // The other services answer 200 with an error code. DingTalk and WeCom call it `errcode`, Feishu `code` (older:
-  // StatusCode).
+  // The other services answer 200 even on failure, and put an error code in the body. DingTalk and WeCom call the field
+  // `errcode`. Feishu calls it `code`, or `StatusCode` in older versions.
   let answer: Record<string, unknown> = {};
   try {
     answer = Object(JSON.parse(text)) as Record<string, unknown>;
@@ -153,8 +154,8 @@ function feishuSignature(secret: string | undefined, nowMs: number): object {
 }
 
 /**
- * Uses Feishu's `post` message type, whose `text` elements are shown verbatim. In a `text` message, `<at …>` would
- * mention people.
+ * Uses Feishu's message type `post`, which shows text verbatim. The simpler message type `text` would treat `<at …>` as
+ * a mention of a person.
  */
 function feishuBody(message: AlarmMessage): object {
   const lines = linesOf(message, chatBytesMax, Buffer.byteLength);

@@ -20,7 +20,7 @@ export interface HttpWorkerProfile {
   readonly slots: number;
 }
 
-/** Creates the driver that talks to the scheduler on behalf of an HTTP worker. It authenticates with `token`. */
+/** Creates the driver that talks to the scheduler for an HTTP worker. The driver authenticates with `token`. */
 export type CreateDriver = (token: string | undefined, worker: HttpWorker, profile: HttpWorkerProfile) => WorkerDriver;
 
 interface Entry {

@@ -24,7 +24,7 @@ export interface CommitterEvents {
   epoch(): number;
   /** The coordinator does not know this member. */
   unknown(): void;
-  /** The coordinator has rejected the commit of this partition: it belongs to another member, or no longer exists. */
+  /** The coordinator has refused the commit, because the partition belongs to another member or no longer exists. */
   refused(partition: OpenPartition, error: TaskdError): void;
 }
 
@@ -44,8 +44,8 @@ export class Committer {
   }
 
   /**
-   * Commits the progress made before this call. Resolves once it is on disk or was rejected permanently. Rejects if
-   * that takes longer than `deadlineMs`.
+   * Commits the progress made before this call. Resolves once the coordinator has either stored each offset on disk or
+   * refused it permanently. Rejects if that takes longer than `deadlineMs`.
    */
   commit(deadlineMs: number): Promise<void> {
     if (this.#current === undefined) {
@@ -63,7 +63,7 @@ export class Committer {
     return this.#following;
   }
 
-  /** Commits exactly these offsets. Rejects if any of them is rejected. */
+  /** Commits exactly these offsets. Rejects if the coordinator refuses any of them. */
   async commitExactly(offsets: readonly Progress[], deadlineMs: number): Promise<void> {
     const [refused] = await this.#send(offsets, deadlineMs);
     if (refused !== undefined) throw refused;
@@ -75,8 +75,9 @@ export class Committer {
       const { work } = partition;
       if (work === undefined || partition.isOver) continue;
       const offset = work.doneEnd;
-      // A leftover note would look like a crash to the next consumer (see `crash-guard.ts`). Any normal commit clears
-      // the note. So if no records are left to handle, commit even if the offset hasn't changed.
+      // A leftover note would look like a crash to the next consumer (see `crash-guard.ts`). Normally the note is
+      // cleared when the offset advances and is committed. If no records are left to handle, the offset won't advance.
+      // In that case, commit the same offset again to clear the note.
       const isNoteOver = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
       if (offset === partition.committedEnd && !isNoteOver) continue;
       moved.push({ partition, offset });
@@ -87,7 +88,7 @@ export class Committer {
     if (moved.length > 0) await this.#send(moved, deadlineMs);
   }
 
-  /** Resolves with an error for each rejected offset. */
+  /** Resolves with an error for each refused offset. */
   async #send(moved: readonly Progress[], deadlineMs: number): Promise<TaskdError[]> {
     const offsets = moved.map(({ partition: { topicId, partition }, offset, note = '' }) => {
       return { topicId, partition, offset, metadata: note };
@@ -98,7 +99,8 @@ export class Committer {
     try {
       answer = await this.#leaders.askCoordinator(this.#group, commitOffsets, request, deadlineMs);
     } catch (error) {
-      // If the epoch changed while the request was in flight, UNKNOWN_MEMBER is stale and must not trigger a rejoin.
+      // If this member's epoch changed while the request was in flight, UNKNOWN_MEMBER refers to the old epoch. The
+      // error must then not trigger a rejoin.
       const isOurs = memberEpoch === this.#events.epoch();
       if (isOurs && isTaskdError(error, ErrorCode.UNKNOWN_MEMBER)) this.#events.unknown();
       throw error;

@@ -5,15 +5,18 @@ import { MemberHeap } from './member-heap.js';
 const virtualTimeMax = 2 ** 30;
 
 /**
- * Picks the member with the fewest dispatches for its weight, by virtual time as in start-time fair queueing (Goyal,
- * Vin, Cheng, 1996). V is the current virtual time, and a member's *key* is the virtual time of its next turn. The
- * ready member with the lowest key is picked. Then V and that member's key are updated:
+ * Picks the member with the fewest dispatches relative to its weight. A *member* is anything that the caller chooses
+ * among. The caller marks a member as *ready* while it may be picked.
  *
- *   V = max(its key, V);  its key = V + 1 / weight
+ * The algorithm is start-time fair queueing (Goyal, Vin, Cheng, 1996). V is the *virtual time*, a number that advances
+ * only with picks. A member's *key* is the virtual time of its next turn. The ready member with the lowest key is
+ * picked. Then V and that member's key are updated:
  *
- * So members that are always ready get picks in proportion to their weights, each within one pick of its share. A
- * member that is new, or was not ready for a while, continues at V. So it doesn't get extra picks to catch up with the
- * others.
+ *   V = max(key, V);  key = V + 1 / weight
+ *
+ * Members that are always ready get picks in proportion to their weights, each within one pick of its share. A new
+ * member's key starts at V. If a member was not ready for a while, its key falls behind, but its next pick raises the
+ * key above V. So new and returning members get no extra picks to catch up with the others.
  *
  *   | pick | keys before (weights 1, 1, 2) | taken | V   | its new key  |
  *   |------|-------------------------------|-------|-----|--------------|

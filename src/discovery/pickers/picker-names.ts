@@ -45,8 +45,8 @@ const factories = new Map<string, PickerFactory>(Object.entries(builtIn));
 
 /**
  * Registers your own picker under a name, in this process. Throws INVALID if the name isn't made of lower-case letters,
- * digits and hyphens, and ALREADY_EXISTS if the name is in use. `checkPicker` checks whether the picker follows the
- * rules.
+ * digits and hyphens, and ALREADY_EXISTS if the name is in use. Use `checkPicker` to test your picker against the rules
+ * that all pickers must follow.
  */
 export function registerPicker(name: string, factory: PickerFactory): void {
   if (!namePattern.test(name)) {

@@ -78,7 +78,8 @@ function isCertificate(bytes: Buffer): boolean {
  * literal `\n` escapes from an environment variable.
  */
 function pem(label: string, body: string): string {
-  // Legacy encrypted keys contain headers. Return an empty placeholder, since encrypted keys are rejected later.
+  // An encrypted key in the legacy format has header lines, which the code below would garble. Encrypted keys are
+  // rejected later anyway, so return an empty block that is just labelled as encrypted.
   if (body.includes('ENCRYPTED')) return `-----BEGIN ENCRYPTED PRIVATE KEY-----\n-----END ENCRYPTED PRIVATE KEY-----\n`;
   const lines = body
     .replace(/\\[rn]/g, '')

@@ -4,8 +4,8 @@
  *
  * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
- * the oldest one from the busiest host is dropped. Each host is also limited to `hostConnectionsMax` connections,
- * pending or established.
+ * the host with the most pending handshakes loses its oldest one. Each host is also limited to `hostConnectionsMax`
+ * connections, pending or established.
  *
  * A handshake blocks the event loop for milliseconds. So handshakes start one at a time, round-robin by host, and
  * established connections are served between them.

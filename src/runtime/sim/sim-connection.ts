@@ -22,8 +22,8 @@ export interface Carrier {
  * One end of a simulated TCP connection.
  *
  * - open: data flows in both directions, in order.
- * - half-closed: this side has called `end`, or has received the peer's FIN. The other direction still works. After
- *   both events, the connection is closed.
+ * - half-closed: this side has called `end`, or has received the peer's FIN. The other direction still works. Once
+ *   both have happened, the connection is closed.
  * - reset: one side has called `reset`, or its process has died. All bytes in transit are lost, and the connection is
  *   closed.
  *
@@ -50,9 +50,9 @@ export class SimConnection implements Connection, Holding {
   readonly #random: Random;
   #events: ConnectionEvents | undefined;
   #unsent: Piece[] = [];
-  /** True while the first piece, a region, is being read. */
+  /** True while the file region at the head of `#unsent` is being read. */
   #isReading = false;
-  /** Number of bytes of the first region that were already read. */
+  /** Number of bytes already read from the first file region in `#unsent`. */
   #regionSent = 0;
   #unsentBytes = 0;
   #inFlightBytes = 0;
@@ -85,7 +85,7 @@ export class SimConnection implements Connection, Holding {
     this.remote = addresses.remote;
   }
 
-  /** True after the connection was closed or reset, or its owner died. */
+  /** True after the connection was closed or reset, or its process died. */
   get isOver(): boolean {
     return this.#isOver;
   }

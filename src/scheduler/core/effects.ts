@@ -13,7 +13,7 @@ export type Effect =
   | { readonly kind: 'acknowledged'; readonly sessionId: number; readonly token: number; readonly offset: number }
   /** Answer to a session ping. */
   | { readonly kind: 'pong'; readonly sessionId: number; readonly sentMs: number; readonly epoch: number }
-  /** Answer to a claim. `kept`: the tokens of the claimed leases that still belong to this worker. */
+  /** Answer to a worker's claim. The field `kept` lists the tokens of the leases that the worker keeps. */
   | { readonly kind: 'claimed'; readonly sessionId: number; readonly epoch: number; readonly kept: readonly number[] }
   /** The core has ended the session, because this process no longer owns the shard, or is acquiring it again. */
   | { readonly kind: 'notOwner'; readonly sessionId: number }
@@ -55,8 +55,8 @@ export interface DispatchEffect {
   /** 0: no limit. */
   readonly timeoutMs: number;
   /**
-   * The number that identifies this attempt when the worker announces its start. 0 if the worker doesn't announce
-   * starts.
+   * When the worker announces that it starts this attempt (see starts.ts), it identifies the attempt by this number.
+   * The number is 0 if the worker doesn't announce starts.
    */
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
@@ -64,8 +64,9 @@ export interface DispatchEffect {
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
   /**
-   * Undefined if the core no longer has the arguments. The driver then reads the record at `argumentsAt` and extracts
-   * them with `argumentsOf`. While it reads, it may send later dispatches to the same session.
+   * Undefined if the core no longer has the arguments. The driver then reads the record at the offset `argumentsAt`,
+   * and extracts the arguments with `argumentsOf`. During that read, later dispatches to the same session may overtake
+   * this one.
    */
   readonly arguments: Uint8Array | undefined;
   readonly argumentsAt: number;

@@ -4,9 +4,12 @@ import type { App } from './ready-queue.js';
 import type { ShardState } from './shard-state.js';
 
 const { RunState } = taskd;
-/** Maximum number of jobs with their own statistics. Runs of any further jobs count as runs without a job. */
+/**
+ * Maximum number of jobs with their own statistics. The runs of any further job are counted under its app, together
+ * with the runs that belong to no job.
+ */
 const jobsMax = 100;
-/** Upper bounds of the buckets. One extra bucket holds all larger values. */
+/** Upper bounds of the histogram buckets. One extra bucket holds all larger values. */
 export const bucketsMs: readonly number[] = [10, 100, 1_000, 10_000, 60_000, 600_000, 3_600_000];
 
 /** A histogram of times. */
@@ -22,7 +25,7 @@ export class Times {
   }
 }
 
-/** Statistics of the runs of one job, or of an app's runs without a job. */
+/** Statistics of the runs of one job. If `job` is undefined, they cover the app's runs that belong to no job. */
 export class JobStats {
   readonly app: App;
   readonly job: Job | undefined;

@@ -5,13 +5,14 @@ import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 
 /**
- * Tracks which leased runs have started, so that a run whose worker dies is counted as lost only if it had started. A
- * worker announces each start before it calls the processor. If the worker's process ends, leases without an
- * announcement are ended with LeaseReturned instead of LeaseLost.
+ * Tracks which leased runs have started. When a worker dies, only the runs that it had started should count as lost. So
+ * a worker *announces* each start to the owner before it calls the processor. If the worker's process ends, leases
+ * without an announcement are ended with LeaseReturned instead of LeaseLost.
  *
- * An announcement can get lost when the connection is reset. That would be harmful for a run with a single attempt,
- * because this run could then start twice. So its lease is *guarded*: the worker asks for permission to start the run,
- * and gets it when a LeaseBegun record is on disk. Later owners of the shard see this record too.
+ * An announcement can get lost when the connection is reset. The owner would then assume that the run never started,
+ * and lease it again. But a run that allows only one attempt must never start twice. So the lease of such a run is
+ * *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun record, and gives permission
+ * once the record is on disk. Later owners of the shard see this record too.
  */
 export class Starts {
   readonly #state: ShardState;

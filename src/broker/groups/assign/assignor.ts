@@ -14,16 +14,16 @@ export interface AssignQuestion {
   readonly members: readonly AssignMember[];
   /** The topics that have subscribers, by id in ascending order. */
   readonly topics: readonly AssignTopic[];
-  /** Number of partitions of all topics. They are numbered in the order of `topics`. */
+  /** Total number of partitions in `topics`. The partitions are numbered consecutively, one topic after another. */
   readonly partitionCount: number;
   /**
-   * For each partition: the member that the previous plan chose. It is -1 if there is none, or if that member no
-   * longer subscribes to the topic.
+   * For each partition: the member that the previous assignment chose. The entry is -1 if there is no such member, or
+   * if that member no longer subscribes to the topic.
    */
   readonly former: Int32Array;
   /**
-   * For each partition: the member that consumes it now. If the partition stays with this member, consumption doesn't
-   * pause. It is -1 if there is none, or if that member no longer subscribes to the topic.
+   * For each partition: the member that consumes it now. The entry is -1 if there is no such member, or if that member
+   * no longer subscribes to the topic. Leaving a partition with its holder avoids a pause in consumption.
    */
   readonly holder: Int32Array;
   /** For each partition: its load, as reported by the members, or 0 if unknown. */
@@ -37,7 +37,7 @@ export interface AssignQuestion {
 
 export interface AssignMember {
   readonly name: string;
-  /** Indexes into `topics`, ascending. */
+  /** The topics that this member subscribes to, as ascending indexes into `AssignQuestion.topics`. */
   readonly topics: readonly number[];
 }
 
@@ -46,6 +46,6 @@ export interface AssignTopic {
   readonly partitions: number;
   /** Where this topic's partitions start in the arrays `former`, `holder`, `load` and `result`. */
   readonly first: number;
-  /** Indexes of the members that subscribe to it, ascending; never empty. */
+  /** Indexes of the members that subscribe to this topic, ascending; never empty. */
   readonly members: readonly number[];
 }
