@@ -1,6 +1,6 @@
 import type { TaskdError } from '../base/errors.js';
 
-/** Waits until the log has reached `endOffset`. Then `committed` is called or, after an error, `failed`. */
+/** Waits until the log has reached `endOffset`. On success, `committed` is called. On error, `failed` is called. */
 export interface CommitWaiter {
   readonly endOffset: number;
   /** True: fail when the disk is full, instead of waiting for space. */
@@ -14,8 +14,8 @@ export class CommitWaiters {
   #waiters: CommitWaiter[] = [];
 
   /**
-   * `reached` is the offset that the log has reached. The waiter is answered synchronously if `reached` is at least its
-   * `endOffset` and no other waiter is queued.
+   * Queues a waiter. The parameter `reached` is the log's current position. If the queue was empty and the log has
+   * already reached the waiter's `endOffset`, the waiter is answered synchronously.
    */
   add(waiter: CommitWaiter, reached: number): void {
     this.#waiters.push(waiter);

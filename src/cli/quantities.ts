@@ -180,7 +180,10 @@ export function parseCount(min: number, max: number): (text: string) => number {
   };
 }
 
-/** Parses a list of partitions, for a flag that may be repeated. `before` holds the partitions from earlier flags. */
+/**
+ * Parses a list of partitions, for a flag that may be repeated. The parameter `before` holds the partitions from
+ * earlier uses of the flag.
+ */
 export function parsePartitions(text: string, before: readonly number[] = []): number[] {
   const numbers = plainText(text).split(',').map(parseCount(0, 65_535));
   return [...new Set([...before, ...numbers])];
@@ -202,7 +205,7 @@ export function parseRunId(text: string): string {
   return plain;
 }
 
-/** Formats a duration for people, rounded down to one unit. */
+/** Formats a duration for people, in a single unit and rounded down. For example, 150 seconds is `2m`. */
 export function duration(ms: number): string {
   if (ms < 1_000) return `${Math.round(ms)}ms`;
   if (ms < 120_000) return `${Math.floor(ms / 1_000)}s`;

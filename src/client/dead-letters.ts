@@ -28,7 +28,7 @@ export class DeadLetters {
     return this.#runs.list(appName, { states: deadStates, ...(limit === undefined ? {} : { limit }) });
   }
 
-  /** Rejects with NOT_FOUND, or with CONFLICT if the run is not a dead letter. */
+  /** Rejects with NOT_FOUND if the run is unknown, and with CONFLICT if it is not a dead letter. */
   async get(id: string): Promise<Run> {
     const run = await this.#runs.get(id);
     if (deadStates.includes(run.state)) return run;

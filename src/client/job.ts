@@ -18,7 +18,7 @@ export interface Job {
   readonly processor: string;
   readonly arguments: Uint8Array;
   readonly cron: string;
-  /** The syntax of `cron`, and the rules for `zone`. */
+  /** Determines how the fields `cron` and `zone` are interpreted. */
   readonly dialect: JobDialect;
   readonly zone: string;
   readonly attemptsMax: number;
@@ -32,9 +32,9 @@ export interface Job {
   readonly skipped: number;
   /** Why the last change to the job was rejected. Empty if it was accepted. */
   readonly refusal: string;
-  /** Why the job can't fire, although it has a cron expression and is not paused. Empty if it can. */
+  /** What prevents the job from firing on its schedule, or empty. Being paused or having no schedule doesn't count. */
   readonly problem: string;
-  /** Usually empty. May be set for a job that was saved under the rules of an older release. */
+  /** Usually empty. Set if an older release saved the job, and this release would reject it or read it differently. */
   readonly warning: string;
 }
 

@@ -118,7 +118,7 @@ export async function* logLines(
         waitMs: follow ? waitMsMax : 0,
       });
     } catch (error) {
-      // While following, wait until a scheduler can answer again.
+      // With `follow`, retry after temporary errors, provided that the first page was read.
       if (!follow || after === undefined || !mayRepeat(error)) throw error;
       await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
       continue;

@@ -45,8 +45,8 @@ export function timedOut(timeoutMs: number, problem: TaskdError | undefined): Ta
 }
 
 /**
- * The error for records that failed because earlier records of the partition have timed out. `problem` is as for
- * `timedOut`.
+ * The error for records that failed because earlier records of the partition have timed out. `problem` is the broker's
+ * last error.
  */
 export function timedOutBefore(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const text = problem === undefined ? '' : `: ${problem.message}`;
@@ -60,7 +60,7 @@ export function refusedBefore(error: TaskdError): TaskdError {
   return new TaskdError(error.code, message, { cause: error });
 }
 
-/** The error for records rejected as out of sequence even though all earlier records were acknowledged. */
+/** The error for records whose sequence number the broker rejected, although it acknowledged all earlier records. */
 export function outOfStep(error: TaskdError): TaskdError {
   const message = `the broker has lost its state for this producer: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });

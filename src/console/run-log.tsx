@@ -22,7 +22,7 @@ interface LogPage {
 
 interface Shown {
   readonly lines: readonly Line[];
-  /** Number of lines that were removed from the top. */
+  /** Number of old lines that were dropped to stay within `linesMax`. */
   readonly removed: number;
   readonly done: number | undefined;
   readonly problem?: string | undefined;

@@ -1,6 +1,6 @@
 /**
- * A position in a name server's change log. Each name server writes its own log, as that log's *owner*, and replicates
- * the logs of its peers. `incarnation` increases each time the owner restarts.
+ * A position in a name server's change log. Each name server writes one log, and is called that log's *owner*. It also
+ * keeps copies of its peers' logs. `incarnation` increases each time the owner restarts.
  */
 export interface OwnerPosition {
   readonly owner: string;
@@ -8,18 +8,23 @@ export interface OwnerPosition {
   readonly sequence: number;
 }
 
-/** Maximum number of positions that a name server accepts. Enough for all name servers, including replaced ones. */
+/**
+ * Maximum number of positions that a name server accepts from a watch. This is enough for all current and former name
+ * servers of a cluster.
+ */
 const positionsMax = 256;
 /**
- * Maximum number of positions kept per owner. An owner gains a position each time it restarts while the watch's name
- * server is lagging.
+ * Maximum number of positions kept per owner. Normally one is enough. But while the connected name server lags behind
+ * the watch, each restart of an owner adds a position (see `merge`).
  */
 const incarnationsMax = 8;
 
 /**
- * The log positions that a watch has seen, for each owner. Pure. When the watch moves to another name server, it sends
- * these positions. The new name server answers when it has reached them, or reports that it is behind the watch (rule
- * `vector` of src/nameserver/README.md).
+ * The position that a watch has seen in each owner's log. Pure.
+ *
+ * When the watch moves to another name server, it sends these positions. The new name server waits briefly for its
+ * copies of the logs to reach these positions. If they don't, it answers that it is *behind* the watch (rule `vector`
+ * in src/nameserver/README.md).
  */
 export class Revision {
   /**
@@ -61,7 +66,10 @@ export class Revision {
     }
   }
 
-  /** Replaces all positions with those of a complete answer, so that owners that no longer exist are forgotten. */
+  /**
+   * Replaces all positions, which drops the owners that no longer exist. Call this only for a *complete* answer, one
+   * that is known to list every live instance.
+   */
   replace(positions: Iterable<OwnerPosition>): void {
     this.#positions = new Map();
     this.merge(positions);

@@ -66,7 +66,7 @@ export async function readGaps(files: Files, folder: string): Promise<readonly G
   }
 }
 
-/** Replaces the gaps recorded in `folder`. Durable when it resolves. */
+/** Replaces the gaps recorded in `folder`. Resolves once the new list is durable. */
 export async function writeGaps(files: Files, folder: string, gaps: readonly Gap[]): Promise<void> {
   const fresh = `${folder}/${freshName}`;
   if (await files.exists(fresh)) await files.remove(fresh);

@@ -2,8 +2,8 @@ import type { Segment } from './segment.js';
 import type { Slab } from './tail-cache.js';
 
 /**
- * The part of a group that is written in one call. `position` is its byte position in the segment. `end` is the log
- * offset after its last record.
+ * The part of a write group that is written in one call. `position` is its byte position in the segment. `end` is the
+ * log offset after its last record.
  */
 export interface GroupPart {
   readonly chunks: readonly Uint8Array[];
@@ -12,8 +12,8 @@ export interface GroupPart {
 }
 
 /**
- * Batches of one segment that become durable with the same sync. With a flush interval, several writes may precede the
- * sync.
+ * Batches of one segment that become durable with the same sync. If the log has a flush interval, the group may be
+ * written in several parts before that sync.
  */
 export class WriteGroup {
   readonly segment: Segment;
@@ -40,7 +40,10 @@ export class WriteGroup {
     this.lastPosition = position;
   }
 
-  /** Adds the `length` bytes that were just written to the end of `slab`. */
+  /**
+   * Adds a batch of `length` bytes that was just copied to the end of `slab`, an in-memory buffer. The parameter `end`
+   * is the offset after the batch's last record.
+   */
   add(slab: Slab, length: number, end: number): void {
     if (slab !== this.#slab) {
       this.#flushSlab();
@@ -58,7 +61,7 @@ export class WriteGroup {
     return this.length > this.#taken;
   }
 
-  /** Returns the bytes that were added since the last call. The caller writes them now. */
+  /** Returns the bytes that were added since the last call. The caller must write them to the segment. */
   take(): GroupPart {
     this.#flushSlab();
     this.#slab = undefined;

@@ -58,11 +58,11 @@ export interface NameServerOptions {
   readonly folder: string;
   /** Addresses of the other name servers of the cluster. */
   readonly peers: readonly Address[];
-  /** Used to connect to the peers. Required if the peers accept connections from other hosts. */
+  /** Used to connect to the peers. Required if the peers listen beyond loopback, because they then demand a token. */
   readonly credentials?: Credentials | undefined;
   /**
-   * Only used if there are exactly two name servers. When the peer is unreachable, `freeze` keeps its instances, and
-   * `expire` removes them after a while.
+   * What happens to the peer's instances while the peer is unreachable: `freeze` keeps them, and `expire` removes them
+   * after a while. Only used if there are exactly two name servers.
    */
   readonly onPeerLoss: 'freeze' | 'expire';
   readonly staticInstances: readonly InstanceClaim[];
@@ -72,7 +72,7 @@ export interface NameServerOptions {
 
 /** Time between two attempts to store an incarnation. */
 const storeAgainMs = 1_000;
-/** Maximum time that `leave` waits for the peers to receive this node's whole log. */
+/** Maximum time that `leave` waits for the peers to receive this node's whole change log. */
 const leaveMs = 1_000;
 const leaveCheckMs = 20;
 
@@ -136,8 +136,9 @@ export class NameServer {
 
   /**
    * Locks the folder and registers handlers for the registry's methods. Without peers, the name server is ready when
-   * this resolves. With peers, it becomes ready later, when it has caught up with them. The process must accept
-   * connections before then, because the peers answer over connections that they open. Rejects like `NodeFolder.open`.
+   * this resolves. With peers, it becomes ready later, when it has caught up with them. The peers send their answers
+   * over connections that they open themselves. So the process must accept connections even before the name server is
+   * ready. Rejects if `NodeFolder.open` fails.
    */
   static async start(
     runtime: Runtime,
@@ -206,9 +207,9 @@ export class NameServer {
   }
 
   /**
-   * Leaves the cluster. Refuses calls and ends watches, so that clients move to other name servers. Until an instance
-   * has moved, the other name servers still show it. Resolves when all peers have this node's log, or after 1 s.
-   * Clients' connections stay open.
+   * Leaves the cluster. Refuses calls and ends watches, so that clients move to other name servers. The other name
+   * servers keep showing this node's instances while the clients move. Resolves when all peers have this node's change
+   * log, or after 1 s. Clients' connections stay open.
    */
   async leave(): Promise<void> {
     if (this.#isLeaving) return;
@@ -222,7 +223,7 @@ export class NameServer {
     }
   }
 
-  /** Stops the timers, refuses calls, closes the links and unlocks the folder. */
+  /** Stops the timers, refuses calls, closes the connections to the peers, and unlocks the folder. */
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
@@ -270,7 +271,8 @@ export class NameServer {
     const version = versionFrom(request.version);
     checkVersion(version);
     const nowMs = this.#clock.monotonicMs();
-    // Deregistering a client's own instances is exempt from the rate limit, because registering them already counted.
+    // The rate limit doesn't apply when a client deregisters its own instance, because the registration was already
+    // counted against the limit.
     if (!this.#core.holds(peer.id, target)) this.#clients.write(peer, nowMs);
     return { removed: this.#core.deregister(peer.id, target, version, nowMs) };
   }
@@ -416,9 +418,11 @@ export class NameServer {
   }
 
   /**
-   * Stores an incarnation and then lets the core use it. If a write fails, tries again. If the disk is full, the core
-   * uses the incarnation before it is stored. The next start still picks a higher one, because it also consults the
-   * wall clock and the peers. Resolves when the core uses the incarnation, or when this server is stopped.
+   * Stores an incarnation and then lets the core use it. If a write fails, tries again. Resolves when the core uses the
+   * incarnation, or when this server is stopped.
+   *
+   * If the disk is full, the core uses the incarnation before it is stored. This is safe: at the next start, the name
+   * server also consults the wall clock and its peers, so it still picks a higher incarnation.
    */
   #store(incarnation: number): Promise<void> {
     return new Promise((resolve) => {

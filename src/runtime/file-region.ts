@@ -4,11 +4,11 @@ import type { FileHandle } from './files.js';
 export type Piece = Uint8Array | FileRegion;
 
 /**
- * A range of an open file that is sent on a connection. Until the region is released, the file stays open, and the
- * bytes of the region don't change.
+ * A range of bytes to send on a connection, taken from an open file. Until the region is released, the file stays open,
+ * and the bytes of the region don't change.
  *
- * Code that gets a region must either pass it on or release it. A connection releases a region after sending its last
- * byte, or when the connection is closed.
+ * Code that gets a region must either pass it on or release it. A connection releases a region after sending the
+ * region's last byte, or when the connection is closed.
  */
 export class FileRegion {
   readonly file: FileHandle;
@@ -18,7 +18,7 @@ export class FileRegion {
   readonly length: number;
   #released: (() => void) | undefined;
 
-  /** `released` is called once, by the first `release`. */
+  /** The callback `released` runs once, on the first call of `release()`. */
   constructor(file: FileHandle, position: number, length: number, released: () => void) {
     this.file = file;
     this.position = position;

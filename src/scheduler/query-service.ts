@@ -25,8 +25,8 @@ export function isFinal(state: taskd.RunState): boolean {
 }
 
 /**
- * Answers clients' queries about one shard from the core's state. Most answers contain the offset up to which the log
- * has been applied. Only the shard's owner answers, because the state of other schedulers may be stale.
+ * Answers clients' queries about a shard, using the state in its `ShardCore`. Most answers contain the offset up to
+ * which the log has been applied. Only the shard's owner answers, because the state of other schedulers may be stale.
  */
 export class QueryService {
   readonly #clock: Clock;
@@ -156,7 +156,8 @@ export class QueryService {
   // ---- waiting
 
   /**
-   * Calls `then` once the record at `atLeast` has been applied. Fails the call if this process doesn't own the shard.
+   * Runs the callback `then` once the record at offset `atLeast` has been applied. Fails the call if this process
+   * doesn't own the shard.
    */
   whenApplied<A>(driver: ShardDriver, atLeast: number | null | undefined, call: ServerCall<A>, then: () => void): void {
     if (driver.state !== 'active') call.fail(driver.notOwner());
@@ -189,8 +190,8 @@ export function checkSightOf(app: string, { principal }: Peer): void {
 }
 
 /**
- * If the caller cancels the call, calls `forget` and fails the call. Without an answer, the call would stay in flight
- * forever.
+ * If the caller cancels the call, calls `forget` and fails the call. Even a cancelled call needs an answer, or it would
+ * stay in flight forever.
  */
 function forgetOnCancel<A>(call: ServerCall<A>, forget: () => void): void {
   call.onCancel(() => {

@@ -99,15 +99,18 @@ export type ProduceCall = ServerCall<taskd.ProduceResponse.$Properties>;
 export interface SchedulerOptions {
   /** Number of shards for a new cluster. Ignored for an existing cluster. */
   readonly shards: number;
-  /** The newest replay rules that every running scheduler supports. Never rejects. */
+  /** Returns the newest version in core/replay-rules.ts that every running scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
   /** If undefined, alarms are disabled. */
   readonly alarms?: AlarmOptions | undefined;
-  /** Default true. */
+  /** Whether to copy ended runs to the history. Default true. */
   readonly writesHistory?: boolean | undefined;
 }
 
-/** A request for a shard. The optional fields let `#driver` detect stale ids; callers may omit them or pass 0. */
+/**
+ * A request for a shard. `#driver` uses the optional fields to detect that the broker's data was replaced after the
+ * caller looked up its app. Callers may omit these fields or pass 0.
+ */
 interface ShardRequest {
   readonly shard: number;
   readonly jobsTopicId?: number;
@@ -154,8 +157,8 @@ export class Scheduler {
 
   /**
    * Registers the handlers, creates the topics, and starts to acquire the shards. Resolves as soon as the topics exist.
-   * Until then, every call fails with NOT_READY. After that, calls for a shard fail with NOT_READY until its log has
-   * been read.
+   * Until then, every call fails with NOT_READY. After that, calls for a shard fail with NOT_READY until the shard's
+   * log has been read.
    */
   static async start(
     runtime: Runtime,
@@ -195,8 +198,8 @@ export class Scheduler {
   }
 
   /**
-   * True if this process can answer queries about every shard, except those whose logs are damaged. The owner of a
-   * shard may be another scheduler.
+   * True if this process has up-to-date state for every shard, including those that other schedulers own. Shards with
+   * damaged logs are ignored, but at least one shard must be up to date.
    */
   get isReady(): boolean {
     const drivers = this.#drivers();

@@ -5,13 +5,13 @@ import { TimingWheel } from './timing-wheel.js';
  * Multiplexes any number of timeouts onto a single `Clock` timer. Time is monotonic. The timer wakes only for non-empty
  * slots of the `TimingWheel`, so even a distant timeout causes at most four extra wake-ups.
  *
- * No timeout fires early. Due callbacks run in order of their due times, and callbacks with the same due time in the
+ * No timeout fires early. Due callbacks run in order of their due times. Callbacks with the same due time run in the
  * order in which they were set. If a callback throws, the others still run.
  */
 export class Timers {
   readonly #clock: Clock;
   readonly #wheel: TimingWheel;
-  /** Callbacks, indexed by the payload of their timer in the wheel. */
+  /** The pending callbacks. Each timer in the wheel carries an index into this array as its payload. */
   readonly #callbacks: (() => void)[] = [];
   readonly #freeIndexes: number[] = [];
   #timer: Timer | undefined;

@@ -1,7 +1,7 @@
 /**
  * Detects dead connections. A side that has sent nothing for one interval sends PING. A side that has received nothing
- * for three intervals closes the connection. Any byte counts, so a busy connection needs no pings. After a pause of our
- * own process, both timers restart, because bytes from the peer may be waiting in the socket.
+ * for three intervals closes the connection. Any byte counts, so a busy connection needs no pings. If this process was
+ * paused, bytes from the peer may be waiting unread in the socket. So after a pause, both timeouts start again.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -12,7 +12,10 @@ import { Handler, type Inbound } from './handler.js';
 import { TokenBucket } from './token-bucket.js';
 
 const intervalsMax = 3;
-/** Limits on received PINGs and PONGs together. A correct peer sends at most one of each per interval. */
+/**
+ * The rate limit for received PINGs and PONGs, which are counted together. A correct peer sends at most one of each per
+ * interval.
+ */
 const pingBurst = 100;
 const pingsPerSecond = 10;
 
@@ -73,7 +76,8 @@ export class Heartbeat extends Handler {
   }
 
   override tick(nowMs: number, wasPaused: boolean): void {
-    // Silence doesn't count while reading is paused. `StallWatch` limits how long the pause can last.
+    // While we have stopped reading the socket, we can't hear the peer, so its silence doesn't count. `StallWatch`
+    // limits how long reading can stay stopped.
     if (this.#hasHeard || wasPaused || !this.channel.isReading) this.#heardMs = nowMs;
     if (this.#hasWritten || wasPaused) this.#wroteMs = nowMs;
     this.#hasHeard = false;
@@ -89,7 +93,7 @@ export class Heartbeat extends Handler {
     this.next.tick(nowMs, wasPaused);
   }
 
-  /** One PONG answers all PINGs in a chunk. It contains the number of the last PING. */
+  /** One PONG answers all PINGs from the same read of the socket. The PONG echoes the last PING's `opaque` field. */
   #ping(frame: Frame): void {
     this.#opaque = frame.decode(taskd.Heartbeat).opaque;
     this.#isPongDue = true;

@@ -14,7 +14,10 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 /** Where to send log lines. */
 export interface LogTarget {
   readonly shard: number;
-  /** Identifies the broker's current data folder. Lines of runs from a different folder are held back. */
+  /**
+   * Identifies the broker's current data folder. Run ids are valid only within one folder. So if a run was leased while
+   * the broker used another folder, its lines are held back.
+   */
   readonly folder?: object;
   /** Stores the lines. Rejects if the write failed or its outcome is unknown. */
   readonly store: (request: taskd.StoreRunLogsRequest.$Properties) => Promise<unknown>;
@@ -70,7 +73,10 @@ export class RunLogs implements LogSink {
     if (attempt.report === undefined) this.#add(attempt, line);
   }
 
-  /** Logs the error of a failed attempt, because the run itself only keeps the last error. Call it before `ended`. */
+  /**
+   * Adds a failed attempt's error to its log lines, because a run keeps only the error of its last attempt. Call this
+   * before `ended`.
+   */
   noteFailure(attempt: Attempt, workerId: string): void {
     const { outcome, error } = attempt.report!;
     if (outcome !== taskd.Outcome.OUTCOME_FAILED && outcome !== taskd.Outcome.OUTCOME_TIMED_OUT) return;
@@ -115,7 +121,10 @@ export class RunLogs implements LogSink {
     this.#timer?.cancel();
   }
 
-  /** Updates the byte count and schedules a flush after `log` has changed. `before` is its previous `waitingBytes`. */
+  /**
+   * Updates the byte count and schedules a flush after `log` has changed. The parameter `before` is the previous value
+   * of `log.waitingBytes`.
+   */
   #changed(log: AttemptLog, before: number): void {
     if (log.waitingBytes === before) return;
     this.#waitingBytes += log.waitingBytes - before;

@@ -1,12 +1,13 @@
 /**
- * The delay levels of this broker: their topics, the movers between them, and the last level. The topics are created
- * when they are first needed.
+ * Manages this broker's delay levels and the movers between them. A *level* is an internal topic in which delayed
+ * records wait (see base/delay-level.ts). A record moves from higher levels with long waits to lower ones with short
+ * waits. Finally, the *last level* delivers it to its target topic. Each level is created when it is first needed.
  *
- * All records of a level wait equally long, so they leave the level in log order. Therefore the level needs no index,
- * and waiting records use no memory.
+ * Except in the last level, all records of a level wait equally long, so they leave the level in log order. Therefore
+ * the level needs no index, and waiting records use no memory.
  *
- * A delayed record has the same partition number in every level. So all levels have the same number of partitions. This
- * number is set by the last level, which is always created first.
+ * A delayed record has the same partition number in every level. So all levels have the same number of partitions. The
+ * last level is always created first, and the others copy its partition count.
  */
 import type { MetricSet } from '../../base/counters.js';
 import { type DelayedId, delayTopicName, lastDelayLevel } from '../../base/delay-level.js';
@@ -34,7 +35,7 @@ import { LevelMover, type MoverHost } from './level-mover.js';
 import { parked } from './parked-record.js';
 import { StuckTargets } from './stuck-targets.js';
 
-/** The topic for records whose target was deleted. */
+/** Delayed records go to this topic if their target topic was deleted. */
 export const delayDeadLetters = 'dlq.delay';
 
 const createRetryMs = 5_000;
@@ -47,8 +48,8 @@ export interface DelayLevelsOptions {
   /** Limit on the records in memory, for each partition of the last level. Default 100,000. */
   readonly heldMax?: number;
   /**
-   * Trim the log of a level only if it has at least this size, because a trim frees only whole segments. Default 96
-   * MiB.
+   * Minimum size at which a level's log is trimmed. A trim frees only whole segments, so trimming a small log would
+   * gain nothing. Default 96 MiB.
    */
   readonly trimBytes?: number;
 }
@@ -64,7 +65,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   readonly #cluster: Cluster;
   readonly #topics: TopicService;
   readonly #newPartitions: number;
-  /** By level; undefined while its topic does not exist. */
+  /** The topics, indexed by level. An entry is undefined until that topic exists. */
   readonly #levels: (TopicInfo | undefined)[] = [];
   readonly #byTopic = new Map<number, number>();
   readonly #opening = new Map<number, Promise<TopicInfo>>();
@@ -134,8 +135,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 
   /**
-   * Returns the topic of a level. If the topic does not exist, first creates it, and the topics of all levels to which
-   * its records will move. Rejects with INVALID for a level that does not exist.
+   * Returns the topic of a level. Creates the topic if needed, along with those of all levels to which its records can
+   * move. Rejects with INVALID if `level` is out of range.
    */
   async open(level: number): Promise<TopicInfo> {
     if (!(Number.isInteger(level) && level >= 0 && level <= lastDelayLevel)) {
@@ -160,8 +161,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   /**
    * Cancels a delayed record. Resolves once the cancel is durable. The result is true if this call prevented the
-   * delivery. Rejects with INVALID if the due time in `id` is too far ahead, and with FORBIDDEN if a client with a
-   * token may not produce to the record's target.
+   * delivery. Rejects with INVALID if the due time in `id` is too far ahead. Rejects with FORBIDDEN if the client's
+   * token doesn't allow it to produce to the record's target topic.
    */
   async cancel(id: DelayedId, principal?: Principal): Promise<boolean> {
     const { partition, level, offset, deliverAtMs: dueMs } = id;
@@ -169,7 +170,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     admitCancel(dueMs, nowMs);
     const last = this.#lastLevels[partition];
     const stored = this.#partitions.find(this.#levels[level]?.topicId ?? 0, partition);
-    // Both partitions exist before any id is issued. If either is missing, no record can have this id.
+    // A record gets its id only after its partition exists both in its first level and in the last level. So if one of
+    // these partitions is missing, no record has this id.
     if (last === undefined || stored === undefined) return false;
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
     return topicId !== undefined && last.cancel({ origin: originOf(level, offset), dueMs, topicId });
@@ -207,7 +209,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   hasPassed(partition: number, dueMs: number): boolean {
     // Check from the highest level down, the direction in which records move. Parked records (see parked-record.ts)
-    // move up, but can be ignored here: they are already due, so no pending Cancel applies to them.
+    // move up, so this loop could miss them. That is harmless: the result is only used to drop cancels that still wait
+    // for their record to reach the last level. A parked record has already been there.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }
@@ -320,7 +323,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     return undefined;
   }
 
-  /** Adds headers that name the original target. Headers above the limit are left out. */
+  /** Adds headers that name the original target. Added headers that would exceed `headersMax` are left out. */
   #deadLetter(record: Pending, timestampDelta: number, deadLettersId: number): ForwardedRecord {
     const { topicId, partition } = record.target;
     if (topicId === deadLettersId) return delivered(record, timestampDelta);

@@ -1,17 +1,20 @@
 /**
- * `Moved` records are a mover's checkpoints, stored in the same log as the delayed records that it reads. Each holds
- * the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover continues at the positions
- * in the last `Moved`. The log may be trimmed up to the lower position.
+ * `Moved` records are a mover's checkpoints. The mover stores them in the log from which it reads delayed records. Each
+ * `Moved` holds the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover continues at
+ * the positions in the last `Moved`. The log may be trimmed up to the lower of the two positions.
  */
 import { BatchClass, batchClass, headerBytes, isControl, readHeader } from '../../batch/header.js';
 import { type NewRecord, readRecords } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { Partition } from '../partition.js';
 
-/** Type of a `Moved` record in a level. Part of the format: never reuse a number. 0 is a delayed record. */
+/** The record type of `Moved`. Delayed records have type 0. Type numbers are stored on disk, so never reuse one. */
 const moved = 1;
 
-/** The positions of the two cursors. Each cursor has moved all of its records below its position. */
+/**
+ * The positions of the two cursors. Each delayed record is the responsibility of one cursor. If the record is below
+ * that cursor's position, it has been moved.
+ */
 export interface Moved {
   readonly express: number;
   readonly due: number;
@@ -25,8 +28,8 @@ const stepRecords = 256;
 const readBytes = 1024 * 1024;
 
 /**
- * Returns the last committed `Moved`, or the start of the log if there is none. Searches backwards, because the last
- * `Moved` is usually near the end of the log.
+ * Returns the last committed `Moved`. If there is none, both positions are the start of the log. Searches backwards,
+ * because the last `Moved` is usually near the end of the log.
  */
 export async function lastMoved(partition: Partition): Promise<Moved> {
   const { logStart, highWatermark } = partition;

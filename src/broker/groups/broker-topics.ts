@@ -5,13 +5,13 @@ import type { Partitions } from '../partitions.js';
 export interface PartitionEnds {
   readonly start: number;
   readonly end: number;
-  /** Like `end`, but excludes trailing control records (the broker's own bookkeeping). */
+  /** The high watermark, like `end`, but without trailing control records (the broker's own bookkeeping). */
   readonly recordsEnd: number;
   /** One past the last written record, committed or not. No reader can have a position beyond it. */
   readonly logEnd: number;
 }
 
-/** Information about topics that the coordinators need. */
+/** What the group coordinators need to know about topics. */
 export interface GroupTopics {
   named(name: string): TopicInfo | undefined;
   byId(topicId: number): TopicInfo | undefined;

@@ -23,7 +23,7 @@ const clearScreen = '\u001b[H\u001b[2J';
 export interface InstanceChange {
   readonly change: 'added' | 'changed' | 'removed';
   readonly instance: Instance;
-  /** The previous instance, if `change` is 'changed'. */
+  /** The instance as it was before, if `change` is 'changed'. */
   readonly before?: Instance;
 }
 

@@ -102,9 +102,7 @@ async function produceOne({ client, output, nowMs }: Session, topic: string, rec
   output.done(sentence, { topic, partition, offset, appendTimestampMs });
 }
 
-/**
- * Stores each line as a record. Stops at the first error, and adds to the error message how many records were stored.
- */
+/** Stores each line as a record. Stops at the first error. The error message then says how many records were stored. */
 async function produceLines(
   { client, output }: Session,
   topic: string,

@@ -1,7 +1,7 @@
 import type { ControlClient } from '../control-client.js';
 import type { NameServers } from '../name-servers.js';
 
-/** A client that was not used for this long is closed. */
+/** A client that has been idle for this long is closed the next time that a client is created. */
 const idleMs = 5 * 60_000;
 const clientsMax = 100;
 
@@ -17,8 +17,8 @@ interface Entry extends ApiClient {
 }
 
 /**
- * A cache of cluster clients for the HTTP API, one per token. Each request uses its own token's client, so the cluster
- * checks its rights as it would for any other client.
+ * A cache of cluster clients for the HTTP API, one per token. Each HTTP request uses the client for the caller's token.
+ * So the cluster checks the caller's rights as it would for any other client.
  */
 export class ApiClients {
   readonly #create: (token: string | undefined) => ApiClient;

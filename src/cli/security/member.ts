@@ -1,6 +1,7 @@
 /**
- * A server that joins an existing cluster, using a token with the `node` right. The member gets its certificate from
- * the server that created the cluster (the creator), and polls the creator for revoked tokens every few seconds.
+ * A *member* is a server that joins an existing cluster, using a token with the `node` right. The member gets its
+ * certificate from the server that created the cluster (the creator), and polls the creator for revoked tokens every
+ * few seconds.
  *
  * While the creator is unreachable, the member keeps using its last certificate and revocation list. If the member has
  * a data folder, both survive a restart.
@@ -55,8 +56,8 @@ export class ClusterMember {
 
   /**
    * Joins the cluster. If the cluster's creator doesn't answer, falls back to the certificate stored by an earlier
-   * start. If there is none, retries until the creator answers. Rejects if the token is refused. Without `dataFolder`,
-   * the certificate is not stored.
+   * start. If no certificate is stored, retries until the creator answers. Rejects if the token is refused. Without
+   * `dataFolder`, the certificate is not stored.
    */
   static async join(
     runtime: Runtime,
@@ -139,7 +140,10 @@ async function ask(
   return { identity: { certificate, key }, tokenKey, cluster };
 }
 
-/** Sends a request to the server that created the cluster. Tries all servers in the connection string to find it. */
+/**
+ * Sends a request to the server that created the cluster. To find that server, tries each address in the connection
+ * string.
+ */
 async function callKeeper<Q, A, QIn, AIn>(
   runtime: Runtime,
   { servers, credentials }: ClusterEntry,

@@ -23,11 +23,11 @@ import { elapse } from './waiting.js';
 
 export interface GrouplessEvents {
   isRunning(): boolean;
-  /** Resolves once `onAssigned` has ended. */
+  /** Calls the user's `onAssigned` callback, and resolves once it has finished. */
   assigned(partitions: readonly OpenPartition[]): Promise<void>;
   /** These partitions no longer exist. */
   lost(partitions: readonly OpenPartition[]): void;
-  /** With `stopAtEnd`: everything is processed. */
+  /** Called only with `stopAtEnd`, once all records that existed at the start have been processed. */
   ended(): void;
   /** The consumer can't continue. */
   failed(error: unknown): void;
@@ -51,8 +51,9 @@ export class GrouplessTopics {
   /** With `stopAtEnd`: the end offset of each partition when reading began. */
   readonly #ends = new Map<OpenPartition, number>();
   /**
-   * Resume offsets for partitions that have disappeared, by partition key. A topic can come back with the same id, if
-   * the broker was temporarily running with a different data folder.
+   * For each partition that has disappeared, the offset at which to resume, by partition key. A topic also disappears
+   * while the broker runs with a different data folder. When the original folder is back, the topic returns with the
+   * same id, and reading resumes at these offsets.
    */
   readonly #left = new Map<number, number>();
 
@@ -99,7 +100,7 @@ export class GrouplessTopics {
     this.#events.ended();
   }
 
-  /** A broker has answered that this partition does not exist, so its topic was deleted. */
+  /** Call this when a broker answers that a partition does not exist, which means that its topic was deleted. */
   gone({ topic, topicId }: OpenPartition): void {
     if (!this.#events.isRunning()) return;
     const gone = [...this.#consumption.partitions].filter((each) => each.topicId === topicId);

@@ -2,24 +2,25 @@ import { instanceKey } from './instance-key.js';
 import type { KnownInstance } from './instance-table.js';
 import type { SupersededClaim } from './view-state.js';
 
-/** How often a client sends a beat. */
+/** How often a client sends a beat, the registry's heartbeat. */
 export const beatMs = 3_000;
 /** If no frame has arrived on a session for this long, its instances become suspect. */
 export const suspectMs = 9_000;
-/** If no frame has arrived on a session for this long, it ends, and its instances are removed. */
+/** After this long without a frame, a session ends and its instances are removed. */
 export const removalMs = 15_000;
 
 export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
 /**
- * Thresholds for a mass disconnect (rules `massHold`, `silentMass`). Within `massMs`, at least `massMin` sessions must
- * be lost, and the lost fraction must exceed `massPart`. Only sessions that hold instances count.
+ * Thresholds for a mass disconnect (rules `massHold` and `silentMass` in ../README.md). A session is *lost* when it
+ * closes or falls silent. In a mass disconnect, at least `massMin` sessions are lost within `massMs`. They must also
+ * make up more than the fraction `massPart` of all sessions. Only sessions that hold instances are counted.
  */
 const massPart = 0.2;
 const massMin = 3;
 const massMs = 4_000;
-/** How long a mass disconnect delays removal. */
+/** How long a mass disconnect delays the removal of instances. */
 const massDelayMs = 30_000;
 
 /**
@@ -30,8 +31,9 @@ export class ClientSession {
   readonly id: number;
   readonly instances: Set<KnownInstance> = new Set();
   /**
-   * This session's registrations that were superseded by a higher version or a tombstone. Every heartbeat response
-   * lists them until the client re-registers or deregisters them.
+   * This session's claims that were superseded by a claim with a higher version, or by a tombstone (the record of an
+   * instance's removal). The answer to every beat lists the superseded claims until the client re-registers or
+   * deregisters them.
    */
   readonly superseded: Map<string, SupersededClaim> = new Map();
   heardMs: number;
@@ -46,14 +48,15 @@ export class ClientSession {
     this.heardMs = liveMs;
   }
 
-  /** Adds a claim that this session has lost. */
+  /** Notes that one of this session's claims was superseded. */
   supersede(claim: SupersededClaim): void {
     if (this.isOpen && this.superseded.size < supersededMax) this.superseded.set(instanceKey(claim), claim);
   }
 }
 
 /**
- * The sessions of this node. Decides when they end. All times exclude process pauses (see live-time.ts).
+ * Tracks the client sessions of this name server, and decides when they end. All times exclude process pauses (see
+ * live-time.ts).
  *
  *   OPEN ──9 s of silence──▶ SUSPECT ──12 s──▶ MARKED ──15 s, and 3 s after the mark──▶ ended
  *     ◀──────any frame──────────┴───────────────┘
@@ -145,8 +148,9 @@ export class ClientSessions {
 
   /**
    * Returns the sessions that must end now, and marks those that will end in 3 s if they stay silent (rule `twoPhase`).
-   * `resumedMs`: the end of the last pause of this process. Frames that arrived during the pause may not have been read
-   * yet, so a session ends only if it has also been silent for 3 s after the pause.
+   *
+   * `resumedMs` is the end of the last pause of this process. Frames that arrived during the pause may not have been
+   * read yet, so a session ends only if it has also been silent for 3 s after the pause.
    */
   expired(liveMs: number, resumedMs: number): ClientSession[] {
     const found: ClientSession[] = [];
@@ -168,7 +172,7 @@ export class ClientSessions {
     this.#unlink(session);
   }
 
-  /** Forgets a session that holds no instances and has no lost claims to report. */
+  /** Forgets a session that holds no instances and has no superseded claims to report. */
   removeIfIdle(session: ClientSession): void {
     if (session.instances.size === 0 && session.superseded.size === 0) this.remove(session);
   }

@@ -5,14 +5,20 @@ import { endFrom, entryFrom } from './peer-codec.js';
 import { windowChunks } from './snapshot-sender.js';
 import { tombstonesMax } from './tombstones.js';
 
-/** If a pull has made no progress for this long, it can be retried with any peer. */
+/**
+ * A *pull* is a request to a peer for the missing part of a name server's change log. The peer answers with the
+ * changes, or with a snapshot in chunks. A pull that has made no progress for this long can be retried with any peer.
+ */
 export const pullMs = 1_000;
 
-/** The contents of a snapshot: either a log, or what a peer remembers from before this node restarted. */
+/** The contents of a snapshot: either a change log, or what a peer remembers from before this node restarted. */
 export interface ReceivedState {
   readonly incarnation: number;
   readonly sequence: number;
-  /** Claims up to this sequence are hidden, because the sender considers their name server dead. -1 if none are. */
+  /**
+   * The sender hides the log's claims up to this sequence number, because it believes that the name server that wrote
+   * the log is dead. -1 if the sender hides no claims.
+   */
   readonly hiddenSequence: number;
   readonly claims: { readonly claim: InstanceClaim; readonly health: Health }[];
   readonly tombstones: ReceivedTombstone[];
@@ -48,8 +54,10 @@ export class SnapshotReceiver {
 
   /**
    * Call this before you pull a log. Returns true if the pull must be sent, and false if an earlier pull of the same
-   * log is still making progress. `floor`: the lowest incarnation that is accepted now. If `floor` has risen since the
-   * earlier pull, a new pull is allowed, because the earlier answer may be rejected.
+   * log is still making progress.
+   *
+   * `floor` is the lowest incarnation of the log that this node accepts now. If `floor` has risen since the earlier
+   * pull, the answer to that pull may be rejected as too old. In that case, a new pull is allowed immediately.
    */
   mayPull(log: string, from: string, liveMs: number, floor: number): boolean {
     const pull = this.#pulls.get(log);
@@ -63,8 +71,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Forgets the pulls that were sent to the peer `from`, because they may be lost. They can then be retried with any
-   * peer.
+   * Forgets the pulls that were sent to the peer `from`, because they may not have arrived. These pulls can then be
+   * retried with any peer.
    */
   forget(from: string): void {
     for (const [log, pull] of this.#pulls) if (pull.from === from) this.#pulls.delete(log);

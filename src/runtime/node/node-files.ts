@@ -63,7 +63,7 @@ const openFlags: Readonly<Record<OpenMode, number>> = {
   through: fs.constants.O_RDWR | fs.constants.O_DSYNC,
 };
 
-/** Reads up to this size hardly delay syncs, so they begin immediately even in mode `background`. */
+/** A read of at most this size hardly delays syncs, so it begins immediately even in mode `background`. */
 const unpacedBytesMax = 4 * 1024;
 
 /** Returns `chunks` without their first `skip` bytes. */
@@ -75,7 +75,7 @@ function withoutFirst(chunks: readonly Uint8Array[], skip: number): Uint8Array[]
   return rest;
 }
 
-/** Runs `work` and reports it as a sync, so that background reads yield to it. */
+/** Runs `work`, and tells `backgroundReads` that a sync is in progress, so that those reads don't delay it. */
 async function asSync(work: () => Promise<void>): Promise<void> {
   const beganMs = backgroundReads.syncBegan();
   try {
@@ -100,7 +100,7 @@ export class NodeFileHandle implements FileHandle {
   }
 
   /**
-   * The file descriptor. Use it only in the same turn of the event loop, because after `close` the same number may
+   * The file descriptor. Don't keep it beyond the current turn of the event loop: after `close`, the same number may
    * belong to another file.
    */
   get fd(): number {
@@ -109,8 +109,8 @@ export class NodeFileHandle implements FileHandle {
   }
 
   /**
-   * Reads synchronously on the event loop's thread, and returns the number of bytes. Use it only for bytes that are in
-   * the page cache.
+   * Reads synchronously on the event loop's thread, and returns the number of bytes. Use this method only for bytes
+   * that are in the page cache.
    */
   readResident(into: Uint8Array, position: number): number {
     return fs.readSync(this.fd, into, 0, into.length, position);
@@ -214,7 +214,7 @@ export class NodeFiles implements Files {
   /** Caches the result of `blockBytes` for each path passed to `space`. */
   readonly #blockBytes = new Map<string, number>();
 
-  /** Turns off the kernel's readahead for files that are opened in mode `background` from now on. */
+  /** After this call, opening a file in mode `background` turns off the kernel's readahead for that file. */
   useKernel(kernel: KernelCalls): void {
     this.#kernel = kernel;
   }
