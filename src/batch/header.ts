@@ -43,7 +43,7 @@ export const Attribute = {
   CLASS_MASK: 0x3,
 } as const;
 
-/** Who wrote a batch. Each class may write only certain record types; other types are ignored on replay. */
+/** Who wrote a batch. A class may write only certain record types. Replay ignores records that break this rule. */
 export const BatchClass = { CLIENT: 0, WORKER: 1, OWNER: 2 } as const;
 export type BatchClass = (typeof BatchClass)[keyof typeof BatchClass];
 
@@ -138,7 +138,7 @@ export function bodyIsIntact(bytes: Uint8Array, at: number, header: BatchHeader)
   return crc32(bytes.subarray(at + headerBytes, at + header.length)) === header.bodyCrc;
 }
 
-/** The header fields that the producer sets. The leader's fields are zero until `stampBatch`. */
+/** The header fields that the producer sets. The partition's leader adds its own later, with `stampBatch`. */
 export interface ProducerFields {
   readonly baseTimestamp: number;
   readonly recordCount: number;
@@ -206,7 +206,7 @@ function sealHeader(bytes: Uint8Array, at: number): void {
   writeU32(bytes, at, crc32Range(bytes, at + crcFrom, at + headerBytes));
 }
 
-/** Where a replica has stored a batch. The batch's localCheck covers these fields. */
+/** Where a batch is stored in a replica (one broker's copy of a partition). `localCheck` covers these fields. */
 export interface BatchLocation {
   /** Random, one per replica. */
   readonly salt: number;
@@ -229,13 +229,16 @@ function localCheckOf(location: BatchLocation, headerCrc: number): number {
   return crc32Range(scratch, 0, scratch.length);
 }
 
-/** Writes the replica's fields of the batch at `at`, after `stampBatch`. The header CRC doesn't cover them. */
+/**
+ * Writes `groupStart` and `localCheck` into the batch at `at`. The header CRC doesn't cover these two fields. Call
+ * `stampBatch` first, because it changes the header CRC, from which `localCheck` is computed.
+ */
 export function writeLocalCheck(bytes: Uint8Array, at: number, location: BatchLocation): void {
   writeU32(bytes, at + 4, location.groupStart);
   writeU32(bytes, at + 8, localCheckOf(location, readU32(bytes, at)));
 }
 
-/** True if this replica wrote the header, and at exactly this position. */
+/** True if the header was written by the replica with this `salt`, at exactly this position of this segment. */
 export function matchesLocalCheck(header: BatchHeader, salt: number, segmentBase: number, position: number): boolean {
   const location = { salt, segmentBase, position, groupStart: header.groupStart };
   return header.localCheck === localCheckOf(location, header.headerCrc);

@@ -27,8 +27,8 @@ export class DeletedNames {
   }
 
   /**
-   * True if the topic must not be created automatically. The call counts as a request for the name, so the waiting time
-   * starts again.
+   * True if the topic must not be created automatically. The call counts as a request for the name, so a name that is
+   * still blocked stays blocked for another `deletedNameKeptMs`.
    */
   isKept(name: string, nowMs: number): boolean {
     const requestedMs = this.#requestedMs.get(name);

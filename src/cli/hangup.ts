@@ -2,7 +2,7 @@ import { closeSync, openSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
 export interface HangupListener {
-  /** The terminal in which the process was started has closed. Called once, although several signals may follow. */
+  /** The process's terminal has closed. Called only once, even if the closing causes several SIGHUPs. */
   readonly closed: () => void;
   /** SIGHUP was sent explicitly, to make the process reload its files. */
   readonly received: () => void;

@@ -9,13 +9,13 @@ import { type Examination, examineLog, goodBatches } from '../log/examination.js
 import { type ReplicaState, replicaFolder } from '../log/replica-state.js';
 import type { Files } from '../runtime/files.js';
 
-/** The state of a log, ordered from best to worst. A log with several problems gets the worst verdict. */
+/** The possible states of a log, from best to worst. If several apply, the log gets the worst one. */
 export type Verdict = 'good' | 'torn' | 'gaps' | 'damaged' | 'unreadable';
 
 export interface ExaminedLog {
   readonly topicId: number;
   readonly partition: number;
-  /** The topic's name, if the cluster's own log can be read. */
+  /** The topic's name. Empty if the name could not be read from the log of `__cluster`. */
   readonly topic: string;
   readonly folder: string;
   readonly verdict: Verdict;
@@ -24,7 +24,7 @@ export interface ExaminedLog {
   readonly error: string;
 }
 
-/** Locks the folder, passes it to `use`, and unlocks it. */
+/** Locks the data folder, calls the function `use`, and then unlocks the folder. */
 export async function withQuietFolder<T>(
   files: Files,
   folder: string,
@@ -39,7 +39,8 @@ export async function withQuietFolder<T>(
 }
 
 /**
- * Examines all logs in the folder, or only `wanted` (`TOPIC_ID/PARTITION`). Throws NOT_FOUND if there is no such log.
+ * Examines the logs in the folder. If the parameter `wanted` names a log (`TOPIC_ID/PARTITION`), examines only that
+ * log, and throws NOT_FOUND if it doesn't exist.
  */
 export async function examineLogs(
   files: Files,
@@ -88,7 +89,7 @@ function verdictOf({ problem, faults, torn }: Examination): Verdict {
   return faults.length > 0 ? 'gaps' : 'good';
 }
 
-/** Reads the names of the topics from the log of `__cluster`. If that can't be read, most names are missing. */
+/** Reads the topics' names from the log of `__cluster`. If reading fails, returns the names found so far. */
 async function topicNames(
   files: Files,
   folder: string,
@@ -109,15 +110,15 @@ async function topicNames(
       for (const record of records) shard.replay(record, batch);
     }
   } catch {
-    // Ignore errors: without their names, topics are shown by id.
+    // Ignore errors: a topic whose name is missing is shown by its id.
   }
   for (const { topicId, name } of shard.topics()) names.set(topicId, name);
   return names;
 }
 
 /**
- * Yields the readable records of a log, in order. For an intact batch that doesn't contain valid records, yields
- * 'unreadable batch'.
+ * Yields the readable records of a log, in order. If a batch has correct checksums but its records can't be decoded,
+ * yields 'unreadable batch' in their place.
  */
 export async function* goodRecords(
   files: Files,

@@ -7,16 +7,22 @@ import { outcomeIsOpen } from './send-outcome.js';
 /**
  * Keeps a partition's batches out of a log that was restored from an older copy.
  *
- * A batch can carry *marks*, which identify earlier records that it depends on (see `log-mark.ts`). The guard holds
- * batches, in order, until the broker confirms that those records still exist. The produce request then includes the
- * broker's `startId`, so it fails if the broker has restarted since the check.
+ * A batch can depend on earlier records, which are identified by *marks* (see `log-mark.ts`). The guard holds batches
+ * back, in order, until the broker confirms that those records still exist.
+ *
+ * A log can be restored only while the broker is stopped, so a confirmation is valid until the broker restarts. The
+ * broker picks a random `startId` at each start, and returns it with the confirmation. The produce request includes
+ * this id, and the broker refuses the request if the id is out of date.
  */
 export class MarkGuard {
   /** Number of batches waiting for their marks to be checked. */
   #waiting = 0;
   #lastCheck: Promise<unknown> = Promise.resolve();
 
-  /** Calls either `produce` or `fail`. The error is DATA_REPLACED if one of the marks is no longer in its log. */
+  /**
+   * Calls `produce` once the marks are confirmed, and `fail` otherwise. The error is DATA_REPLACED if a marked record
+   * is no longer in its log.
+   */
   send(
     caller: Caller,
     marks: readonly LogMark[],
@@ -37,13 +43,14 @@ export class MarkGuard {
 
   /**
    * Handles a failed produce request by calling `fail` with the batch's error. For retriable errors, `fail` is called
-   * synchronously, because the send queue must see them in arrival order.
+   * synchronously, because the send queue must see these errors in the order in which they arrived.
    */
   refused(caller: Caller, marks: readonly LogMark[], error: unknown, fail: (error: unknown) => void): void {
     if (isTaskdError(error, ErrorCode.NOT_READY)) for (const mark of marks) mark.startId = undefined;
     if (marks.length > 0 && isTaskdError(error, ErrorCode.FORBIDDEN)) {
-      // After a restore, the app id may belong to a different app, and the scheduler then returns FORBIDDEN before the
-      // broker sees the batch. Check the marks so that this case is reported as DATA_REPLACED.
+      // A client with a token sends its batches through a scheduler. After a restore, the batch's app id may belong to
+      // a different app. The scheduler then returns FORBIDDEN, and the broker never sees the batch. Check the marks so
+      // that this case is reported as DATA_REPLACED.
       confirmMarks(caller, [...new Set(marks)]).then(
         (isSame) => fail(isSame ? error : dataReplaced(error)),
         () => fail(error),

@@ -11,8 +11,8 @@ export type Payload = unknown;
 const noBytes = new Uint8Array(0);
 
 /**
- * Encodes `value`. `what` names the value in error messages. Throws INVALID if the value can't be written as JSON (a
- * function, a cycle, a bigint), and TOO_LARGE above 64 KiB.
+ * Encodes `value`. Throws INVALID if the value can't be written as JSON (a function, a cycle, a bigint), and TOO_LARGE
+ * above 64 KiB. The parameter `what` is the value's name in these errors.
  */
 export function encodePayload(value: Payload, what: string): Uint8Array {
   if (value === undefined) return noBytes;

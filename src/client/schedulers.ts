@@ -13,7 +13,7 @@ export interface App {
   readonly name: string;
   readonly appId: number;
   readonly shard: number;
-  /** Also identifies the broker's data folder, because topic ids differ between folders. */
+  /** The id of the topic `taskd.jobs`. It differs between data folders, so it also identifies the broker's folder. */
   readonly jobsTopicId: number;
   /**
    * Identifies the record that created the app, so that a restored log can be detected. Undefined if the scheduler runs
@@ -21,8 +21,8 @@ export interface App {
    */
   readonly mark: LogMark | undefined;
   /**
-   * Version of the rules that the shard uses to interpret records (its *replay rules*), as of the lookup. 0 if the
-   * scheduler runs taskd's first release. A shard's version never decreases.
+   * Version of the *replay rules*, by which the shard interprets its records. The shard may have moved to a higher
+   * version since the app was looked up, but never to a lower one. 0 if the scheduler runs taskd's first release.
    */
   readonly rules: number;
 }
@@ -38,7 +38,7 @@ export interface SchedulerNetwork {
 }
 
 export const callDeadlineMs = 10_000;
-/** Default timeout of one attempt. When it expires, the request is retried. */
+/** How long to wait for an answer by default, before the request is sent again. */
 const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
@@ -47,8 +47,9 @@ const appsMax = 10_000;
 const anyShard = -1;
 
 /**
- * Sends requests to the scheduler that owns a shard. It follows NOT_OWNER hints, tries other schedulers when one is
- * unavailable, and retries until the deadline. All requests are idempotent.
+ * Sends requests to the scheduler that owns a shard. If a scheduler answers NOT_OWNER with the owner's address as a
+ * hint, the request goes to that address. If a scheduler is unavailable, the others are tried. Requests are retried
+ * until their deadline, which is safe because all of them are idempotent.
  */
 export class Schedulers {
   readonly #network: SchedulerNetwork;
@@ -75,7 +76,10 @@ export class Schedulers {
     this.#apps.delete(name);
   }
 
-  /** Calls `use` with the app's location, retrying like `current`. See `app` for `create` and `verb`. */
+  /**
+   * Calls `use()` with the app's location. If the location turns out to be stale, retries as described at `current()`.
+   * The parameters `create` and `verb` are passed to `app()`.
+   */
   using<T>(name: string, create: boolean, verb: Verb | undefined, use: (app: App) => Promise<T>): Promise<T> {
     return this.current(() => {
       const known = this.#apps.get(name);
@@ -84,11 +88,10 @@ export class Schedulers {
   }
 
   /**
-   * Calls `use`, and retries it if the cached app locations turn out to be stale.
+   * Calls `use()`, and calls it again if the cached app locations turn out to be stale.
    *
-   * They become stale when the broker's data folder is replaced, which `use` signals by rejecting with DATA_REPLACED.
-   * This method then clears the cache and retries for up to `callDeadlineMs`. `use` must be safe to retry whenever it
-   * rejects with that error.
+   * The locations become stale when the broker's data folder is replaced. `use()` then rejects with DATA_REPLACED, and
+   * must be safe to call again. This method clears the cache and retries for up to `callDeadlineMs`.
    */
   async current<T>(use: () => Promise<T>): Promise<T> {
     let endMs: number | undefined;
@@ -118,8 +121,9 @@ export class Schedulers {
   }
 
   /**
-   * Rejects with NOT_READY if the replay rules of the app's shard are older than `rules`, because the scheduler would
-   * misinterpret the caller's record. `what` is the feature name to use in the error message.
+   * Checks that the app's shard uses at least version `rules` of the replay rules, and rejects with NOT_READY
+   * otherwise. Call this before writing a record that older rules would misinterpret. The parameter `what` names the
+   * feature in the error message.
    */
   async requireRules(app: App, rules: number, what: string): Promise<void> {
     if (app.rules >= rules || (await this.locate(app.name, false)).app.rules >= rules) return;
@@ -129,7 +133,7 @@ export class Schedulers {
     );
   }
 
-  /** Like `app`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
+  /** Like `app()`, but bypasses the cache. Also returns the address of the shard's current owner, if any. */
   async locate(
     name: string,
     create: boolean,

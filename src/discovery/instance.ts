@@ -46,8 +46,8 @@ export interface Instance {
 }
 
 /**
- * - `suspect`: the instance has sent nothing for a while, or its connection was closed. Use it only if there is no
- *   other instance.
+ * - `suspect`: the instance has sent nothing to its name server for a while, or their connection was closed. Use this
+ *   instance only if there is no other.
  * - `draining`: set by an operator. Don't start new calls to the instance.
  * - `disabled`: set by an operator. Don't call the instance at all.
  */

@@ -37,18 +37,22 @@ export interface Retention {
 }
 
 /**
- * Manages a log's start offset, snapshot and old segments.
+ * Manages a log's start offset, snapshot and old segments. A *segment* is one file of the log.
  *
- * A trim has three steps. First, the new start becomes durable in the state journal. Then readers see it. Last, the
- * files of segments wholly below the start are removed, oldest first. If a file is still being read or sent, it is
- * removed afterwards. If a crash interrupts the trim, the next start of taskd removes the remaining files.
+ * A *trim* deletes the oldest records by raising the start offset. It has three steps:
+ * 1. The new start offset is made durable in the state journal.
+ * 2. Readers see the new start offset.
+ * 3. The segments wholly below that offset are removed, oldest first. A file that is still being read or sent is
+ *    removed once it is no longer in use.
+ *
+ * If a crash interrupts a trim, taskd removes the remaining files when it restarts.
  */
 export class LogKeeper {
   readonly #runtime: Runtime;
   readonly #host: Pick<LogHost, 'journal' | 'handles' | 'ages'>;
   readonly #folder: string;
   readonly #state: ReplicaState;
-  /** The log's own list, not a copy. This class only removes segments from its beginning. */
+  /** The array that the log itself uses, not a copy. This class only removes segments from the front of the array. */
   readonly #segments: Segment[];
   readonly #reader: SegmentReader;
   #logStart: number;
@@ -102,8 +106,9 @@ export class LogKeeper {
   }
 
   /**
-   * Closes the last segment when its first batch is a day old or when the segment holds `retentionBytes`. Otherwise it
-   * could never expire, because retention removes only whole segments and never the last one.
+   * Marks the last segment as full if its first batch is a day old, or if its size has reached `retentionBytes`. The
+   * next append then begins a new segment. This lets the records in the full segment expire: retention removes only
+   * whole segments, and never the last one.
    */
   closeLast(): void {
     const last = this.#segments.at(-1);
@@ -115,13 +120,12 @@ export class LogKeeper {
   }
 
   /**
-   * Returns the offset at which the log will start when its expired segments are removed. A segment expires when
-   * either:
+   * Returns the offset at which the log will start once its expired segments are removed. A segment expires if:
    * - its last batch is older than `retentionMs`, or
-   * - the log would still hold at least `retentionBytes` without it.
+   * - the segments after it hold at least `retentionBytes`.
    *
-   * The last segment is never removed. If it has aged out along with all earlier segments, `isLastOld` is true. Rolling
-   * to a new segment then makes it removable.
+   * The last segment is never removed. `isLastOld` is true if all earlier segments have expired and the last one is
+   * older than `retentionMs`. The caller can then begin a new segment, which makes the old one removable.
    *
    * Timestamps may come from a clock that was wrong. A segment dated in the future expires together with the next
    * segment. A segment is never treated as older than the segments before it.
@@ -164,8 +168,8 @@ export class LogKeeper {
   }
 
   /**
-   * Waits for running trims, truncations, snapshots and file removals. No file is removed after that. If a dropped
-   * segment is still being read, the next start removes its file.
+   * Waits for running trims, truncations, snapshots and file removals. No file is removed after that. If a trimmed
+   * segment is still being read, its file stays until taskd restarts.
    */
   async close(): Promise<void> {
     await Promise.all([this.#changing, this.#saving]);
@@ -236,7 +240,7 @@ export class LogKeeper {
     await this.#removing;
   }
 
-  /** If a file can't be removed, the next start tries again. */
+  /** If a file can't be removed, taskd tries again when it restarts. */
   async #removeFiles(segment: Segment): Promise<void> {
     this.#host.handles.drop(segment);
     if (this.#isClosed) return;
@@ -265,7 +269,10 @@ export class LogKeeper {
     return save;
   }
 
-  /** The latest snapshot; undefined when it is missing, damaged, or not valid for a log that ends at `syncedEnd`. */
+  /**
+   * Returns the latest snapshot, or undefined if it is missing or damaged. Also returns undefined if the snapshot ends
+   * before the log's start offset or after `syncedEnd`.
+   */
   async loadSnapshot(syncedEnd: number): Promise<LogSnapshot | undefined> {
     const end = this.#state.snapshotEnd;
     if (end === undefined) return undefined;

@@ -10,13 +10,13 @@ const modeNumbers: Readonly<Record<OverrideMode, taskd.OverrideMode>> = {
   disabled: taskd.OverrideMode.OVERRIDE_DISABLED,
 };
 
-/** Returns undefined for 0, which means "unchanged", and for unknown numbers. */
+/** Converts a mode's number to its name. Returns undefined for unknown numbers, and for 0 ("keep the current mode"). */
 export function overrideModeOf(number: number | null | undefined): OverrideMode | undefined {
   for (const mode of Object.keys(modeNumbers) as OverrideMode[]) if (modeNumbers[mode] === number) return mode;
   return undefined;
 }
 
-/** Encodes an override for peers and for the disk. */
+/** Converts an operator's override to the message that is sent to other name servers and stored on disk. */
 export function overrideMessage(override: Override): taskd.Override.$Properties {
   const { namespace, group, service, instanceId, mode, modeSet, weight, weightSet } = override;
   return {
@@ -34,7 +34,7 @@ export function overrideMessage(override: Override): taskd.Override.$Properties 
   };
 }
 
-/** Reads an override from a peer or from the disk. Returns undefined if it is invalid. Never throws. */
+/** The reverse of `overrideMessage`. Returns undefined if the message is invalid. Never throws. */
 export function overrideFrom(message: taskd.Override.$Properties): Override | undefined {
   const { namespace, group, service, instanceId, weight } = message;
   const target = {

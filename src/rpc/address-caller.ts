@@ -1,12 +1,14 @@
 /**
  * Calls one address, over a connection that is opened on demand.
  *
+ * Without a connection, calls are queued. They are sent when the next dial succeeds. They fail with NOT_SENT if this
+ * dial fails, or if their deadline passes first.
+ *
+ * A server sends GOAWAY to stop new calls on a connection. The old connection then finishes its calls in flight,
+ * and new calls use a new connection.
+ *
  * States: idle → dialling → connected | waiting; connected → waiting → idle; any state → closed.
  * - waiting: the random backoff after a failed dial, a lost connection or a GOAWAY.
- *
- * Without a connection, calls are queued. They are sent when the next dial succeeds. They fail with NOT_SENT if this
- * dial fails, or if their deadline passes first. After a GOAWAY, the old connection finishes its calls in flight, and
- * new calls use a new connection.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { Timer } from '../runtime/clock.js';
@@ -107,7 +109,7 @@ export class AddressCaller implements Caller {
     };
   }
 
-  /** Callbacks that hand each queued stream its connection once one is available. */
+  /** One callback per queued stream. It binds the stream's handle to the connection on which the stream is opened. */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
   close(): void {

@@ -9,7 +9,7 @@ import { createTopic, joinCluster, type Method } from '../wire/methods.js';
 import { SeldomLog } from './seldom-log.js';
 import type { Peer } from './service.js';
 
-/** Administrative methods whose role isn't `admin`. */
+/** A method is administrative if it requires the `admin` permission (`Method.role`), or if it is listed here. */
 const administrative: ReadonlySet<number> = new Set([createTopic.id, joinCluster.id]);
 
 /** The only fields of a request that are logged. */
@@ -39,7 +39,7 @@ export class AuditLog {
     this.#refusals = new SeldomLog(runtime);
   }
 
-  /** Returns the request fields to pass to `done`, or undefined if the call isn't administrative. */
+  /** Returns the request fields to pass to `done()`, or undefined if the call isn't administrative. */
   subject(method: Method, request: object): Subject | undefined {
     return method.role === 'admin' || administrative.has(method.id) ? subjectOf(request) : undefined;
   }
@@ -50,7 +50,7 @@ export class AuditLog {
     this.#runtime.logger.info({ ...who(peer), method: method.name, about, result }, 'an administrative call');
   }
 
-  /** Logs a call that the token doesn't allow. `request` decodes the call's request, and may throw. */
+  /** Logs a call that the token doesn't allow. The callback `request` returns the decoded request, and may throw. */
   refused(peer: Peer, method: Method, error: TaskdError, request?: () => unknown): void {
     this.#refusals.warn(() => {
       const about = request === undefined ? {} : { about: subjectIn(request) };
@@ -77,7 +77,7 @@ function subjectOf(request: object): Subject {
   return Object.fromEntries(naming.flatMap((key) => (isLogged(fields[key]) ? [[key, fields[key]]] : [])));
 }
 
-/** Omits strings longer than `nameLengthMax`, which could be secrets pasted by mistake. */
+/** False for empty values. Also false for strings over `nameLengthMax`, which could be secrets pasted by mistake. */
 function isLogged(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0 && value.every(isLogged);
   return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;

@@ -15,7 +15,7 @@ import { HelloClient } from './hello-client.js';
 import { PendingCall } from './pending-call.js';
 import { RpcStats } from './stats.js';
 
-/** How a client identifies itself in its hello. */
+/** How a client identifies itself in the *hello*, the first request on each connection. */
 export interface ClientIdentity {
   readonly clientId: string;
   /** `client`, `worker`, `broker`, `scheduler`, `nameserver`, or a name chosen by the user. */
@@ -63,7 +63,7 @@ export function pendingStream<Q, A, QIn, AIn>(
   );
 }
 
-/** A connection to a server that has completed the hello handshake. Created by `dial`. */
+/** A client's connection to a server, after the hello was answered. Created by `dial`. */
 export class RpcConnection implements OwnConnection {
   readonly server: ServerInfo;
   readonly remote: Address;
@@ -93,7 +93,7 @@ export class RpcConnection implements OwnConnection {
     return this.#correlator.isOpen;
   }
 
-  /** True after the server's GOAWAY. Calls in flight continue, and new calls fail with DRAINING. */
+  /** True once the server has sent GOAWAY to refuse new calls. They fail with DRAINING; calls in flight continue. */
   get isDraining(): boolean {
     return this.#correlator.isDraining;
   }

@@ -1,10 +1,13 @@
 /**
- * Copies ended runs to the topic taskd.history, from all shards that this process owns.
+ * Copies ended runs to the topic taskd.history, from all shards that this process owns. The writer works in *rounds*,
+ * each of which writes at most one batch.
  *
- * The broker tracks the last run written for each shard, and a new owner resumes from that run. Runs are written in the
- * order in which they ended, with one batch in flight at a time, so a scheduler crash leaves no gaps. The history
- * misses runs only if the writer falls so far behind that a shard evicts them first (see `UnwrittenRuns.keepAfter`). If
- * two schedulers write the same run, the broker ignores the second copy.
+ * Runs are written in the order in which they ended, with one batch in flight at a time. The broker tracks the last run
+ * written for each shard, and a shard's new owner resumes after that run. So no run is skipped if a scheduler crashes.
+ * If two schedulers write the same run, the broker ignores the second copy.
+ *
+ * A shard keeps only a limited number of ended runs in memory (see `UnwrittenRuns.keepAfter`). The history misses runs
+ * only if the writer falls so far behind that a shard forgets runs before they are written.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { historyTopicBytes, historyTopicName } from '../base/history-limits.js';
@@ -40,14 +43,18 @@ interface Queue {
   head: RunSnapshot | undefined;
 }
 
-/** Runs whose payloads must be read from their shard's log, and their indexes in the batch. */
+/**
+ * Runs whose details, such as arguments and result, must be read from their shard's log.
+ *
+ * `indexes[i]` is the position of `runs[i]` in `Batch.records`.
+ */
 interface BatchPart {
   readonly runs: RunSnapshot[];
   readonly indexes: number[];
 }
 
 interface Batch {
-  /** The records of runs in `parts` are empty until `#fill` sets them. */
+  /** One record per run. A run listed in `parts` has an empty placeholder here until `#fill` has read its details. */
   readonly records: NewRecord[];
   readonly parts: Map<ShardDriver, BatchPart>;
 }
@@ -78,7 +85,7 @@ export class HistoryWriter {
     this.#plan(roundMs);
   }
 
-  /** Unwritten runs are written by the next owner. */
+  /** Stops without writing the remaining runs. Each shard's next owner writes them. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -89,7 +96,10 @@ export class HistoryWriter {
     this.#timer = this.#runtime.clock.timer(delayMs, this.#run);
   }
 
-  /** Under load, starts the next write right after a dispatch, to use the idle time while the workers are busy. */
+  /**
+   * Called when a shard has sent runs to its workers. The scheduler tends to be idle while they execute those runs. So
+   * if many ended runs wait to be written, the next round starts now.
+   */
   #dispatched({ core }: ShardDriver): void {
     if (this.#timer === undefined || this.#hasFailed || core.unwritten.payloads.size < earlyBatchMin) return;
     this.#timer.cancel();
@@ -109,7 +119,10 @@ export class HistoryWriter {
     );
   };
 
-  /** Schedules a retry. The write may have succeeded, so the retry fetches the positions from the broker again. */
+  /**
+   * Schedules a retry. The batch may have been stored despite the error, so the retry first asks the broker for the
+   * last run written for each shard.
+   */
   #failed(error: unknown): void {
     this.#queues.clear();
     if (!this.#isStopped && !this.#hasFailed) {
@@ -145,8 +158,9 @@ export class HistoryWriter {
   }
 
   /**
-   * False while shards are still loading at startup. Runs are merged across shards by end time, so all shards are
-   * needed first. This matters after an upgrade, when a data folder may hold many unwritten runs.
+   * False while shards are still loading at startup. The runs of all shards are written in order of end time, and a
+   * shard that is still loading may have the oldest ones. This matters after an upgrade, when a data folder may hold
+   * many unwritten runs.
    */
   #mayStart(): boolean {
     if (!this.#apps.isCaughtUp) return false;
@@ -195,7 +209,10 @@ export class HistoryWriter {
     return batch;
   }
 
-  /** Rejects if `reading` takes longer than `readMsMax`, so that the next round can skip an unavailable shard. */
+  /**
+   * Rejects if the promise takes longer than `readMsMax`. An unavailable shard would otherwise block this round
+   * forever. The next round skips the shard if it is no longer active.
+   */
   #soon<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const late = new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
@@ -234,7 +251,7 @@ export class HistoryWriter {
 
   async #fill(records: NewRecord[], driver: ShardDriver, { runs, indexes }: BatchPart): Promise<void> {
     const offsets: number[] = [];
-    // Don't read the definition of a job for each of its runs.
+    // If a run uses the arguments of its job's current version, take them from memory instead of reading the log.
     const jobArguments = runs.map((run) => {
       const job = run.job === '' ? undefined : driver.core.job(run.appId, run.job);
       const known = job?.version === run.argumentsAt ? job.arguments : undefined;

@@ -16,8 +16,8 @@ const dialectNames: Readonly<Record<taskd.CronDialect, CronDialect>> = {
 export const planJob: Planner = (cron, zone, dialect) => planCron(cron, zone, dialectNames[dialect]);
 
 /**
- * Returns a warning if the job was stored under older rules and today's rules would not accept it, otherwise an empty
- * string.
+ * Returns a warning if an older release stored the job with a name or schedule that this release would reject or
+ * interpret differently. Otherwise returns an empty string.
  */
 export function jobWarning({ name, cron, zone, dialect }: JobSnapshot): string {
   const warnings: string[] = [];

@@ -10,7 +10,7 @@ import type { ShardCore } from './core/shard-core.js';
 import { type LastRead, SessionStream } from './session-stream.js';
 
 const sessionsMax = 10_000;
-/** Warnings about a worker's blocked event loop are limited to `stallsMax` per window of this length. */
+/** In each period of this length, the shard logs at most `stallsMax` warnings about workers' blocked event loops. */
 const stallWindowMs = 10_000;
 const stallsMax = 10;
 
@@ -22,7 +22,10 @@ export interface SessionServiceDeps {
   notOwner(): TaskdError;
   /** Tells the driver that the core has new input to process. */
   changed(): void;
-  /** Triggers a check for new records in the log. The core answers pings and claims only after such a check. */
+  /**
+   * Triggers a check for new records in the log, which would show if another scheduler has taken over the shard. The
+   * core answers a worker's ping or claim only after such a check.
+   */
   checkLog(): void;
   append(records: readonly NewRecord[]): void;
 }
@@ -221,9 +224,11 @@ export class SessionService {
   }
 
   /**
-   * Returns the session with this key. If `key` is absent, returns the session of `peer`. While a worker's event loop
-   * is blocked, its watchdog thread pings over a separate connection and identifies the session by key. `vouch` keeps
-   * the worker's idle main connection open in the meantime.
+   * Returns the session with this key. If `key` is absent, returns the session of `peer`.
+   *
+   * While a worker's event loop is blocked, its watchdog thread pings over a separate connection and identifies the
+   * session by key. The worker's main connection is silent during that time. `vouch()` postpones the main connection's
+   * heartbeat timeout, so that it stays open.
    */
   #sessionOf(peer: Peer, key: number | null | undefined): SessionStream | undefined {
     if (key == null) return this.#byPeer.get(peer.id);

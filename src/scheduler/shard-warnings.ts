@@ -6,7 +6,7 @@ import type { Notice } from './core/effects.js';
 import type { ShardCore } from './core/shard-core.js';
 import { Milestones } from './milestones.js';
 
-/** A problem is logged when it first occurs, and again after this many further cases. */
+/** A problem is logged when it first occurs, and then once per this many occurrences. */
 const logEach = 1_000;
 
 const notices: Readonly<Record<Notice, string>> = {
@@ -30,7 +30,7 @@ export class ShardWarnings {
     this.#shard = shard;
   }
 
-  /** Logs new problems, according to the core's counters. Called after each turn. */
+  /** Logs new problems, according to the core's counters. The shard's driver calls this after each of its turns. */
   check(core: ShardCore): void {
     const shard = this.#shard;
     const dropped = core.deadLettersDroppedTotal;

@@ -47,7 +47,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   readonly processors: Processors<T>;
   /** Maximum number of concurrent runs. Default: 64. */
   readonly slots?: number;
-  /** Maximum number of runs that wait for a slot in this process. Default: 256, or `slots` if that is greater. */
+  /** Maximum number of runs that wait for a slot in this process. Default: the greater of 256 and `slots`. */
   readonly prefetch?: number;
   /** A name that identifies the worker, even after a restart. Default: a random name. */
   readonly workerId?: string;
@@ -133,9 +133,11 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Connects to the app's scheduler, retrying until it succeeds. Resolves when the worker is connected, or when it is
-   * stopped. Rejects with UNAUTHENTICATED or FORBIDDEN if the worker's token is invalid or lacks the right `work:APP`;
-   * the worker is then stopped.
+   * Connects to the app's scheduler, and keeps retrying if the connection fails. Resolves when the worker is connected
+   * or has been stopped.
+   *
+   * Rejects with UNAUTHENTICATED if the worker's token is invalid, and with FORBIDDEN if the token lacks the right
+   * `work:APP`. In both cases, the worker stops.
    */
   start(): Promise<void> {
     return this.#driver.start();
@@ -151,8 +153,9 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Aborts the signals of running attempts, and disconnects without waiting for them. Other workers then try these runs
-   * again. The aborted attempts don't count as failed.
+   * Aborts the `AbortSignal` of each running attempt, and disconnects without waiting for the attempts to end. They
+   * count as lost, not as failed, and other workers try these runs again. A run becomes a dead letter instead if it
+   * allows only one attempt, or has been lost too often.
    */
   stop(): Promise<void> {
     return this.#driver.stop();

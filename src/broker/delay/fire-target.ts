@@ -1,6 +1,6 @@
 import type { StoredRecord } from '../../batch/record.js';
 
-/** A delayed record in the last level. */
+/** A delayed record in the last delay level. This level delivers each record to its target partition when it is due. */
 export interface Pending {
   readonly offset: number;
   readonly origin: number;
@@ -8,13 +8,19 @@ export interface Pending {
   readonly target: FireTarget;
   readonly timestampMs: number;
   readonly bytes: number;
-  /** Undefined if there was no memory for the record. It is then read from the log again when it is delivered. */
+  /**
+   * Undefined if the limit on record bytes in memory was reached. The record is then read from the log for delivery.
+   */
   record: StoredRecord | undefined;
-  /** True once the record was fired or cancelled. */
+  /** True once the record was cancelled, or listed in a committed Fire (see `OpenFire`). */
   isOver: boolean;
 }
 
-/** A Fire (a logged decision to deliver some due records) that is committed, but has no `FireDone` record yet. */
+/**
+ * A *Fire* is a record in the last level's log. It lists due records, which are then delivered to their target
+ * partition as one batch. A later `FireDone` record confirms the delivery. A Fire is *open* from its commit until that
+ * confirmation, and *done* afterwards.
+ */
 export interface OpenFire {
   readonly offset: number;
   /** In the order of their due times. */
@@ -22,9 +28,12 @@ export interface OpenFire {
   /** The log must be kept from this offset on until the Fire is done. */
   readonly low: number;
   readonly target: FireTarget;
-  /** True when its batch is committed in the target. */
+  /** True once the Fire's records are committed in the target partition. */
   isProduced: boolean;
-  /** True while its records are being read or produced, or while a Fire that replaces it is being appended. */
+  /**
+   * True while the Fire's records are being read from the log or sent to the target. If the target's topic was deleted,
+   * a new Fire redirects the records to `dlq.delay`. The flag is also true while that new Fire is being appended.
+   */
   isBusy: boolean;
 }
 
@@ -32,8 +41,9 @@ const fireRecordsMax = 8_192;
 const fireBytesMax = 1024 * 1024;
 
 /**
- * The Fires for one target partition. At most one is in flight, from when it is appended until its batch is committed
- * in the target. Records that become due meanwhile wait in `ready` for the next Fire.
+ * The Fires for one target partition. A Fire is *in flight* from the start of its append until its records are
+ * committed in the target. At most one Fire is in flight. Records that become due meanwhile wait in `#ready` for the
+ * next Fire.
  */
 export class FireTarget {
   readonly topicId: number;
@@ -42,7 +52,7 @@ export class FireTarget {
   isAppended = false;
   /** Committed Fires that are not done, in the order of their offsets. */
   open: OpenFire[] = [];
-  /** The highest `upTo` of the `FireDone` records in the log. -1 if there are none. */
+  /** The highest Fire offset that a `FireDone` in the log confirms for this target, or -1 if there is none. */
   loggedUpTo = -1;
   #ready: Pending[] = [];
   #isSorted = true;
@@ -60,12 +70,15 @@ export class FireTarget {
     return this.pending === 0 && !this.isAppended && this.open.length === 0;
   }
 
-  /** The next Fire to produce. */
+  /** The oldest open Fire whose records are not yet committed in the target. */
   get current(): OpenFire | undefined {
     return this.open.find(({ isProduced }) => !isProduced);
   }
 
-  /** The `upTo` for the next `FireDone`: all Fires up to this offset are delivered. Undefined if already logged. */
+  /**
+   * The offset for the next `FireDone` to confirm: all Fires up to this offset are delivered. Undefined if the log
+   * already confirms this offset.
+   */
   get doneUpTo(): number | undefined {
     let upTo = this.loggedUpTo;
     for (const { isProduced, offset } of this.open) {
@@ -75,7 +88,7 @@ export class FireTarget {
     return upTo > this.loggedUpTo ? upTo : undefined;
   }
 
-  /** Adds a record that has become due, or whose Fire could not be appended. */
+  /** Queues a record that has become due. Also used to queue a record again if its Fire could not be appended. */
   due(record: Pending): void {
     const last = this.#ready[this.#ready.length - 1];
     if (last !== undefined && isBefore(record, last)) this.#isSorted = false;

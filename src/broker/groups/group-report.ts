@@ -13,15 +13,15 @@ export function groupSummary(group: Group): taskd.GroupSummary.$Properties {
   return { group: group.name, state, members: group.members.size, assignor: group.assignor };
 }
 
-/** Size limit for members and offsets in one answer; a single entry may be larger. */
+/** Limit on the total size of the members and offsets in one answer. The first entry is sent even if it is larger. */
 export const describedBytesMax = 900_000;
 
-/** Pagination cursor; see `DescribeGroupRequest`. */
+/** The member or partition after which the next page begins; see `DescribeGroupRequest`. */
 export type DescribedFrom = Pick<taskd.DescribeGroupRequest, 'afterMember' | 'afterTopicId' | 'afterPartition'>;
 
 /**
- * Describes a group for operators, up to the size limit of one answer. If `isShown` returns false for a topic, its
- * partitions and the members that consume it are omitted.
+ * Describes a group for operators, up to the size limit of one answer. A topic is hidden if `isShown` returns false for
+ * it. The answer omits the partitions of hidden topics, and all members that consume a hidden topic.
  */
 export function describeGroup(
   coordinator: GroupCoordinator,
@@ -75,7 +75,7 @@ function memberReport(coordinator: GroupCoordinator, member: Member, nowMs: numb
   };
 }
 
-/** Number of records that the group has not consumed yet, in all partitions whose ends are known. */
+/** Number of records that the group has not consumed yet. Partitions that the broker isn't serving now count as 0. */
 export function groupLag(group: Group, topics: GroupTopics): number {
   let lag = 0;
   for (const key of group.offsets.keys()) lag += partitionLag(group, key, topics);

@@ -1,7 +1,9 @@
 /**
  * Decides which groups and members the holder of a token may use. Rights are granted per topic, not per group, so
- * access depends on the topics that a group consumes. On a server that checks no tokens, the principal is undefined and
- * everything is allowed.
+ * access depends on the topics that a group consumes.
+ *
+ * The parameter `principal` is the caller's identity and rights. On a server that doesn't check tokens, it is undefined
+ * and everything is allowed.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { topicIdOf } from '../../base/partition-key.js';
@@ -14,8 +16,8 @@ import type { Group } from './core/group.js';
 import type { Member } from './core/member.js';
 
 /**
- * Returns an error if the joining member subscribes to a topic that its token may not consume. Also returns an error if
- * it would take the place of a member that consumes such a topic.
+ * Returns an error if the joining member subscribes to a topic that its token may not consume. A join replaces any
+ * existing member with the same member id or instance id, so the token must allow that member's topics too.
  */
 export function joinRefusal(
   principal: Principal | undefined,
@@ -34,17 +36,19 @@ export function memberRefusal(principal: Principal | undefined, member: Member |
 }
 
 /**
- * Filters a joining member's topics down to those that its token may consume. Once `joinRefusal` has passed, this drops
- * only retry topics with legacy names. Those names are ambiguous, so such a topic may hold retries from an unrelated
- * topic (see `retryTopicNames`).
+ * Filters a joining member's topics down to those that its token may consume.
+ *
+ * `joinRefusal` lets only one kind of forbidden topic through: retry topics named in the format of the first release
+ * (see `retryTopicNames`). Such a name is ambiguous: `retry.a.b.c` fits group `a.b` with topic `c`, and also group `a`
+ * with topic `b.c`. So the retry topic may hold records of an unrelated topic, and is dropped here.
  */
 export function joinedTopics(principal: Principal | undefined, topics: string[]): string[] {
   return principal === undefined ? topics : topics.filter((topic) => mayUse(principal, 'consume', topic));
 }
 
 /**
- * Returns a predicate that tells whether the caller may see a topic of a group. Servers and tokens with the `view`
- * right see all topics. Other tokens see only the topics that they may consume.
+ * Returns a predicate that tells whether the caller may see a topic of a group. A server sees all topics, and so does a
+ * token with the `view` right. Other tokens see only the topics that they may consume.
  */
 export function groupSight(principal: Principal | undefined): (topic: string) => boolean {
   if (principal === undefined || principal.isServer || principal.rights.includes('view')) return () => true;
@@ -52,7 +56,8 @@ export function groupSight(principal: Principal | undefined): (topic: string) =>
 }
 
 /**
- * True if the holder of the token may see `some` or `every` topic of the group. A group without topics is always shown.
+ * True if the caller may see the group. With `'some'`, at least one of the group's topics must be visible to the
+ * caller. With `'every'`, all of them must be. A group without topics is always shown.
  */
 export function isGroupShown(
   principal: Principal | undefined,

@@ -7,22 +7,25 @@ import { type BlockIndex, blockRunsMax, newIndex } from './block-index.js';
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
-/** A block is full when its entries reach this size. */
+/** A *block* is one file of the history, with one entry per run. It is full when its entries reach this size. */
 const entryBytesMax = 4 * 1024 * 1024;
 /** A block is also full at this many runs, unless they all ended within `spanMsMin`. */
 const runsUsual = 4_096;
-/** Lets blocks grow past `runsUsual` under heavy load. Each new file needs a sync, which delays the logs' syncs. */
+/**
+ * Lets blocks grow past `runsUsual` under heavy load, so that fewer files are written. Each file needs a sync, which
+ * delays the syncs of the partition logs.
+ */
 const spanMsMin = 500;
 
 export function isDead(state: number): boolean {
   return state === taskd.RunState.DEAD || state === taskd.RunState.TIMED_OUT;
 }
 
-/** Collects runs in memory until they are written to a block file. They are searchable in the meantime. */
+/** Collects runs in memory until they are written to a block file. Searches already include these runs. */
 export class BlockBuilder {
   /** Offset in taskd.history at which the block begins. */
   readonly base: number;
-  /** Offset after the last record that was read. */
+  /** Offset after the last record that was read from taskd.history. */
   end: number;
   fromMs: number = Number.POSITIVE_INFINITY;
   untilMs = 0;
@@ -92,7 +95,10 @@ export class BlockBuilder {
 
   close(): void {}
 
-  /** Returns the content of the block's file. `ends` gives each shard's latest run in this or an earlier block. */
+  /**
+   * Returns the content of the block's file. The parameter `ends` identifies the latest run of each shard, counting
+   * this block and all earlier ones.
+   */
   finish(ends: Ends): { readonly head: BlockHead; readonly bytes: Buffer } {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);

@@ -142,8 +142,8 @@ Examples:
 }
 
 /**
- * Requires exactly one of --group and `other`, which is an app name or a dead letter id. `what` describes `other` in
- * the usage error. Returns the value of --group, if given.
+ * Checks that the user gave exactly one of two things: --group, or an app name or dead letter id (passed in `other`).
+ * The parameter `what` is the name of the second choice in the usage error. Returns the value of --group, if given.
  */
 function oneOf(command: Command, other: string | undefined, flags: DeadFlags, what: string): string | undefined {
   if ((other === undefined) === (flags.group === undefined)) command.error(`error: give ${what}, or --group <group>`);

@@ -1,6 +1,7 @@
 /**
  * Reads a partition's records into the work queue, and pauses while too many records wait there. If the log has no
- * record at the next offset, `ReaderEvents` reports it, and the consumer continues at another offset or stops.
+ * record at the next offset, the reader tells the consumer through `ReaderEvents`. The consumer then stops, or
+ * continues at another offset.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { batchBody, Compression, compressionOf } from '../../batch/body.js';
@@ -17,14 +18,14 @@ export interface ReaderEvents {
   added(): void;
   /** All records up to the end of the log were added to the queue. */
   caughtUp(): void;
-  /** The log has no record at `offset`. Its first record is at `logStart`. */
+  /** The log has no record at `offset`. The log's first record is at `logStart`. */
   outOfRange(offset: number, logStart: number, error: TaskdError): void;
   /**
    * The records in [`from`, `to`) can't be read, because they are lost (DATA_LOSS) or invalid (MALFORMED). `isGivenUp`
    * is true if an operator has accepted the loss with `taskctl log repair`.
    */
   dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
-  /** The log was restored from a backup, but no record read so far was lost. New records begin at `offset`. */
+  /** The log was restored from a backup that has all records read so far. Reading can resume at `offset`. */
   rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;
@@ -32,9 +33,12 @@ export interface ReaderEvents {
 }
 
 export interface ReaderOptions {
-  /** Name of the topic. For a retry topic, this is the name of the original topic. */
+  /**
+   * Name of the topic. A *retry topic* holds records that a group failed to process and will try again. When reading a
+   * retry topic, this is the name of the topic that the records came from.
+   */
   readonly topic: string;
-  /** The group that owns the topic, if it is a retry topic. Records in retry topics carry their failure history. */
+  /** Set only for a retry topic: the group that owns it. Each record has its failure history in a header. */
   readonly retryOf: string | undefined;
   /**
    * Reading pauses while this many bytes are queued. The limit is the partition's share of the consumer's memory, so it
@@ -72,7 +76,10 @@ export class PartitionReader {
     this.#open(work.fetchedEnd);
   }
 
-  /** Resumes reading once the queue has drained to half its limits. Cheap enough to call after every record. */
+  /**
+   * Resumes paused reading once the partition's queued bytes and records have both dropped to half their limits. Cheap
+   * enough to call after every record.
+   */
   balance(): void {
     if (!this.#isHeld) return;
     if (this.#work.bytes * 2 > this.#options.bytesMax() || this.#work.tasks.length * 2 > aheadMax) return;
@@ -120,7 +127,7 @@ export class PartitionReader {
     );
   }
 
-  /** Adds the records of a batch to the queue. They share one uncompressed copy of its body. */
+  /** Adds the records of a batch to the queue. All of them point into one uncompressed copy of the batch's body. */
   #add(header: BatchHeader, bytes: Uint8Array): void {
     const from = this.#work.fetchedEnd;
     const { baseOffset, recordCount, appendTimestamp } = header;

@@ -1,12 +1,14 @@
-/** How often `tick` must be called. */
+/** How often the name server must call `tick` on its core. */
 export const tickMs = 500;
-/** If an input is late by more than this, the process was paused. */
+/** If two inputs to the core are more than `tickMs + slackMs` apart, the process counts as paused between them. */
 const slackMs = 500;
 
 /**
- * Live time: a clock that stands still while this process is paused. Inputs normally arrive at least every `tickMs`,
- * because each tick is an input. A much longer gap therefore means that the process was paused. All deadlines use live
- * time, so a pause extends each of them (rule `lateComp`).
+ * Live time: a clock that stands still while this process is paused. All deadlines use live time, so a pause extends
+ * each of them (rule `lateComp` in ../README.md).
+ *
+ * Pauses are detected from the times of the core's inputs, such as requests and ticks. Normally an input arrives at
+ * least every `tickMs`, so a much longer gap means that the process was paused.
  */
 export class LiveTime {
   #inputMs: number;
@@ -34,7 +36,7 @@ export class LiveTime {
     return this.#inputMs - this.#skippedMs;
   }
 
-  /** Real time of the last input. */
+  /** Monotonic time of the last input, with pauses included. */
   get realMs(): number {
     return this.#inputMs;
   }

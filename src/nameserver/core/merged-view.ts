@@ -4,32 +4,43 @@ import type { Owners } from './owners.js';
 import type { VisibleInstance } from './view-state.js';
 
 /**
- * Grace period for when two client processes use the same instance id, and one would make the other's registration
- * disappear (rule `tombWait`). The registration stays visible, so that its client can learn of the conflict from a
- * heartbeat response and re-register with a higher version.
+ * Two client processes may use the same instance id, and one may cause the other's registration to be hidden. That
+ * registration stays visible for this long first. Its client can then learn of the conflict from a heartbeat response,
+ * and register again with a higher version. This is rule `tombWait`; ../README.md explains all named rules.
  */
 export const conflictGraceMs = 5_000;
-/** If a frame from an owner arrived within this time, the owner counts as reachable. */
+/** Another name server counts as reachable if a frame from it arrived within this time. */
 const heardMs = 2_000;
 
 /**
- * The merge of all logs, which is what clients see. For each instance, the claim with the highest version wins. Ties go
- * to the highest owner id. A tombstone hides the claims up to its version. If a name server has been down for long
- * enough, its existing claims are hidden too. An instance is checked again only when something about it changes.
+ * The registry as clients see it: the logs of all name servers, merged. A *claim* is one registration of an instance.
+ * The claim's *owner* is the name server at which the client registered.
+ *
+ * - For each instance, the claim with the highest version wins. Ties go to the highest owner id.
+ * - A *tombstone* records that an instance has ended. It hides all claims whose version is at most the tombstone's.
+ * - If an owner has been down for long enough, its existing claims are hidden too.
+ *
+ * An instance's visible state is recomputed only when something about that instance changes.
  */
 export class MergedView {
   readonly #self: string;
   readonly #owners: Owners;
   readonly #changed: (instance: KnownInstance) => void;
-  /** Instances that are only visible for a limited time, so they must be checked again regularly. */
+  /** Instances that stay visible only until `conflictGraceMs` has passed. They must be checked again regularly. */
   readonly waiting: Set<KnownInstance> = new Set();
-  /** Instances whose tombstone hides another owner's claim. That owner must receive the tombstone (rule `tombSend`). */
+  /**
+   * Instances whose tombstone hides a claim that another name server owns. The tombstone must be sent to that name
+   * server (rule `tombSend`).
+   */
   readonly contested: Set<KnownInstance> = new Set();
-  /** Services whose number of visible or healthy instances changed since their protection was last checked. */
+  /**
+   * Services whose number of visible or healthy instances has changed. protection.ts must check them again, to see
+   * whether so many instances look unhealthy that clients should use all of them.
+   */
   readonly changedServices: Set<KnownService> = new Set();
   #visibleCount = 0;
 
-  /** `changed` is called for each instance whose visible state has changed. */
+  /** The callback `changed` is called for each instance whose visible state has changed. */
   constructor(self: string, owners: Owners, changed: (instance: KnownInstance) => void) {
     this.#self = self;
     this.#owners = owners;
@@ -56,8 +67,8 @@ export class MergedView {
     const entry = isGhost ? undefined : best;
     const isHidden = entry?.log.hides(entry) === true;
     let stays: VisibleInstance | undefined;
-    // If the tombstone has already hidden the instance, a claim that arrives late must not show it again (rule
-    // `waitOnce`).
+    // Once the tombstone has hidden the instance, a claim that arrives late must not make the instance visible again
+    // (rule `waitOnce`).
     const isLate = isEnded && tombstone.hasHidden && instance.visible === undefined;
     if (isEnded && !isLate) stays = this.#visibleForNow(instance, tombstone.version, tombstone.atMs, liveMs);
     else if (isHidden) stays = this.#visibleForNow(instance, best!.claim.version, best!.atMs, liveMs);
@@ -70,9 +81,12 @@ export class MergedView {
   }
 
   /**
-   * Picks the claim to show during `conflictGraceMs`, for a conflict that version `by` caused at `atMs` (rule
-   * `tombWait`). Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a
-   * reachable name server. Returns undefined if there is neither.
+   * Picks the claim to show for `conflictGraceMs` after a conflict (rule `tombWait`). The conflict began at `atMs`. The
+   * parameter `by` is the version of the tombstone or claim that caused it. Claims from the same client process as that
+   * version are never picked.
+   *
+   * Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a reachable name
+   * server. Returns undefined if no claim qualifies, or if the grace period is over.
    */
   #visibleForNow(
     instance: KnownInstance,

@@ -4,12 +4,15 @@ import { isMainThread } from 'node:worker_threads';
 type Write = typeof process.stdout.write;
 export type OnOutput = (stream: 'stdout' | 'stderr', text: string) => void;
 
-/** In a `SideScript` process, these file descriptors are the parent's stdout and stderr. */
+/** In a child process that `SideScript` started, these file descriptors are the parent's stdout and stderr. */
 const parentFds = { stdout: 4, stderr: 5 };
 
 /**
- * Call this in a `SideScript`. Copies `process.stdout` and `process.stderr` to `onText`, including `console` output.
- * The text still appears in the parent's output. It bypasses the pipes that `onOutput` reads, so it is captured once.
+ * Passes everything written to `process.stdout` and `process.stderr` to `onText`, including `console` output. The text
+ * still appears in the parent's output. Call this in a thread or child process that `SideScript` started.
+ *
+ * In a child process, the text is written to `parentFds` instead of descriptors 1 and 2. The parent captures those two
+ * descriptors itself (see `SideScriptOptions.onOutput`), so text written there would be captured twice.
  */
 export function watchOutput(onText: OnOutput): void {
   for (const name of ['stdout', 'stderr'] as const) {

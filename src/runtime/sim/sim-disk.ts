@@ -73,13 +73,13 @@ export class SimDisk {
     }
   }
 
-  /** Completes a sync. `writes` is the value of `SimFile.writes` when the sync was requested. */
+  /** Completes a sync. The parameter `writes` is the value that `SimFile.writes` had when the sync was requested. */
   sync(path: string, file: SimFile, writes: number): void {
     this.#failSync(path, file);
     file.sync(writes);
   }
 
-  /** Completes an O_DSYNC write (mode `through`). Only the given range is guaranteed to be durable. */
+  /** Completes a write to a file that was opened with O_DSYNC (`'through'`). Only this range is sure to be durable. */
   syncRange(path: string, file: SimFile, position: number, length: number): void {
     this.#failSync(path, file);
     file.syncRange(position, length);

@@ -9,15 +9,15 @@ export class SimExit extends Error {
   }
 }
 
-/** Holds resources for an incarnation, and releases them when the incarnation dies. */
+/** Holds resources, such as files or sockets, for a `SimIncarnation`. Releases them when the incarnation dies. */
 export interface Holding {
   /** Number of resources held now. */
   readonly held: number;
-  /** If `powerLoss` is true, the host can't send anything to its peers. */
+  /** Called when the incarnation dies. If `powerLoss` is true, the host is down too and can't notify its peers. */
   ownerDied(powerLoss: boolean): void;
 }
 
-/** Delay before running a callback that was deferred from within a deferred callback. */
+/** If a deferred callback defers another callback, the second one runs after this delay. */
 const turnMs = 0.005;
 
 /**
@@ -51,7 +51,7 @@ export class SimIncarnation implements EventOwner {
     return this.#deferred.length > 0;
   }
 
-  /** Calls `callback` after the promise continuations of this turn, but before its deferred callbacks. */
+  /** Calls `callback` in this event-loop turn, after promise continuations and before callbacks passed to `defer`. */
   atTurnEnd(callback: () => void): void {
     this.#atTurnEnd.push(callback);
   }
@@ -63,7 +63,7 @@ export class SimIncarnation implements EventOwner {
     for (const callback of callbacks) callback();
   }
 
-  /** Runs the deferred callbacks. If one of them defers another callback, that one runs in a later turn. */
+  /** Runs the deferred callbacks. Callbacks that are deferred meanwhile run in a later turn. */
   flush(): void {
     const callbacks = this.#deferred;
     this.#deferred = [];
@@ -74,7 +74,7 @@ export class SimIncarnation implements EventOwner {
     if (this.hasDeferred) this.#loop.at(turnMs, this, () => {});
   }
 
-  /** Lets `count` more file or socket operations run, and calls `then` just before the following operation. */
+  /** Lets `count` more file or socket operations run. The callback is called just before the operation after those. */
   afterOperations(count: number, then: () => void): void {
     this.#operationsLeft = count;
     this.#onLastOperation = then;

@@ -1,8 +1,10 @@
 /**
- * The arguments of runs that haven't ended, copied one after another into chunks of 256 KiB. A chunk is freed when the
- * last run in it has ended. If the cache exceeds its maximum size, the oldest chunk is dropped, and the arguments in it
- * must be read from the log. The run table stores the position of each run's arguments, so the cache needs no object
- * per run. A position is `chunk number * chunkBytes + offset within the chunk`.
+ * Caches the arguments of runs that haven't ended. They are copied one after another into chunks of 256 KiB. A chunk is
+ * freed when all runs with arguments in it have ended. If the cache exceeds its maximum size, the oldest chunk is
+ * dropped, and that chunk's arguments must be read from the log.
+ *
+ * The run table stores the position of each run's arguments, so the cache needs no object per run. A position is
+ * `chunk number * chunkBytes + offset within the chunk`.
  */
 import type { StoredRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -12,7 +14,7 @@ const chunkBytes = 256 * 1024;
 
 interface Chunk {
   readonly bytes: Uint8Array;
-  /** `bytes.buffer`. Creating a view from it is faster than `subarray`. */
+  /** The same as `bytes.buffer`. `new Uint8Array(memory, …)` is faster than `bytes.subarray(…)`. */
   readonly memory: ArrayBuffer;
   /** Number of entries that have not been released. */
   live: number;
@@ -81,7 +83,7 @@ export class ArgumentsCache {
   }
 
   #addChunk(number: number): Chunk {
-    // If all entries of the previous chunk were released while it was being filled, it can be deleted now.
+    // If the previous chunk became empty while it was still being filled, `release` had to keep it. Delete it now.
     if (this.#chunks.get(number - 1)?.live === 0) this.#chunks.delete(number - 1);
     const memory = new ArrayBuffer(chunkBytes);
     const chunk = { bytes: new Uint8Array(memory), memory, live: 0 };

@@ -16,7 +16,7 @@ export const ladderDefaultMs: readonly number[] = [
 ];
 export const attemptsMax = 100;
 export const ladderLevelsMax = 32;
-/** Maximum size of an encoded RetryPolicy. Even the longest ladder needs much less. */
+/** Maximum size of an encoded RetryPolicy. A policy with `ladderLevelsMax` delays still needs much less. */
 export const retryBytesMax = 1_024;
 export const delayMsMax: number = 7 * 24 * hour;
 export const timeoutMsMax: number = 7 * 24 * hour;
@@ -34,7 +34,7 @@ export interface RunSpec {
   readonly problem: string;
 }
 
-/** Returns the spec for a timeout and an encoded RetryPolicy, which may be empty. Never throws. */
+/** Builds a spec from a timeout and an encoded RetryPolicy. An empty `retry` means the defaults. Never throws. */
 export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   let policy: taskd.RetryPolicy;
   try {
@@ -44,7 +44,7 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   }
   const attempts = policy.attemptsMax === 0 ? attemptsDefault : policy.attemptsMax;
   const delaysMs = policy.delaysMs.length === 0 ? ladderDefaultMs : policy.delaysMs;
-  // Avoid Math.max(...delaysMs): a huge ladder in an invalid record would exceed the argument limit.
+  // Avoid Math.max(...delaysMs): an invalid record may have more delays than a function call can take as arguments.
   const longest = delaysMs.reduce((most, ms) => Math.max(most, ms), 0);
   let problem = '';
   if (attempts > attemptsMax) {
@@ -62,9 +62,11 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
 
 /**
  * Returns the wait before the next try, after `attempts` failed tries. Retry n uses the nth entry of `delaysMs`, or the
- * last entry once the list runs out. Jitter of up to 10 % is added, so that runs that failed together are not all tried
- * again at the same moment. The jitter is a hash of the run and the attempt, because each replay must compute the same
- * wait.
+ * last entry once the list runs out.
+ *
+ * Jitter of up to 10 % is added, so that runs that failed together are not all tried again at the same moment. The
+ * jitter can't be random, because every replay of the log must compute the same wait. It is a hash of the run's id and
+ * the attempt number.
  */
 export function retryDelayMs(spec: RunSpec, run: number, attempts: number): number {
   const { delaysMs } = spec;

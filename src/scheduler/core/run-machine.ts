@@ -15,8 +15,8 @@
  * ```
  *
  * Replay treats SCHEDULED, READY and RETRY_WAIT as one state, "waiting", because the log doesn't say when a run became
- * due. Each decision identifies the state that it expects, for example by the lease's token. If the run is no longer in
- * that state, the decision is void. A run never leaves a final state.
+ * due. Each of the owner's decisions identifies the state that it expects, for example by the lease's token. If the run
+ * is no longer in that state, replay ignores the decision. A run never leaves a final state.
  */
 import { nameLengthMax } from '../../base/limits.js';
 import type { StoredRecord } from '../../batch/record.js';
@@ -64,7 +64,7 @@ export class RunMachine {
     const fields = this.#submit;
     const isRead = readSubmit(value, fields);
     const { processor, retry } = fields;
-    // Don't store a processor name that is too long, because the refused run stays in memory for some time.
+    // A run whose processor name is too long is refused, but stays in memory for some time. Don't store such a name.
     const isNamed = isRead && processor.end - processor.start <= nameLengthMax;
     const queue = isNamed
       ? queues.intern(fields.appId, value, processor.start, processor.end)
@@ -100,8 +100,8 @@ export class RunMachine {
   }
 
   /**
-   * JobRun: creates a run as if the job had fired. `hasArguments`: the JobRun contains arguments, which replace the
-   * job's. `problem`: why the run is refused, or empty.
+   * JobRun: creates a run as if the job had fired. If `hasArguments` is true, the run uses the arguments in the JobRun
+   * instead of the job's. A non-empty `problem` is a reason to refuse the run, which then ends as REFUSED at once.
    */
   requested(job: Job, id: number, hasArguments: boolean, problem: string, appendMs: number): void {
     const { runs, queues } = this.#state;
@@ -155,7 +155,7 @@ export class RunMachine {
     return readLeased(value, this.#leased) ? this.#leased : undefined;
   }
 
-  /** RunLeased: takes effect only if the run is waiting and its attempt and loss counts match the record. */
+  /** RunLeased: takes effect only if the run is waiting, and the record matches its attempt and lost-lease counts. */
   leased(value: Uint8Array, fields: LeasedFields, offset: number, appendMs: number): boolean {
     const { runs, workers, rules } = this.#state;
     const row = runs.find(fields.run);
@@ -233,7 +233,7 @@ export class RunMachine {
     return true;
   }
 
-  /** RunReport: takes effect only if it has the token of the run's last lease. */
+  /** RunReport: takes effect only if the report has the token of the run's last lease. */
   reported(record: StoredRecord, appendMs: number): boolean {
     const { runs } = this.#state;
     const fields = this.report;
@@ -294,13 +294,13 @@ export class RunMachine {
     if (row !== 0 && runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
   }
 
-  /** Makes a due run READY, or parks it (queues it behind another run of its job). Only the owner calls this. */
+  /** Makes a due run READY, or *parks* it: queues it behind another run of the same job. Only the owner calls this. */
   due(row: number): void {
     this.#state.runs.timer.set(row, 0);
     if (this.#turns.request(row)) this.#makeReady(row);
   }
 
-  /** Call this on upgrading from `replayRulesFirst`. Runs in RETRY_WAIT then stop blocking their job's other runs. */
+  /** Call this on leaving `replayRulesFirst`. Under newer rules, a run in RETRY_WAIT no longer blocks its job. */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
     for (const job of jobs.all()) {
@@ -337,12 +337,12 @@ export class RunMachine {
     job.references++;
   }
 
-  /** Makes `next` READY after it has waited for another run of its job. Does nothing if `next` is 0. */
+  /** Makes a run READY that was parked behind another run of its job. `next` is the run's row, or 0 for no run. */
   #scheduleNext(next: number): void {
     if (next !== 0) this.#startSoon(next, this.#state.runs.due.get(next));
   }
 
-  /** Makes the run READY unless it is parked. `dueMs` can be in the future if the clock was set back. */
+  /** Makes the run READY unless it is parked. Never waits, even if a clock change has put `dueMs` in the future. */
   #startSoon(row: number, dueMs: number): void {
     const { runs } = this.#state;
     runs.due.set(row, dueMs);
@@ -478,7 +478,7 @@ export class RunMachine {
     if (oldest !== 0) this.#unlist(oldest, Flag.DROPPED);
   }
 
-  /** Removes a run from the dead letters. `why`: the flag REPLAYED or DROPPED. */
+  /** Removes a run from the dead letters. The parameter `why` is the flag to set on the run: REPLAYED or DROPPED. */
   #unlist(dead: number, why: number): void {
     const { runs, queues } = this.#state;
     const { app } = queues.at(runs.queue.get(dead));

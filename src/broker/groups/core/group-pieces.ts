@@ -6,7 +6,10 @@ import { topicPartitionsOf } from './topic-partitions.js';
 
 type Piece = Omit<taskd.GroupPiece.$Properties, 'after' | 'index' | 'count'>;
 
-/** Limits for one piece (see group-log.ts), far below the size limit of a record. */
+/**
+ * A snapshot is stored as several records, called *pieces* (see group-log.ts). These two limits keep each piece far
+ * below the size limit of a record. A *seat* says which member owns a partition, and which member is to get it next.
+ */
 const seatsPerPiece = 500;
 const offsetBytesMax = 256 * 1024;
 
@@ -16,8 +19,8 @@ export function offsetBytes(metadata: string): number {
 }
 
 /**
- * Splits a snapshot of a group into pieces that each fit in a record, for `Group.restore`. A *seat* holds a partition's
- * current and planned owner. Seats refer to members, so the members come first.
+ * Splits a snapshot of a group into pieces, from which `Group.restore` can rebuild the group. The pieces with members
+ * come before the pieces with seats, because seats refer to members.
  */
 export function piecesOf(group: Group): Piece[] {
   const { name, assignor, epoch, idleSince, idleSinceMs } = group;
