@@ -1,7 +1,7 @@
 /**
- * The delay levels of delayed records. A level is an internal topic in which each record waits for the same time. A
- * record first waits in a long level, then in shorter ones. It spends its last seconds in the last level, which
- * delivers it to its target topic at its due time.
+ * The delay levels of delayed records. A level is an internal topic in which all records wait equally long. A record
+ * starts in a level with a long wait, then moves through levels with shorter waits. The last level is different: the
+ * record spends its final seconds there, and is delivered to the target topic when it is due.
  *
  * | level   | topic          | a record waits there |
  * |---------|----------------|----------------------|
@@ -54,8 +54,8 @@ export function delayPartition(topicId: number, partition: number, partitions: n
 }
 
 /**
- * Identifies a delayed record that can be cancelled: where it was first stored, when it is due, and the id of its target
- * topic. Ids from earlier versions don't contain the topic.
+ * Identifies a delayed record that can be cancelled: where it was first stored, when it is due, and the id of its
+ * target topic. Ids from earlier versions of taskd don't contain the topic.
  */
 export interface DelayedId {
   readonly partition: number;

@@ -40,7 +40,7 @@ export interface StoredRecord {
   readonly deliverAtMs: number;
   readonly targetTopicId: number;
   readonly targetPartition: number;
-  /** 0: none. */
+  /** See `NewRecord.origin`. 0 if the record was never moved. */
   readonly origin: number;
 }
 
@@ -85,7 +85,10 @@ function innerLength(record: NewRecord): number {
   return length;
 }
 
-/** Writes `record` at `at` and returns the position after it. `into` must have `recordLength(record)` bytes there. */
+/**
+ * Writes `record` to the buffer `into`, starting at the position `at`. Returns the position after the record. The
+ * buffer must have room for `recordLength(record)` bytes.
+ */
 export function writeRecord(into: Uint8Array, at: number, record: NewRecord): number {
   at = writeVarint(into, at, innerLength(record));
   if (record.key !== undefined) at = writeBytes(into, at, 0x0a, record.key);
@@ -124,7 +127,7 @@ function writeBytes(into: Uint8Array, at: number, tag: number, value: Uint8Array
   into[at++] = tag;
   at = writeVarint(into, at, value.length);
   const { length } = value;
-  // For short values, a loop is faster than the call.
+  // For short values, a loop is faster than calling `set`.
   if (length > 24) into.set(value, at);
   else for (let i = 0; i < length; i++) into[at + i] = value[i]!;
   return at + length;
@@ -147,8 +150,8 @@ export class RecordError extends Error {
 }
 
 /**
- * Calls `each` for every record of a body, in order. `body` is the batch without its header, `baseOffset` the offset of
- * its first record. Throws `RecordError` if the body does not hold exactly `count` valid records.
+ * Passes the records of a body to the callback `each`, in order. `body` is the batch without its header, `baseOffset`
+ * the offset of its first record. Throws `RecordError` if the body does not hold exactly `count` valid records.
  */
 export function readRecords(
   body: Uint8Array,

@@ -1,12 +1,12 @@
 import type { Peer } from '../rpc/service.js';
 
-/** Copy chunks that are shorter than this. As a view, even a short chunk keeps a whole slab in memory. */
+/** Chunks shorter than this are copied. Otherwise a few bytes would keep a large buffer of the log in memory. */
 const viewBytesMin = 32 * 1024;
 
 /**
- * Limits how much log memory is queued for sending. A log keeps its newest batches in large buffers, called
- * slabs, and responses reference the slabs without copying. So a client that stops reading keeps slabs in memory that
- * the log no longer needs. Above the limit, fetches are served from files instead.
+ * Limits how much log memory is queued for sending. A log keeps its newest batches in large buffers, called slabs, and
+ * responses reference the slabs without copying. If a client stops reading, its unsent responses keep those slabs in
+ * memory, even after the log has dropped them. Above the limit, fetches are served from files instead.
  *
  * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a request,
  * `lend` caps each peer's count at the current size of its send queue.

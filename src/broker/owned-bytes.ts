@@ -12,7 +12,7 @@ interface Account {
  * that send requests but read no answers could fill the memory.
  *
  * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a read,
- * `begin` caps each peer's `given` at the current size of its send queue.
+ * `begin` caps `Account.given` for each peer at the current size of the peer's send queue.
  */
 export class OwnedBytes {
   readonly #bytesMax: number;
@@ -51,7 +51,10 @@ export class OwnedBytes {
     return true;
   }
 
-  /** Ends a read: releases the `reserved` bytes and charges the peer for the `given` bytes sent to it. */
+  /**
+   * Ends a read and releases its reservation. `reserved` is the byte count that was passed to `begin`. `given` is the
+   * number of bytes actually sent to the peer. These bytes now count towards the limits.
+   */
   end(peer: Peer, reserved: number, given: number): void {
     const account = this.#accounts.get(peer);
     if (account === undefined) return; // The peer has disconnected, and its account is gone.

@@ -29,8 +29,8 @@ export class Output {
   }
 
   /**
-   * Prints a list. `json` converts an item for JSON output. If there are no items, text mode prints `empty` to standard
-   * error.
+   * Prints a list. `json` converts an item for JSON output. If there are no items, text mode prints the message in
+   * `empty` to standard error.
    */
   list<T>(items: readonly T[], columns: readonly Column<T>[], json: (item: T) => unknown, empty: string): void {
     if (this.isJson) this.#document(items.map(json));
@@ -90,7 +90,7 @@ export class Output {
     this.#sink.out(`${printable(text, ' ')}\n`);
   }
 
-  /** Prints to a terminal, including control sequences. */
+  /** Prints `text` unchanged, so that its control sequences reach the terminal. */
   frame(text: string): void {
     this.#sink.out(text);
   }
@@ -156,8 +156,9 @@ export function cut(text: string, width: number): string {
 }
 
 /**
- * Replaces all characters that could change the state of a terminal: control characters, also in escape sequences, and
- * characters that change the direction of text. Line breaks become `lineBreak`, and tabs become `tab`.
+ * Replaces the characters that could change the state of a terminal. These are control characters (including the ESC
+ * that starts an escape sequence) and characters that change the direction of text. Line breaks become `lineBreak`, and
+ * tabs become `tab`.
  */
 export function printable(text: string, lineBreak: string, tab = ' '): string {
   return text

@@ -8,7 +8,7 @@ import { LosslessNumber } from 'lossless-json';
 import { type Document, isNode, LineCounter, parseDocument, Scalar, visit } from 'yaml';
 import { doubtAbout, explain, misreading } from './yaml-faults.js';
 
-/** An unquoted value. `value` is `source` as parsed by YAML, for example a number or a boolean. */
+/** An unquoted value. `source` is its text in the file. `value` is the parsed form, such as a number or a boolean. */
 class Typed {
   readonly source: string;
   readonly value: unknown;
@@ -196,7 +196,10 @@ function isMapping(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Typed);
 }
 
-/** Replaces unquoted values by `Typed` objects, and keys by their original text. */
+/**
+ * Replaces unquoted values by `Typed` objects. Keys that YAML did not parse as strings, such as 007, get their original
+ * text back.
+ */
 function keepSources(document: Document): void {
   visit(document, {
     Scalar(key, node) {

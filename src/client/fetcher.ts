@@ -5,7 +5,7 @@
  *
  * Brokers don't check the batches that they read from disk, so the fetcher checks them. It never delivers a damaged
  * batch. Instead, it fetches the same offset again, and asks the broker to check the batch as well. If the batch is
- * damaged on the broker's disk, the broker answers DATA_LOSS. If the network has damaged it, the second answer is
+ * damaged on the broker's disk, the broker answers DATA_LOSS. If the batch was damaged in transit, the second answer is
  * intact.
  *
  * ```
@@ -43,12 +43,12 @@ export interface FetchEvents {
    * Reading can't continue from the current offset. `logStart` is where the log now begins. No callbacks follow.
    *
    * - If records were lost, the error is DATA_LOSS. `error.lost` gives their range, if the broker knows it.
-   * - If the log was restored from an older copy, the error is OFFSET_OUT_OF_RANGE. `intactEnd` is set if the copy
-   *   still has every record delivered so far. Reading can resume at that offset.
+   * - If the log was restored from an older copy, the error is OFFSET_OUT_OF_RANGE. If the copy still has every record
+   *   delivered so far, `intactEnd` is the offset after those records. A new fetcher can start there.
    */
   lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
-   * The topic or partition no longer exists. No callbacks follow. Without this callback, the fetcher reports `trouble`
+   * The topic or partition no longer exists. No callbacks follow. Without this callback, the fetcher calls `trouble`
    * and retries.
    */
   gone?(error: TaskdError): void;
@@ -68,7 +68,7 @@ interface EndCheck {
   readonly beganMs: number;
 }
 
-/** A fetch in flight. `over` settles when the call ends. */
+/** A fetch in flight. The promise `over` settles when the call ends. */
 interface SentFetch {
   readonly answer: FetchAnswer;
   readonly over: Promise<unknown>;
@@ -99,12 +99,12 @@ export class Fetcher {
   #next: SentFetch | undefined;
   /** The latest fetch. If an older fetch has no answer yet, its answer will be ignored. */
   #latest: FetchAnswer | undefined;
-  /** The last answer had a damaged batch, so the broker must check the next one. */
+  /** True if the last answer had a damaged batch. The next fetch then asks the broker to check what it sends. */
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * Log end offsets that `poke` has fetched but reading hasn't reached yet. Only the oldest and the newest are kept.
-   * Reaching either offset triggers `caughtUp`.
+   * Each `poke` asks the broker where the log ends. These two fields hold the oldest and the newest of those end
+   * offsets that the fetcher has yet to reach. The fetcher calls `caughtUp` each time it reaches one of them.
    */
   #endCheck: EndCheck | undefined;
   #laterEndCheck: EndCheck | undefined;
@@ -137,7 +137,7 @@ export class Fetcher {
     return this.#offset;
   }
 
-  /** The last record that was read. */
+  /** The offset and append time of the last record that was read. */
   get mark(): LogMark | undefined {
     return this.#marks.last;
   }
@@ -228,8 +228,8 @@ export class Fetcher {
     };
     const answer: FetchAnswer = new FetchAnswer(offset, beganMs, {
       begins: (found, startId) => {
-        // Deliver this answer only if everything before it was delivered. Otherwise an earlier fetch failed, and this
-        // offset is fetched again.
+        // Deliver this answer only if everything before it was delivered. If records are missing, an earlier fetch has
+        // failed. `#run` then fetches again, from the first missing record.
         if (this.#isClosed || this.#latest !== answer || this.#offset !== offset) return false;
         this.#logStart = found.logStart ?? 0;
         this.#mustConfirm = !this.#marks.accepts(startId);
@@ -315,8 +315,8 @@ export class Fetcher {
       const request = { topicId: this.#topicId, partition: this.#partition, spec };
       const { message } = await this.#callers.to(leader).call(listOffsets, request);
       const check = { end: message.offset, beganMs };
-      // Keep the older log end. If each new one replaced it, a reader that is always a little behind would never report
-      // `caughtUp`.
+      // Keep the older log end. If we kept only the newest, a fetcher that is always a little behind would never reach
+      // it, and so would never call `caughtUp`.
       if (this.#endCheck === undefined) this.#endCheck = check;
       else this.#laterEndCheck = check;
     } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * One shard: a state machine that stores its state as records in one partition.
+ * Runs one shard. Here, a *shard* is any state machine that stores its state as records in one partition.
  *
  * ```
  * write(records) ── append ──▶ log ── committed, in log order ──▶ Shard.replay(record) = verdict ──▶ write resolves
@@ -56,8 +56,9 @@ const stopped = (): TaskdError =>
  * Replays `log` into `shard`, and appends the shard's records to `log`. Create one object per shard. Call `start` once
  * and `close` once.
  *
- * A `write` appends all of its records, in order, or none of them. If it rejects with OUTCOME_UNKNOWN, or because the
- * runtime was closed, some or all of the records may be in the log anyway.
+ * If a `write` resolves, all of its records were appended, in order. If it rejects, none were appended, with two
+ * exceptions: the error is OUTCOME_UNKNOWN, or the runtime was closed. In these cases, some or all of the records may
+ * be in the log.
  */
 export class ShardRuntime<V> {
   readonly #log: TaskLog;
@@ -94,8 +95,8 @@ export class ShardRuntime<V> {
   }
 
   /**
-   * Appends `records`. Resolves with one verdict per record once they are committed and replayed. Rejects like
-   * `TaskLog.append`, or with NOT_OWNER if the runtime is closed before that.
+   * Appends `records`. Resolves with one verdict per record once they are committed and replayed. Rejects with the
+   * error of `TaskLog.append` if the append fails, or with NOT_OWNER if the runtime is closed first.
    */
   write(records: readonly NewRecord[], batchClass: BatchClass): Promise<readonly V[]> {
     if (this.#isClosed) return Promise.reject(stopped());

@@ -1,13 +1,16 @@
 export interface OutlierOptions {
-  /** A candidate is ejected after this many failed calls in a row. 0 turns ejection off. Default 5. */
+  /**
+   * A candidate is ejected (taken out of load balancing) after this many failed calls in a row. 0 turns ejection off.
+   * Default 5.
+   */
   readonly errorsInRow: number;
   /** Length of the first ejection in milliseconds. The n-th ejection is n times as long. Default 30,000. */
   readonly ejectionMs: number;
   /** Maximum length of an ejection in milliseconds. Default 300,000. */
   readonly ejectionMsMax: number;
   /**
-   * Soft limit on the fraction of candidates ejected at once. The limit is never less than one candidate. Once it is
-   * reached, an ejection takes 4 × `errorsInRow` consecutive failures. Default 0.1.
+   * Soft limit on the fraction of candidates ejected at once. The limit is never less than one candidate. Once the
+   * limit is reached, another candidate is ejected only after 4 × `errorsInRow` consecutive failures. Default 0.1.
    */
   readonly shareMax: number;
 }
@@ -42,7 +45,7 @@ interface History {
  *
  * Once a tenth of the candidates (at least one) are OUT, ejecting another takes 20 errors in a row. Results that arrive
  * while a candidate is OUT are ignored. For every 30 s that a candidate is IN, its number of ejections decreases by
- * one. (In Envoy, this takes 10 s.)
+ * one. (Envoy decreases the number every 10 s.)
  */
 export class Outliers {
   readonly #options: OutlierOptions;
@@ -57,7 +60,7 @@ export class Outliers {
     return this.#ejected.size;
   }
 
-  /** Adds a new or restarted candidate, without errors and ejections. */
+  /** Adds a new or restarted candidate, with its counts of errors and ejections at zero. */
   add(id: string): void {
     this.#ejected.delete(id);
     this.#histories.set(id, { errorsInRow: 0, ejections: 0, untilMs: Number.NEGATIVE_INFINITY, isEjected: false });

@@ -1,14 +1,16 @@
 /**
- * The services that this process watches, over the current connection of its session.
+ * The services that this process watches. All watches use the connection to the current name server. `up` is called
+ * when that connection is ready, and `down` when it is lost. States of a watch:
  *
  *   CLOSED ──up──▶ OPEN ──down──▶ CLOSED until the next `up`
  *   OPEN ──stream ended with a temporary error──▶ CLOSED ──1 to 2 s──▶ OPEN
  *   OPEN ──INVALID──▶ refused permanently
  *   OPEN ──QUOTA──▶ CLOSED: reports the error to the listeners once, then tries again as above
  *
- * Each watched service has one stream, which all its listeners share. When the connection is lost, the list stays as it
- * is. On reconnect, the watch tells the new name server which changes it has already seen, so listeners are called only
- * for new changes. During an outage, a watch that has no list yet falls back to the cache file.
+ * Each watched service has one stream, which all its listeners share. When the connection is lost, the watch keeps its
+ * last list of instances. On reconnect, the watch tells the new name server which changes it has already seen, so
+ * listeners are called only for new changes. During an outage, a watch that has no list yet falls back to the cache
+ * file.
  */
 
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
@@ -62,8 +64,10 @@ export class Watches {
   #isCacheInUse = false;
 
   /**
-   * `session` returns the session that calls `up`. `makeRoom` is called when a name server refuses a watch because there
-   * are too many. It closes another watch, or returns false if there is none that can be closed.
+   * `session` returns this process's session with a name server. That session causes the calls of `up`.
+   *
+   * `makeRoom` is called when a name server refuses a watch because there are too many watches. The callback closes
+   * another watch, or returns false if it can't close any.
    */
   constructor(
     runtime: Runtime,

@@ -1,10 +1,10 @@
 /**
  * The client's end of a connection: sends calls and matches answers to them.
  *
- * Each call in flight has a slot in a fixed array. Its correlation id consists of the slot's index and a generation,
- * which grows each time the slot is used. So a late answer never matches a newer call in the same slot. Free slots are
- * reused in FIFO order, to delay the reuse of a correlation id as long as possible. If no slot is free, calls wait in a
- * bounded queue. Queued calls can time out too.
+ * Each call in flight has a slot in a fixed array. The call's correlation id consists of the slot's index and the
+ * slot's generation. The generation grows each time the slot is used. So a late answer never matches a newer call in
+ * the same slot. Free slots are reused in FIFO order, to delay the reuse of a correlation id as long as possible. If no
+ * slot is free, calls wait in a bounded queue. Queued calls can time out too.
  *
  * All deadlines share one timer. It is set to the earliest deadline, and checks all slots when it fires.
  *
@@ -27,7 +27,7 @@ import { fromErrorInfo } from './error-info.js';
 import type { PendingCall } from './pending-call.js';
 import type { RpcStats } from './stats.js';
 
-/** Minimum interval between deadline sweeps. Timeouts can be late by up to this amount. */
+/** Minimum interval between two checks for expired deadlines. Timeouts can be late by up to this amount. */
 const sweepMsMin = 5;
 const noBytes = new Uint8Array(0);
 
@@ -97,13 +97,13 @@ export class Correlator extends Handler {
     }
   }
 
-  /** Sends a oneway. Throws if the encoder rejects it. */
+  /** Sends a request that gets no answer. Throws if the encoder rejects the request. */
   oneway(method: Method, request: unknown, payload: readonly Uint8Array[] | undefined): void {
     if (this.#state !== 'open' && this.#state !== 'draining') return;
     this.#write(Kind.ONEWAY, method.id, 0, method.request, request, payload, 0, 0);
   }
 
-  /** Lets the server send `pushes` more messages on this stream. */
+  /** Lets the server send more messages on this stream. `pushes` is the number of additional messages. */
   credit(call: PendingCall, pushes: number): void {
     if (call.isDone) return;
     if (call.correlation === 0) call.credit += pushes;
@@ -284,7 +284,10 @@ export class Correlator extends Handler {
     this.#next();
   }
 
-  /** Returns a callback that streams an answer's payload to the call's sink, if it has one. See `OpenPayload`. */
+  /**
+   * Returns a callback that streams an answer's payload to the call's sink. Returns undefined if the call has no sink
+   * or has already ended. See `OpenPayload`.
+   */
   openPayload(frame: Frame, payloadBytes: number): TakePart | undefined {
     const call = this.#slots[slotOf(frame.correlation)];
     if (call?.sink === undefined || call.correlation !== frame.correlation || call.method.id !== frame.method) {

@@ -32,7 +32,10 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
 
 type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 
-/** Returns a run with all fields. If the log no longer contains a record, the fields from this record stay empty. */
+/**
+ * Returns a run with all fields. Some fields are read from log records. Such a field stays empty if its record is no
+ * longer in the log.
+ */
 export async function wholeRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
   const [origin, source, cause] = await Promise.all([
     run.isReplay ? read(run.run) : undefined,

@@ -6,7 +6,7 @@
  *   close its side, the connection is reset.
  * - inactive: the connection is closed.
  *
- * Frames are gathered in `out`, and sent together at the end of the event-loop turn.
+ * Frames are gathered in the buffer `out`, and sent together at the end of the event-loop turn.
  */
 import { writeHighWaterBytes, writeLowWaterBytes, writeStallMs } from '../base/limits.js';
 import type { Clock } from '../runtime/clock.js';
@@ -16,9 +16,9 @@ import { type Backlog, bulkBytes } from './backlog.js';
 import { type CloseMode, Handler, type Inbound, type UserEvent } from './handler.js';
 import { StallWatch } from './stall-watch.js';
 
-/** In mode `end`: maximum time from our FIN until the connection is closed. */
+/** For the close mode `end`: maximum time from our FIN until the connection is closed. */
 const lingerMs = 5_000;
-/** In mode `leave`: maximum time until the connection is closed. */
+/** For the close mode `leave`, which waits for the peer's FIN: maximum time until the connection is closed. */
 const leaveMs = 1_000;
 /** Once this many bytes are buffered, flush before the turn ends so that the peer can start processing them. */
 const earlyFlushBytes = 64 * 1024;
@@ -55,7 +55,8 @@ export class Channel implements ConnectionEvents {
   /** The encoder writes frames here and then calls `wrote`. */
   readonly out: FrameWriter = new FrameWriter();
   /**
-   * For the owner of the channel. Called once when the channel is inactive, after `channelInactive` of the handlers.
+   * Set by the code that owns the channel. Called once when the channel becomes inactive, after the handlers have
+   * received `channelInactive`.
    */
   onInactive: (() => void) | undefined;
   readonly #connection: Connection;
@@ -71,15 +72,17 @@ export class Channel implements ConnectionEvents {
   #isWritable = true;
   #isReading = true;
   readonly #backlog: Backlog | undefined;
-  /** The postponed part of the last chunk. The connection is paused until the handlers have read this part. */
+  /** Received bytes that `postpone` has kept for a later turn. The connection is paused until they are handled. */
   #rest: Uint8Array | undefined;
-  /** True while `#goOn` reads the postponed part. That part is already a copy, so `postpone` needn't copy it again. */
+  /** True while `#goOn` handles the postponed bytes. They are already a copy, so `postpone` needn't copy them again. */
   #isGoingOn = false;
   readonly #stall = new StallWatch();
   #handedBytes = 0;
   #turnMs: number | undefined;
 
-  /** With a `backlog`, handlers may `postpone` the rest of a chunk. */
+  /**
+   * `backlog` lets busy connections take turns at handling their input. Without it, handlers must not call `postpone`.
+   */
   constructor(clock: Clock, connection: Connection, handlers: readonly Handler[], backlog?: Backlog) {
     this.clock = clock;
     this.#backlog = backlog;
@@ -247,7 +250,7 @@ export class Channel implements ConnectionEvents {
     else this.#backlog!.add(this.#goOn);
   }
 
-  /** Keeps `rest`, the unread part of a chunk, for a later turn. The connection is paused until then. */
+  /** Keeps `rest`, the unhandled part of a received chunk, for a later turn. The connection is paused until then. */
   postpone(rest: Uint8Array): void {
     this.#rest = this.#isGoingOn ? rest : Buffer.from(rest);
     this.#connection.pause();

@@ -16,8 +16,8 @@ export class StallWatch {
   }
 
   /**
-   * Call this periodically. `left` is the total number of bytes sent, and `queued` is the number of bytes that still
-   * wait. Returns true if the period is over and the peer has not read enough.
+   * Call this periodically. `left` is the total number of bytes that have left the send queue so far. `queued` is the
+   * number of bytes that still wait. Returns true if the period is over and the peer has not read enough.
    */
   isStalled(nowMs: number, left: number, queued: number): boolean {
     if (queued === 0) this.#sinceMs = undefined;

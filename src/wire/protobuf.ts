@@ -1,6 +1,6 @@
 /**
- * Configures protobufjs so that 64-bit integers are numbers. The generated messages import protobufjs from here, so it
- * is configured before they are loaded.
+ * Configures protobufjs so that 64-bit integers are numbers. The generated messages import protobufjs from here, so the
+ * configuration is in place before any message class is loaded.
  *
  * Reading or writing a 64-bit integer throws unless the value is from 0 to 2^53 - 1. Without these settings, protobufjs
  * would silently round large values, write 0 for a bigint, and use the package `long` if it happens to be installed.
@@ -91,8 +91,8 @@ function checkSafe(value: unknown): asserts value is number {
 function writeUint64(this: Writer, value: number): Writer {
   checkSafe(value);
   while (value >= 0x1000_0000) {
-    // While more than 28 bits remain, write four groups of 7 bits together. Each becomes a byte with the continuation
-    // bit.
+    // While more than 28 bits remain, write four groups of 7 bits together. Each group becomes one byte, with the
+    // continuation bit set.
     const low = value % 0x1000_0000;
     const word = (low & 127) | ((low & 0x3f80) << 1) | ((low & 0x1f_c000) << 2) | ((low & 0xfe0_0000) << 3);
     this.fixed32((word | 0x8080_8080) >>> 0);

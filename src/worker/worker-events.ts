@@ -11,7 +11,7 @@ export interface AttemptInfo {
   readonly attempt: number;
   /** When the run was due, on the wall clock. */
   readonly dueMs: number;
-  /** How long the processor ran, or 0 in `started`. */
+  /** How long the processor ran. Always 0 in the `started` event. */
   readonly ranMs: number;
 }
 
@@ -20,7 +20,8 @@ export interface WorkerEvents {
   started: [run: AttemptInfo];
   completed: [run: AttemptInfo, result: unknown];
   /**
-   * `error` is what the processor threw, or `AttemptStopped` if the attempt timed out and the processor didn't stop.
+   * `error` is what the processor threw. If the attempt timed out and the processor didn't stop, `error` is an
+   * `AttemptStopped`.
    */
   failed: [run: AttemptInfo, error: Error];
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */

@@ -2,14 +2,14 @@ import type { Logger } from '../../base/logger.js';
 import { partitionKey } from '../../base/partition-key.js';
 import type { Clock } from '../../runtime/clock.js';
 
-/** Warn about a target that has accepted nothing for this long. */
+/** Warn if a partition has been refusing delayed records for this long. */
 export const stuckMs = 30_000;
 /** Repeat the warning after this long. */
 const repeatMs = 3_600_000;
 
 /**
- * Tracks target partitions that keep refusing delayed records, and logs a warning for each. Delivery is retried
- * indefinitely, so an operator may need to step in.
+ * Tracks target partitions that keep refusing delayed records, and logs a warning for each. A *target* is the partition
+ * to which a delayed record goes when it is due. Delivery is retried indefinitely, so an operator may need to step in.
  */
 export class StuckTargets {
   readonly #clock: Clock;

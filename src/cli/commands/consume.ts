@@ -95,7 +95,8 @@ async function printAll(
     onTrouble: (error) => {
       const { partitions } = consumer.stats;
       const stopped = partitions.filter(({ problem }) => problem !== undefined);
-      // Avoid printing the error twice. Without a group, `run` also rejects with any error that stops a partition.
+      // Avoid printing the error twice. Without a group, an error that stops a partition also makes `consumer.run`
+      // reject, and is printed then.
       if (group === undefined && stopped.some(({ problem }) => problem === error)) return;
       output.note(forPeople(error).message);
       if (stopped.length < partitions.length || stopped.length === 0) return;
@@ -108,7 +109,7 @@ async function printAll(
   try {
     checkOffset(topic, (await client.topics.describe(topic)).states, flags);
   } catch (error) {
-    // Ignore FORBIDDEN here. `run` will fail too, with an error that mentions the missing `consume` right.
+    // Ignore FORBIDDEN here. `consumer.run` will fail too, with an error that mentions the missing `consume` right.
     if (!isTaskdError(error, ErrorCode.FORBIDDEN)) throw error;
   }
   if (flags.fromTime !== undefined) output.understood(`records since ${shownInstant(flags.fromTime, nowMs)}`);

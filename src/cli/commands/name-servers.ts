@@ -125,7 +125,7 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
 }
 
 /**
- * Lists the instances of a service. In the result, `said` maps instance ids to operator overrides. Rejects with
+ * Lists the instances of a service. The result's field `said` maps instance ids to operator overrides. Rejects with
  * NOT_FOUND if there is no such service.
  */
 export async function instancesOf(
@@ -142,14 +142,16 @@ export async function instancesOf(
   return { items, isFrozen, said };
 }
 
-/** Returns a function that converts an instance for JSON output. `said` maps instance ids to overrides. */
+/**
+ * Returns a function that converts an instance for JSON output. The parameter `said` maps instance ids to overrides.
+ */
 export function registeredJson(said: ReadonlyMap<string, InstanceOverride>): (instance: RegisteredInstance) => object {
   return (each) => ({ ...instanceJson(each), override: overrideJson(said.get(each.instanceId)) });
 }
 
 /**
- * Changes an override. Rejects with NOT_FOUND if the instance is not registered and has no override, because the user
- * has probably mistyped its name.
+ * Changes an override. The instance must be registered, or have an override already. Otherwise the user has probably
+ * mistyped the instance's name, and the call rejects with NOT_FOUND.
  */
 export async function overrideInstance(names: NameServers, word: Word): Promise<InstanceOverride> {
   const { namespace, group, service, instanceId } = word;

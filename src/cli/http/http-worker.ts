@@ -32,8 +32,8 @@ export interface HttpFailure {
  * A worker that takes runs over HTTP. The server runs a `WorkerDriver` on its behalf. The driver's processors just wait
  * for the HTTP worker's reports.
  *
- * The driver starts runs only while the HTTP worker is polling. A run that is still waiting has not used an attempt and
- * can still be reassigned, even if it allows only one attempt.
+ * The driver starts runs only while the HTTP worker is polling, which means that a call of `take` is pending. Until a
+ * run starts, it has not used an attempt. So it can still be reassigned, even if it allows only one attempt.
  *
  * ```
  *            poll                 answer of the poll             report
@@ -66,11 +66,12 @@ export class HttpWorker {
   }
 
   /**
-   * Resolves with new runs as soon as any are available. Resolves with an empty list if `waitMs` elapses, `gone` is
-   * aborted, or a newer poll replaces this one.
+   * Resolves with new runs as soon as any are available. Resolves with an empty list if `waitMs` elapses, the client
+   * disconnects (the signal `gone`), or a newer poll replaces this one.
    *
-   * `running` lists the lease tokens of the runs that the worker is still executing. If an earlier poll returned a run
-   * that is neither listed nor reported, the run counts as lost. The worker either never received it or forgot it.
+   * `running` lists the lease tokens of the runs that the worker is still executing. Each run that an earlier poll
+   * returned must be in this list, or have been reported. Otherwise the run counts as lost: the worker never received
+   * the run, or has forgotten it.
    */
   async take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
     for (const [token, run] of this.#runs) {

@@ -18,22 +18,24 @@ const noAnswerYet = -1;
 
 /**
  * `p2c`: power of two choices (Mitzenmacher, 2001). Draws two candidates at random and picks the one with the lower
- * cost: (calls in flight + 1) × latency ÷ weight. Latency is a moving average, Finagle's peak EWMA: a higher
- * measurement replaces it immediately, a lower one reduces it slowly. It also decreases while there are no calls, so a
- * slow candidate gets another chance. O(1) for a pick.
+ * cost: (calls in flight + 1) × latency ÷ weight. A pick takes O(1) time.
+ *
+ * The latency is estimated with a moving average, Finagle's peak EWMA. A measurement above the estimate replaces the
+ * estimate immediately. A lower measurement reduces the estimate slowly. The estimate also decays while a candidate
+ * gets no calls, so a slow candidate gets another chance.
  */
 export class P2cPicker implements Picker {
   readonly #random: Random;
   readonly #clock: Clock;
   readonly #roster: Roster = new Roster();
-  /** Indexed by `Roster` row. */
+  /** Calls in flight for each candidate, indexed by the row number that `Roster` gave the candidate. */
   readonly #active: number[] = [];
   /** Peak EWMA, or `noAnswerYet`. */
   readonly #latencyMs: number[] = [];
   readonly #atMs: number[] = [];
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
-  /** By index in `#usable`. */
+  /** `#rows[i]` is the row number of the candidate `#usable[i]`. */
   #rows: Int32Array = new Int32Array(0);
 
   constructor(random: Random, clock: Clock) {

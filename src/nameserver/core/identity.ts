@@ -41,8 +41,9 @@ export class Identity {
   }
 
   /**
-   * If this node has no incarnation yet, asks the peers for earlier ones, and chooses a higher one when they have
-   * answered. If `wallMs` is 0, the caller doesn't know the time, and no incarnation is chosen.
+   * Does nothing once this process has chosen an incarnation. Until then, asks the peers for this node's earlier
+   * incarnations. When the peers have answered, the next call chooses a higher incarnation. If `wallMs` is 0, the
+   * caller doesn't know the time, and no incarnation is chosen.
    */
   start(wallMs: number): void {
     if (!this.#incarnation.isAsking) return;

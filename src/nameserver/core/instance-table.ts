@@ -6,8 +6,10 @@ import type { OwnerLog } from './owner-log.js';
 import type { OwnerPosition, ServiceInfo, VisibleInstance } from './view-state.js';
 
 /**
- * A claim in an owner's log. Entries are immutable: a change creates a new entry, so that a snapshot can still use the
- * old one.
+ * A claim (one registration of an instance) in its owner's log. The *owner* is the name server at which the instance
+ * registered. src/nameserver/README.md explains the other terms and the named rules.
+ *
+ * Entries are immutable: a change creates a new entry, so that a snapshot can still use the old one.
  */
 export interface LogEntry {
   readonly log: OwnerLog;
@@ -15,11 +17,11 @@ export interface LogEntry {
   readonly claim: InstanceClaim;
   readonly health: Health;
   readonly sequence: number;
-  /** When this node received the claim, in live time. */
+  /** When this node received the claim, in live time: a clock that stops while this process is paused. */
   readonly atMs: number;
 }
 
-/** The end of an instance. Hides every claim up to its version. */
+/** Records that an instance has ended. Hides every claim of the instance whose version is at most `version`. */
 export interface Tombstone {
   readonly version: InstanceVersion;
   /** When this node received the tombstone, in live time. */
@@ -27,8 +29,8 @@ export interface Tombstone {
   /** The log position at which the tombstone was first written, or undefined if it isn't known. */
   readonly origin: OwnerPosition | undefined;
   /**
-   * The log that contains the tombstone. Undefined if that log was replaced or is unknown to this node. A tombstone
-   * without a log is called a *kept* tombstone.
+   * The log that contains the tombstone. Undefined if this node doesn't know that log, or if the log's owner has
+   * replaced it with the log of a new incarnation. A tombstone without a log is called a *kept* tombstone.
    */
   log: OwnerLog | undefined;
   /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
@@ -36,7 +38,8 @@ export interface Tombstone {
 }
 
 /**
- * A claim that is no longer in any log, shown as suspect for a while. Its client is probably moving to another node.
+ * A claim that is no longer in any log. The instance is still shown for a while, as suspect, because its client is
+ * probably moving to another node.
  */
 export interface Ghost {
   readonly claim: InstanceClaim;
@@ -97,7 +100,7 @@ export class KnownInstance implements InstanceKey {
   ghost: Ghost | undefined;
   /** The lowest version that a ghost of this instance may have (rule `ghostHigh`). See `Ghosts.raiseFloor`. */
   ghostFloor: InstanceVersion | undefined;
-  /** The session over which the instance is registered, if this node is its owner. */
+  /** The session over which the instance is registered, if this node owns the instance. */
   session: ClientSession | undefined;
   visible: VisibleInstance | undefined;
   isTouched = false;
@@ -136,7 +139,7 @@ export class KnownInstance implements InstanceKey {
     return best;
   }
 
-  /** The highest version of a claim, including the ghost's. */
+  /** The highest version among the instance's claims and its ghost. */
   claimedVersion(): InstanceVersion | undefined {
     const version = this.best()?.claim.version;
     const ghost = this.ghost?.claim.version;
@@ -157,7 +160,7 @@ export class KnownInstance implements InstanceKey {
     return undefined;
   }
 
-  /** Replaces the entry of this log. `undefined` removes it. */
+  /** Sets the instance's entry for `log`. Removes the entry if `entry` is undefined. */
   setEntry(log: OwnerLog, entry: LogEntry | undefined): void {
     const at = this.entries.findIndex((each) => each.log === log);
     if (entry !== undefined) this.entries[at < 0 ? this.entries.length : at] = entry;
@@ -165,7 +168,7 @@ export class KnownInstance implements InstanceKey {
   }
 }
 
-/** All instances that this node knows. Also remembers which of them have changed and must be checked again. */
+/** All instances that this node knows. Also remembers which of them have changed (see `touch`). */
 export class InstanceTable {
   /**
    * Services by namespace, group and name. The maps are nested, so that a look-up doesn't have to join the three names.
@@ -178,8 +181,8 @@ export class InstanceTable {
   }
 
   /**
-   * Returns the object for this instance. If the instance is unknown, creates an empty object, which `dropIfEmpty`
-   * removes again if it stays empty.
+   * Returns the object for this instance. If the instance is unknown, creates an empty object. `dropIfEmpty` removes
+   * such objects again.
    */
   at(key: InstanceKey): KnownInstance {
     const { namespace, group, service: name, instanceId } = key;
@@ -199,7 +202,10 @@ export class InstanceTable {
     for (const group of groups) for (const services of group?.values() ?? []) yield* services.values();
   }
 
-  /** Call this when something about the instance has changed. The instance is checked again after the current input. */
+  /**
+   * Call this when something about the instance has changed. After `RegistryCore` has handled its current input, it
+   * recomputes what clients see of the instance, and resolves conflicting claims.
+   */
   touch(instance: KnownInstance): void {
     if (instance.isTouched) return;
     instance.isTouched = true;

@@ -1,7 +1,7 @@
 import type { Timer } from '../clock.js';
 import { type Due, DueHeap } from '../due-heap.js';
 
-/** The owner of an event: one run of a simulated process, from start to exit. */
+/** The owner of an event: a simulated process, from its start to its exit. A restart creates a new owner. */
 export interface EventOwner {
   readonly isAlive: boolean;
   /** The owner's events are delayed until this time. */
@@ -33,7 +33,7 @@ export class SimEvent implements Due, Timer {
 /** Times are multiples of 1/1024 ms, so that sums of them are exact. */
 const ticksPerMs = 1024;
 
-/** Fail the run after this many events at the same virtual time, which suggests an infinite loop. */
+/** Fail the simulation after this many events at the same virtual time. It is probably in an infinite loop. */
 const instantEventsMax = 1_000_000;
 
 /**

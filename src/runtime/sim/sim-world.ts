@@ -29,9 +29,10 @@ const defaultDisk: DiskSpeed = { typicalMs: 0.05, syncTypicalMs: 0.5, slowMs: 60
 /**
  * Simulates several processes in virtual time. The same seed always gives the same run.
  *
- * For each event, the world runs the event's callback, then all promise continuations, and then the callbacks that this
- * turn has deferred. It then moves on to the next event. The run fails if a callback throws, if a promise rejection is
- * not handled, or if the `main` of a process rejects. Only one world can run at a time in a Node.js process.
+ * For each event, the world runs the event's callback, then all promise continuations, and then the callbacks that were
+ * passed to `Clock.defer` in the meantime. It then moves on to the next event. The simulation fails if a callback
+ * throws, if a promise rejection is not handled, or if the `main` of a process rejects. Only one world can run at a
+ * time in a Node.js process.
  */
 export class SimWorld {
   readonly seed: number;
@@ -66,7 +67,9 @@ export class SimWorld {
     return this.#loop.count;
   }
 
-  /** Returns the process with this name. The first call creates it, with an empty disk and not started. */
+  /**
+   * Returns the process with this name. The first call creates the process with an empty disk, but doesn't start it.
+   */
   process(name: string): SimProcess {
     let process = this.#processes.get(name);
     if (process === undefined) {

@@ -18,7 +18,10 @@ export interface AlarmRule {
   readonly apps: readonly string[];
   /** Job name patterns. `*` also matches runs without a job. */
   readonly jobs: readonly string[];
-  /** The threshold for each alarm kind that this rule covers, in milliseconds or runs. 0 if the kind needs none. */
+  /**
+   * The threshold for each alarm kind that this rule covers, in milliseconds or as a number of runs. The value is 0 for
+   * kinds that have no threshold, such as `dead`.
+   */
   readonly limits: Readonly<Partial<Record<AlarmKind, number>>>;
   /** If set, the limit for `slow` is this fraction of the run's timeout. Runs without a timeout are never slow. */
   readonly slowShare?: number;
@@ -42,13 +45,13 @@ export interface AlarmMessage {
   /** When the first alarm began. If `isOver` is set, this is when the first alarm ended. */
   readonly atMs: number;
   readonly count: number;
-  /** Details of the earliest alarms. `count` is the total. */
+  /** Details of the earliest alarms only. `count` says how many alarms the message covers. */
   readonly alarms: readonly AlarmChange[];
 }
 
 export interface AlarmChange {
   readonly alarm: taskd.Alarm;
-  /** See `AlarmEnded`. */
+  /** Why a `dead` alarm ended: its run was "replayed" or "dropped". Empty in all other cases. */
   readonly reason: string;
 }
 
@@ -82,8 +85,8 @@ export class AlarmRules {
   }
 
   /**
-   * Returns the first matching rule. Returns undefined if no rule matches, the matching rule has no receivers, or `app`
-   * is empty (meaning that the app's name is unknown).
+   * Returns the first matching rule. Returns undefined if there is none, or if that rule has no receivers. An empty
+   * `app` means that the app's name is unknown, and matches no rule.
    */
   find(kind: AlarmKind, app: string, job = ''): AlarmRule | undefined {
     if (app === '') return undefined;

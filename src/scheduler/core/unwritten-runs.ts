@@ -21,7 +21,10 @@ export class UnwrittenRuns {
     this.payloads = state.recentPayloads;
   }
 
-  /** Keeps runs that ended after offset `cause` in memory, up to twice the usual limit on ended runs. */
+  /**
+   * Keeps a run in memory if it ended after the offset `cause`. If the number of ended runs in memory reaches twice its
+   * usual limit, the oldest are evicted anyway.
+   */
   keepAfter(cause: number): void {
     this.#state.keptAfter = cause;
   }
@@ -36,11 +39,12 @@ export class UnwrittenRuns {
   after({ cause, run }: EndPosition): number[] {
     const { runs, ended, deadLetters } = this.#state;
     const rows: number[] = [];
-    /** Returns false if all older runs are in the history too. */
+    /** Collects the run if it ended after the position. Returns false when the walk back can stop. */
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
-      // Keep going past replayed or dropped dead letters. They were added to `ended` late, so they are out of order.
+      // An UNLISTED run is a dead letter that was replayed or dropped. It was added to `ended` at that moment, not when
+      // it ended, so it is out of order. Keep walking: unwritten runs may come before it in the list.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);
     };
     ended.walkBack(visit);
