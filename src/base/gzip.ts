@@ -1,9 +1,9 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 
 /**
- * Compression level. Measured with batches of JSON: level 1 takes 0.36 ms for 64 KiB, and shrinks them to a quarter.
- * Level 6 takes three times as long and saves only 3 % more. Compression is synchronous, because the thread pool is
- * slower for batches below a few hundred KiB.
+ * Compression level. Measured with batches of JSON: level 1 takes 0.36 ms for 64 KiB, and shrinks the data to a
+ * quarter. Level 6 takes three times as long and saves only 3 % more. Compression is synchronous, because the thread
+ * pool is slower for batches below a few hundred KiB.
  */
 const level = 1;
 
@@ -24,8 +24,8 @@ const chunkBytesMin = 64;
  * of JSON, 70 ms for 64 MiB of zeros.
  */
 export function gunzip(bytes: Uint8Array, bytesMax: number): Uint8Array | GunzipProblem {
-  // Decompressing into one chunk of the right size is twice as fast. The gzip trailer (the last four bytes) gives the
-  // uncompressed size. It may be wrong, so clamp it.
+  // Decompressing into one chunk of the right size is twice as fast as using many small chunks. The gzip trailer (the
+  // last four bytes) gives the uncompressed size. That size may be wrong, so clamp it.
   const told = bytes.length < 4 ? 0 : readU32LE(bytes, bytes.length - 4);
   const chunkSize = Math.max(chunkBytesMin, Math.min(told, bytesMax, bytes.length * ratioMax));
   try {

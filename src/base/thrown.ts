@@ -8,8 +8,8 @@ const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
- * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened, then
- * omitted.
+ * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is
+ * still too long, they are omitted.
  */
 export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 10): string {
   let text = '';
@@ -37,7 +37,7 @@ function describeError(error: Error, frames: number, lengthMax: number, seen: Se
   const message = textOf(error, 'message').slice(0, lengthMax);
   const lines = [message === '' ? name : `${name}: ${message}`];
   if (frames > 0) {
-    // The program may have assigned something else to `stack`.
+    // Keep only lines that look like stack frames, because user code may have overwritten `stack`.
     const stack = textOf(error, 'stack').split('\n', 1_000);
     lines.push(...stack.filter((line) => /^\s+at /.test(line)).slice(0, frames));
   }

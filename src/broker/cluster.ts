@@ -29,9 +29,9 @@ export interface NewTopic {
   readonly name: string;
   readonly partitions: number;
   readonly replicas: number;
-  /** Accept an existing topic that has the same number of partitions. */
+  /** If the topic already exists with the same number of partitions, return it instead of failing. */
   readonly ifAbsent: boolean;
-  /** Default: nothing set. */
+  /** If omitted, all settings have their defaults. */
   readonly config?: TopicConfig;
 }
 
@@ -61,7 +61,7 @@ export class Cluster {
   readonly shard: ClusterShard = new ClusterShard();
   readonly #runtime: ShardRuntime<ClusterVerdict>;
   readonly #random: Random;
-  /** The lowest ids that this process gives out. */
+  /** The lowest ids that this process may issue. Chosen at random at each start: see `IdRanges`. */
   #firstIds = { topic: 0, producer: 0 };
   #last: Promise<unknown> = Promise.resolve();
   /** Producer ids that this process has reserved but not issued yet. */
@@ -142,7 +142,7 @@ export class Cluster {
   /** Returns a producer id that has never been used. */
   async newProducerId(): Promise<number> {
     if (this.#freeIds.next === this.#freeIds.end) await this.#serialize(() => this.#takeIds());
-    // Other calls that waited for the same block may have used it up.
+    // Ids are reserved in blocks. Other calls that were waiting for the new block may have used it up already.
     if (this.#freeIds.next === this.#freeIds.end) return this.newProducerId();
     return this.#freeIds.next++;
   }

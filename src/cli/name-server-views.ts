@@ -44,7 +44,10 @@ export interface ServiceCount {
 
 /** An instance in the list of a name server. */
 export interface RegisteredInstance extends Instance {
-  /** The name server that holds the instance's session; empty for a static instance. */
+  /**
+   * The name server with which the instance is registered. Empty for a static instance, which is listed in a file and
+   * doesn't register.
+   */
   readonly owner: string;
   /** `incarnation.counter`, or `static` for a static instance. */
   readonly version: string;

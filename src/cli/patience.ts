@@ -11,7 +11,10 @@ export type Patience = <T>(ask: () => Promise<T>) => Promise<T>;
 
 export const noPatience: Patience = (ask) => ask();
 
-/** All requests share one 15 s retry deadline. `note` is called once, with the reason for the first retry. */
+/**
+ * All requests made through the returned function share one deadline: retries stop 15 s after the first failure that
+ * was retried. `note` is called once, with the reason for the first retry.
+ */
 export function newPatience(clock: Clock, note: (text: string) => void): Patience {
   let endMs: number | undefined;
   return async (ask) => {

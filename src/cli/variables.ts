@@ -7,9 +7,9 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 const foreign: ReadonlySet<string> = new Set(['TASKD_SERVER']);
 
 /**
- * If a Kubernetes namespace has a Service named `taskd`, these variables are set in all its containers. Kubernetes also
- * sets TASKD_PORT, which collides with a taskd setting. Its value is then a URL such as `tcp://10.0.0.1:7400`, which
- * `serviceUrl` matches.
+ * If a Kubernetes namespace has a Service named `taskd`, Kubernetes sets the variables that match `serviceLinks` in
+ * every container of that namespace. Kubernetes also sets TASKD_PORT, which collides with a taskd setting. TASKD_PORT
+ * then holds a URL such as `tcp://10.0.0.1:7400`, which `serviceUrl` matches.
  */
 const serviceLinks =
   /^TASKD_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/;
@@ -23,7 +23,7 @@ export function withoutServiceLinks(environment: Environment): Environment {
 }
 
 /**
- * Returns an error message for each variable that begins with TASKD_ but is not a setting, because it is probably
+ * Returns an error message for each variable that begins with TASKD_ but is not a setting. Such a variable is probably
  * misspelt.
  */
 export function unknownVariables(environment: Environment): string[] {

@@ -1,8 +1,8 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
 /**
- * Returns the error for an id that is stale because the broker's data folder was replaced or restored.
- * `Schedulers.using` handles it by looking the app up again.
+ * Returns the error for a stale id, such as an app id or a run id. Ids become stale when the broker's data folder is
+ * replaced or restored from a backup. `Schedulers.using` handles this error by looking the app up again.
  */
 export function dataReplaced(cause?: unknown): TaskdError {
   const message =

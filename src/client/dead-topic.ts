@@ -66,8 +66,8 @@ export class DeadTopic {
   }
 
   /**
-   * Calls `visit` for each dead letter that matches `filter` and was neither replayed nor purged, and awaits its
-   * result. The dead letters of one partition come in the order in which they were stored.
+   * Calls and awaits `visit` for each dead letter that matches `filter`. Skips those that were replayed or purged. The
+   * dead letters of one partition come in the order in which they were stored.
    */
   async waiting(filter: DeadFilter, visit: (dead: DeadRecord, record: ConsumerRecord) => unknown): Promise<void> {
     await readTopic(this.#network, this.name, {}, (record) => this.marks(record.partition).apply(record));

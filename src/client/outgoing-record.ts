@@ -4,8 +4,8 @@ import { type NewRecord, type RecordHeader, recordProblem } from '../batch/recor
 import type { Delay } from './delayed.js';
 
 /**
- * A record to send. Strings are sent as UTF-8 and bytes unchanged; use `json` for other values. Don't change the bytes
- * until the promise of the call has settled.
+ * A record to send. Strings are sent as UTF-8 and bytes unchanged; use `json` for other values. Don't modify the bytes
+ * until the call that sends them has resolved or rejected.
  */
 export interface OutgoingRecord extends Delay {
   /** Records with the same key go to the same partition and keep their order. An empty key counts as a key. */
@@ -66,8 +66,8 @@ function checkRecord(record: OutgoingRecord): void {
 }
 
 /**
- * Converts a record to its stored form. Throws INVALID for a field of the wrong type, and TOO_LARGE with the limit that
- * was exceeded.
+ * Converts a record to its stored form. Throws INVALID for a field of the wrong type. If the record exceeds a limit,
+ * throws TOO_LARGE and names the limit.
  */
 export function newRecord(record: OutgoingRecord): NewRecord {
   checkRecord(record);

@@ -35,7 +35,7 @@ export class CacheFile {
   #timer: Timer | undefined;
   #wroteMs = Number.NEGATIVE_INFINITY;
   #writing: Promise<void> = Promise.resolve();
-  /** True if the last write failed. The error is logged only once. */
+  /** True if the last write failed. Further failures aren't logged until a write has succeeded. */
   #isFailing = false;
   #isClosed = false;
 

@@ -10,9 +10,9 @@
  * ends the session's registrations. So a client leaves a name server by closing the connection. `ServerOrder` decides
  * which name server to try next, and when.
  *
- * A name server is *frozen* while it can't reach a majority of the cluster. The client continues to use it, but asks
- * all other name servers at each beat. It moves to the first one that answers and isn't frozen (rule `majMove` of
- * src/nameserver/README.md).
+ * A name server is *frozen* while it can't reach a majority of the cluster. The client keeps using a frozen server, but
+ * at each beat it asks all other name servers for their state. It moves to the first one that is ready and not frozen
+ * (rule `majMove` of src/nameserver/README.md).
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { OwnConnection } from '../rpc/caller.js';
@@ -27,9 +27,7 @@ import { firstWaitMs, ServerOrder } from './server-order.js';
 export const beatMs = 3_000;
 /** The session ends if the name server sends nothing for this many beats. */
 const unansweredMax = 2;
-/**
- * Timeout that applies separately to connecting and to the first request. A live name server needs only milliseconds.
- */
+/** Connecting may take this long, and so may the first request. A live name server needs only milliseconds. */
 const tryMs = 1_000;
 
 /** The callbacks of a session. None of them is called in the session's constructor. */
@@ -97,7 +95,10 @@ export class NameServerSession {
     this.#tryNext();
   }
 
-  /** Call this when a caller waits for a name server. Makes the next attempt start within half a second. */
+  /**
+   * Call this when a request is waiting for a session. Shortens the backoff, so that the next attempt to connect starts
+   * within half a second.
+   */
   trySoon(): void {
     if (this.#next === undefined) return;
     const { server, atMs, timer } = this.#next;
@@ -229,7 +230,7 @@ export class NameServerSession {
     connection?.close();
   }
 
-  /** Calls `down` before closing the connection, so that the listener doesn't use it any more. */
+  /** Calls the listener's `down` first, so that the listener stops using the connection before it is closed. */
   #drop(connection: OwnConnection): void {
     this.#connection = undefined;
     this.#beatTimer?.cancel();

@@ -3,7 +3,10 @@ import type { Random } from '../runtime/random.js';
 /** Initial upper bound of the backoff. The bound doubles after each failed round, up to `waitMsMax`. */
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
-/** If sessions keep ending within this time, the backoff doubles each time, starting with the second session. */
+/**
+ * A session that ends within this time counts as short. From the second short session in a row, each one doubles the
+ * upper bound of the backoff.
+ */
 const usefulMs = 10_000;
 /** A server that has failed within this time is tried after the others. */
 const failedMs = 30_000;
@@ -22,8 +25,8 @@ export interface ServerTry {
  *             next ─▶ reached ─▶ lost ─▶ next: a new round
  *
  * Each round has a random order, so that clients spread over the servers when they start and when a server fails.
- * Servers that failed recently come later, and the server of the last session comes last. The backoff uses full jitter,
- * so that the clients of a failed server don't all reconnect at once.
+ * Servers that failed recently come later, and the server of the last session comes last. Each wait is a random time
+ * between 0 and an upper bound (full jitter), so that the clients of a failed server don't all reconnect at once.
  */
 export class ServerOrder {
   readonly #count: number;

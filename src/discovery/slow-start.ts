@@ -13,7 +13,7 @@ export const slowStartDefaults: SlowStartOptions = { windowMs: 30_000, aggressio
 const ageMsMin = 1_000;
 
 /**
- * Returns the factor by which to scale the weight of a candidate of this age, as in Envoy:
+ * Returns the factor by which to scale the weight of a candidate of this age, using the Envoy proxy's formula:
  *
  *   max(floor, (max(age, 1 s) ÷ window) ^ (1 ÷ aggression)), and 1 after the window
  */

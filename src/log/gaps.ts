@@ -15,13 +15,14 @@ export interface Gap {
   readonly position: number;
   /** Position of the next readable batch in the same segment. Undefined if the gap extends to the segment's end. */
   readonly resume: number | undefined;
-  /** An operator has accepted the loss. */
+  /** Set if an operator has accepted the loss with `taskctl log repair`. */
   readonly isGivenUp?: true;
 }
 
 /**
- * The gaps of one log, sorted by offset. Gaps that an operator has accepted are stored in a file (`gaps-file.ts`). Gaps
- * found while reading are kept only in memory, because the next read after a restart finds them again.
+ * The gaps of one log, sorted by offset. If an operator has accepted the loss of a gap's records, the gap is stored in
+ * a file (`gaps-file.ts`). Gaps found while reading are kept only in memory, because the next read after a restart
+ * finds them again.
  */
 export class Gaps {
   #gaps: Gap[];
@@ -99,8 +100,8 @@ export class Gaps {
 
 /**
  * Returns the error for a reader that has reached the gap. The reader can continue at offset `to`. The error's field
- * `lost` contains the range of the gap. The hint repeats it as text (`from-to` or `from-to given up`), for people and
- * for older versions of taskd, which don't know `lost`.
+ * `lost` contains the range of the gap. The field `hint` repeats the range as text: `from-to` or `from-to given up`.
+ * That text is for people, and for older versions of taskd that don't know `lost`.
  */
 export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: string, remedy: string): TaskdError {
   const { from, to, isGivenUp = false } = gap;
@@ -113,9 +114,10 @@ export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: str
 }
 
 /**
- * Returns the gap that begins at `end`, where a scan stopped. The gap ends at the next intact batch that this replica
- * wrote to the segment. If there is no such batch, the gap ends at `nextBase`, the base of the next segment. Returns
- * undefined if there is no next segment either, because the number of lost records is then unknown.
+ * Returns the gap that begins where a scan of the segment stopped (the parameter `end`). The gap ends at the next
+ * intact batch that this replica wrote to the segment. If there is no such batch, the gap ends at `nextBase`, the base
+ * of the next segment. Returns undefined if there is no next segment either, because the number of lost records is then
+ * unknown.
  */
 export async function gapAfter(
   handle: FileHandle,

@@ -5,7 +5,7 @@ import type { ReadHandles } from './read-handles.js';
 import type { StateJournal } from './state-journal.js';
 import type { TailCacheBudget } from './tail-cache.js';
 
-/** What all logs of a store share. */
+/** What all partition logs of a `LogStore` share. */
 export interface LogHost {
   readonly journal: StateJournal;
   readonly tailCacheBudget: TailCacheBudget;

@@ -7,13 +7,14 @@
  *   UP ──closed by the peer within 3 s──▶ WAITING, longer each time
  *      └──the address is this node's own──▶ SELF: never dialled again
  *
- * Name servers send a beat every second. If a peer has been silent for 3 s, the network may have failed. After such a
- * failure, TCP may wait a long time before it retransmits, but a new connection works immediately. So this process
- * replaces its link to a silent peer. It also replaces the link if the peer reports that it hears nothing from this
- * process, and after a long pause of this process.
+ * Name servers send each other a heartbeat every second. If a peer has been silent for 3 s, the network may have
+ * failed. After such a failure, TCP may wait a long time before it retransmits, but a new connection works immediately.
+ * So this process replaces its link to a silent peer. It also replaces a link if the peer reports that no frames are
+ * arriving. If this process was paused for a long time, it replaces all its links.
  *
  * If a link isn't up, its frames are dropped. If a peer reads so slowly that too many bytes are queued, its link is
- * closed. The peer learns from the next digest that it has missed changes, and asks for them.
+ * closed. In both cases the peer catches up later. Name servers regularly exchange digests (summaries of their logs),
+ * so the peer notices that it has missed changes, and asks for them.
  */
 import type { Logger } from '../base/logger.js';
 import { Backoff } from '../rpc/backoff.js';
@@ -35,8 +36,8 @@ import { registryPeer } from '../wire/methods.js';
 const firstWaitMs = 50;
 const waitMsMax = 1_000;
 /**
- * Maximum backoff when the peer keeps closing new connections within `lastedMs`. A peer with an empty `--name-servers`
- * does this. A frame from the peer cancels the backoff.
+ * Maximum backoff when the peer keeps closing new connections within `lastedMs`. A peer closes them if it was started
+ * with an empty `--name-servers`. A frame from the peer cancels the backoff.
  */
 const refusedWaitMsMax = 60_000;
 const lastedMs = 3_000;
@@ -48,13 +49,13 @@ const dialMs = 2_000;
 const silentMs = 3_000;
 const lateMs = 1_000;
 /**
- * If this process was paused for longer than this, all links are replaced. The peers close a connection 9 s after its
- * last frame, and this process may not have noticed.
+ * If this process was paused for longer than this, all links are replaced. A peer closes a connection after 9 s without
+ * a frame. So after such a pause, a link may look open although the peer has closed it.
  */
 const forgottenMs = 8_000;
 /**
- * Maximum number of bytes that are queued in one link. Even the largest snapshot doesn't reach this, because the peer
- * requests it in parts.
+ * Maximum number of bytes that are queued in one link. Even the largest snapshot of a log stays below this limit,
+ * because the peer requests snapshots in parts.
  */
 export const linkBytesMax: number = 64 * 1024 * 1024;
 

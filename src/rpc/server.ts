@@ -26,7 +26,7 @@ export type { NodeIdentity } from './hello-server.js';
 
 /** Minimum interval between wrong-protocol warnings for the same host. */
 const guessLogMs = 60_000;
-/** Maximum number of hosts tracked for `guessLogMs`. */
+/** Maximum number of hosts for which the time of the last wrong-protocol warning is remembered. */
 const guessPeersMax = 1_024;
 
 /** The only listener of a process. Each role registers its handlers before `listen`. */
@@ -42,7 +42,7 @@ export class RpcServer implements ServiceRegistry {
   readonly #backlog: Backlog;
   readonly #open = new Map<Channel, Dispatcher>();
   readonly #unread = new UnreadBudget({ [Symbol.iterator]: () => this.#open.keys() });
-  /** Connections without a completed hello. */
+  /** Connections that haven't completed the hello, the protocol's handshake. */
   readonly #pending = new ByHost<Channel>();
   readonly #guessed = new Map<string, number>();
   /** Warnings about closed and refused connections. */
@@ -98,8 +98,8 @@ export class RpcServer implements ServiceRegistry {
 
   /**
    * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port. A
-   * server without access control may listen only on loopback, unless `isForEveryone` is set. Other addresses are
-   * rejected with INVALID.
+   * server without access control may listen only on loopback, and rejects other addresses with INVALID.
+   * `isForEveryone` lifts this restriction.
    */
   async listen(address: Address, isForEveryone: boolean = false): Promise<Address> {
     if (this.#access === undefined && !isForEveryone && !isLoopback(address.host)) {
@@ -198,7 +198,10 @@ export class RpcServer implements ServiceRegistry {
     this.stats.connectionsPending = this.#pending.size;
   }
 
-  /** Enforces `preHelloConnectionsMax`. Finds the host with the most pending connections and evicts its oldest. */
+  /**
+   * Enforces `preHelloConnectionsMax`. Closes the oldest pending connection of the host that has the most pending
+   * connections.
+   */
   #makeRoom(): void {
     if (this.#pending.size <= preHelloConnectionsMax) return;
     const surplus = this.#pending.surplus();

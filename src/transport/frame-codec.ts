@@ -8,19 +8,23 @@ import type { GatherBudget } from '../wire/gather-budget.js';
 import { bulkBytes, shareMs } from './backlog.js';
 import { Handler, type Inbound } from './handler.js';
 
-/** Maximum number of frames between two readings of the clock. The interval starts at 1 and doubles. */
+/**
+ * The codec reads the clock only every few frames to check whether a peer's time slice is used up. For each received
+ * chunk, the interval starts at 1 frame and doubles up to this maximum.
+ */
 const framesPerLookMax = 8;
 
 /**
- * Decodes received bytes into frames, and encodes frames into the channel's `out`. Until `open` is called,
- * `helloLimits` apply.
+ * Decodes received bytes into frames, and encodes frames into the channel's output buffer. The lower size limits in
+ * `helloLimits` apply until the hello (the handshake) has succeeded and `open()` is called.
  *
  * A server's codecs share a memory budget for unfinished frames. If a peer doesn't finish a frame within
  * `unfinishedFrameMs`, the connection is closed. Without this timeout, a peer could hold the memory forever by
  * trickling just enough bytes to look alive. The timeout is suspended while reading is paused.
  *
- * If the channel has a backlog, a peer's frames are handled for at most `shareMs` per turn of the event loop, so that
- * they don't delay other peers. The rest of the chunk waits for a later turn.
+ * A server's channels also share a `Backlog`, which keeps one busy peer from delaying the others. Each peer gets a time
+ * slice of `shareMs` per turn of the event loop. Once the slice is used up, the rest of the received chunk waits for a
+ * later turn.
  */
 export class FrameCodec extends Handler {
   readonly #decoder: FrameDecoder;
@@ -28,7 +32,7 @@ export class FrameCodec extends Handler {
   #helloBytes = 0;
   readonly #budget: GatherBudget | undefined;
   readonly #recycle = (): void => this.#budget!.recycle();
-  /** `gathersBegun` at the latest tick. It identifies the unfinished frame. */
+  /** Identifies the frame that was unfinished at the latest tick: the decoder's `gathersBegun` count at that time. */
   #unfinished = 0;
   /** How long this frame has been unfinished. */
   #unfinishedMs = 0;
@@ -56,7 +60,7 @@ export class FrameCodec extends Handler {
     this.#decoder.limits = openLimits;
   }
 
-  /** See `OpenPayload`. Set by clients after the hello. */
+  /** Clients set this after the hello, to receive large payloads in parts. See `OpenPayload`. */
   set openPayload(open: OpenPayload) {
     this.#decoder.openPayload = open;
   }
@@ -74,7 +78,8 @@ export class FrameCodec extends Handler {
     // The first call of `turnMs` starts the peer's time slice. Call it before the first frame is handled.
     if (this.channel.hasBacklog) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
-    // After a large chunk, more data is probably waiting. Postpone that too if the peer's time slice is used up.
+    // After a large chunk, more data is probably waiting. Postpone reading that data if the peer's time slice is used
+    // up.
     if (this.channel.isActive && (used < chunk.length || (chunk.length >= bulkBytes && this.#hasUsedShare()))) {
       this.channel.postpone(chunk.subarray(used));
     }

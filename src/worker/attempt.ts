@@ -15,15 +15,18 @@ const noBytes = new Uint8Array(0);
 
 /**
  * One attempt in this worker: its lease, its processor and arguments, and the context that the processor sees. The
- * signal is created on first use, because creating an AbortController takes as long as everything else that the worker
- * does for a run.
+ * context's `signal` is created on first use, because creating an AbortController takes as long as everything else that
+ * the worker does for a run.
  */
 export class Attempt extends HeldLease implements RunContext {
   readonly attempt: number;
   readonly job: string;
   readonly dueMs: number;
   readonly traceparent: string;
-  /** The worker sends this number to the scheduler when it starts the attempt. 0 if the scheduler doesn't expect it. */
+  /**
+   * Identifies the dispatch when the worker tells the scheduler that the attempt has started. 0 if the scheduler
+   * expects no such announcement.
+   */
   readonly number: number;
   /** 0 means no timeout. */
   readonly timeoutMs: number;

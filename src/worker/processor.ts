@@ -50,16 +50,16 @@ export interface BytesProcessor<R = unknown> {
 
 /**
  * A processor in a file of its own. Use it for long computations, for code that may crash, and for code that must be
- * killed if it doesn't stop. The file exports the processor by its name or as the default. The processor gets the same
- * context wherever it runs.
+ * killed if it doesn't stop. The file must export the function under the processor's name, or as its default export.
+ * The processor gets the same context wherever it runs.
  */
 export interface FileProcessor {
   /** `new URL('./resize.js', import.meta.url)`, or an absolute path. */
   readonly file: string | URL;
   /**
    * `inline` (the default) runs the processor in the worker's own thread, like any other processor. `thread` and
-   * `process` run it in a separate thread or process, which handles one run at a time. If a run is cancelled or times
-   * out and hasn't stopped 5 s later, its thread or process is killed.
+   * `process` run it in a separate thread or process, which handles one run at a time. A run that is cancelled or times
+   * out has 5 s to stop. After that, its thread or process is killed.
    */
   readonly runIn?: 'inline' | 'thread' | 'process';
   /** Maximum number of threads or processes. Default: one per CPU core. */
@@ -68,7 +68,10 @@ export interface FileProcessor {
 
 export type Processor = JsonProcessor | BytesProcessor;
 
-/** The type of the processor `P` in a map of tasks. Arguments are sent as JSON, so a `Date` arrives as a string. */
+/**
+ * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
+ * Arguments are sent as JSON, so a `Date` arrives as a string.
+ */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (Uint8Array extends T[P]['args']
       ? unknown extends T[P]['args']
@@ -78,7 +81,7 @@ export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | BytesProcessor<T[P]['result']>
   | FileProcessor;
 
-/** The processors of a worker, by name. A worker need not have all processors of the map. */
+/** The processors of a worker, by name. A worker may implement only some of those that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
   ? Readonly<Record<string, Processor | FileProcessor>>
   : { readonly [P in ProcessorName<T>]?: ProcessorOf<T, P> };

@@ -1,6 +1,7 @@
 /**
- * The index of a block: the fields of each run that searches filter on. All columns are in the same order as the runs,
- * oldest first. On disk, numbers are little-endian.
+ * The history stores ended runs in *blocks*, one file each. A block's index holds the fields that searches filter on,
+ * with one column per field. Each column lists the runs in the same order, oldest first. On disk, numbers are
+ * little-endian.
  *
  * ```
  * f64 × runs         offset of the run in taskd.history

@@ -45,7 +45,7 @@ export function filterOf({ output, nowMs }: Session, { topic, error, since, befo
   };
 }
 
-/** True if `text` is the id of a group's dead letter, and not of a run. */
+/** True if `text` is the id of a consumer group's dead letter. False for a run id. */
 export function isDeadRecordId(text: string): boolean {
   try {
     parseDeadId(text);

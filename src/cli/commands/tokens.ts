@@ -110,7 +110,7 @@ function addRotate(tokens: Command, withNameServers: WithNameServers): void {
     .action((name: string, flags: { readonly expires?: number; readonly revokeOldAfter?: number }) =>
       withNameServers(async ({ names, output, nowMs }) => {
         const { token, old } = await issueAgain(names.tokens, name, flags.expires, nowMs);
-        // Print the new token before anything else can fail.
+        // Print the new token first. Revoking an old token may fail, and the new secret can't be retrieved later.
         showNew(output, token, nowMs);
         for (const { id } of old) {
           if (flags.revokeOldAfter !== undefined) await names.tokens.revoke(id, flags.revokeOldAfter);

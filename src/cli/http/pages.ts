@@ -9,7 +9,10 @@ const types: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-/** The page runs only its own scripts, talks only to this server, and can't be shown inside another page. */
+/**
+ * Content Security Policy: the page runs only its own scripts, talks only to this server, and can't be shown inside
+ * another page.
+ */
 const policy = [
   "default-src 'none'",
   "script-src 'self'",

@@ -13,7 +13,7 @@ export interface IssuedToken extends TokenClaims {
   readonly isRevoked?: boolean;
 }
 
-/** Above this number, no more tokens are issued until some are revoked or have expired. */
+/** Maximum length of the list, including revoked tokens. A token counts until `keptMs` after it expires. */
 const tokensMax = 10_000;
 /** Tokens are listed for this long after they expire. */
 const keptMs = 30 * 86_400_000;
@@ -57,7 +57,8 @@ export class IssuedTokens {
   }
 
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
-    // Drop expired tokens only when the list is full, because valid tokens look expired if the clock is ahead.
+    // Drop expired tokens only when the list is full. If the clock is ahead, valid tokens look expired and would be
+    // dropped by mistake.
     const kept = this.#tokens.length < tokensMax ? this.#tokens : this.#tokens.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
       throw new TaskdError(

@@ -17,7 +17,7 @@ import { newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.j
 
 export class ClusterKeeper {
   readonly access: TokenCheck;
-  /** For this process's own connections. */
+  /** The credentials that this process uses when it connects to a server of the cluster. */
   readonly credentials: Credentials;
   /** True if the cluster was created during this startup. */
   readonly isNew: boolean;
@@ -69,7 +69,7 @@ export class ClusterKeeper {
       });
     }
     const authority = identityIn((await folder.read('authority.pem')) ?? '');
-    // An operator may remove the file to replace the server's key.
+    // An operator may delete server.pem to replace the server's key.
     const kept = await folder.read('server.pem');
     const identity = kept === undefined ? await newIdentity(authority, now()) : identityIn(kept);
     if (kept === undefined) await folder.write('server.pem', textOfIdentity(identity));

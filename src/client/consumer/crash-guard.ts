@@ -1,10 +1,11 @@
 /**
  * Finds records whose handler crashes the process. If a handler throws, its record is copied to a retry topic. If the
- * process crashes, this doesn't happen: the next consumer would start with the same record and crash, too.
+ * process crashes, no copy is made. Without this guard, the next consumer would start with the same record and crash,
+ * too.
  *
  * To detect crashes, a consumer commits a short text (a *note*) along with the offset when it takes over a partition.
- * Its next commit clears the note. A leftover note therefore suggests that the previous consumer crashed. After two
- * such crashes in a row, the partition is *examined* to find the record that causes them.
+ * The consumer's next commit clears the note. So if a new consumer finds a note, the previous one probably crashed.
+ * After two such crashes in a row, the partition is *examined* to find the record that causes them.
  * ```
  *   (no note) ── taken ──► "began 1" ── process ended, taken again ──► "began 2" ── again ──► examined
  * ```
@@ -50,7 +51,7 @@ export class CrashGuard {
     this.#committer = committer;
   }
 
-  /** Commits the notes. Call it before the partitions are read. */
+  /** Commits a note for each partition that was taken over. Call this before the partitions are read. */
   async taken(all: readonly Taken[], deadlineMs: number): Promise<void> {
     const notes = all.map(({ partition, offset, note }) => {
       const { began, alone } = parse(note);
@@ -60,8 +61,8 @@ export class CrashGuard {
   }
 
   /**
-   * Examines the partition if its note indicates repeated crashes. Call it when the partition is open, before records
-   * are added.
+   * Examines the partition if its note indicates repeated crashes. Call this after opening the partition, and before
+   * any of its records enter the work queue.
    */
   opened({ partition, note }: Taken): void {
     const { began, alone } = parse(note);

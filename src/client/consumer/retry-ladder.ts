@@ -4,10 +4,10 @@
  *   orders ── fails ──► retry.G.orders, due after delay 1 ── fails ──► … after delay n ── fails ──► dlq.G.orders
  * ```
  * Each group G has its own retry and dead-letter topics, so a record that fails in one group does not affect other
- * groups. The topics are created with as many partitions as the original topic has at that time.
+ * groups. When one of these topics is created, it gets as many partitions as the original topic has.
  *
  * The failed record is copied to the retry topic as a new record. Once the copy is on disk, the original counts as
- * done. Later records of its partition don't wait for the retry, so they may overtake the failed record.
+ * done. Later records of the original partition don't wait for the retry, so they may overtake the failed record.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -68,7 +68,8 @@ export function retriedTopic(name: string): string | undefined {
 }
 
 /**
- * Returns the delay before the next attempt, after `attempts` failed ones. Undefined: the record becomes a dead letter.
+ * Returns the delay before the next attempt, given the number of failed attempts so far. Returns undefined if no
+ * retries are left; the record then becomes a dead letter.
  */
 export function retryDelayMs(delaysMs: readonly number[], attempts: number): number | undefined {
   return delaysMs[attempts - 1];

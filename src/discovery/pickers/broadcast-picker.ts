@@ -1,8 +1,9 @@
 import { type Candidate, isEnabled, type Picker, usable } from '../picker.js';
 
 /**
- * `broadcast`: `pickAll` returns all candidates that aren't disabled, including suspects. `pick` cycles through the
- * usable candidates in list order and ignores their weights. So n picks reach each of n candidates once.
+ * `broadcast`: `pickAll` returns all enabled candidates, even those suspected to be down. `pick` cycles through the
+ * candidates that `usable()` returns, in list order, and ignores their weights. So with n such candidates, n picks
+ * choose each of them once.
  */
 export class BroadcastPicker implements Picker {
   #lastList: readonly Candidate[] | undefined;

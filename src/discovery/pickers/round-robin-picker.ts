@@ -8,7 +8,8 @@ const startPicksEach = 4;
 /**
  * `round-robin`: weighted round robin in nginx's order (see `SmoothRoundRobin`). It begins at a random point, so that
  * callers that start together don't all begin with the same candidate. When the list changes, candidates that are still
- * listed keep their place in the order. O(n log n) for a new list, O(number of different weights) for a pick.
+ * listed keep their place in the order. A new list of n candidates takes O(n log n) time. A pick takes O(number of
+ * different weights).
  */
 export class RoundRobinPicker implements Picker {
   readonly #random: Random;

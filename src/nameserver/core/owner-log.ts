@@ -3,8 +3,11 @@ import type { InstanceKey } from './instance-key.js';
 import type { KnownInstance, LogEntry } from './instance-table.js';
 
 /**
- * One change in an owner's log. `movedBy`: the version of the higher claim that replaced this one, or undefined if the
- * instance has ended. A replaced claim leaves a ghost instead of a tombstone.
+ * One change in an owner's log. Here, an *owner* is the name server with which an instance is registered.
+ * src/nameserver/README.md explains the other terms and the named rules.
+ *
+ * A claim can end because a claim with a higher version replaces it. `movedBy` is then that higher version, and the old
+ * claim leaves a ghost. If the instance itself has ended, `movedBy` is undefined and the claim leaves a tombstone.
  */
 export type Change =
   | { readonly kind: 'put'; readonly claim: InstanceClaim; readonly health: Health }
@@ -29,11 +32,14 @@ export class OwnerLog {
   readonly owner: string;
   incarnation = 0;
   sequence = 0;
-  /** Two checksums over the entries, which are updated with each change. Equal states have equal checksums. */
+  /** Two checksums over the entries. Each change updates both. Equal states have equal checksums. */
   hashA = 0;
   hashB = 0;
   readonly entries: Map<KnownInstance, LogEntry> = new Map();
-  /** How far this copy got in the owner's previous incarnation, and when that incarnation ended (see live-time.ts). */
+  /**
+   * The last position that this copy reached in the owner's previous incarnation, and when that incarnation ended.
+   * `endedMs` is in live time, which excludes pauses of this process (see live-time.ts).
+   */
   former: { readonly incarnation: number; readonly sequence: number; readonly endedMs: number } | undefined;
   /** True if the owner is gone, so its claims are shown as suspect. */
   isOwnerGone = false;
@@ -50,12 +56,12 @@ export class OwnerLog {
     this.owner = owner;
   }
 
-  /** True if this copy has reached this position, or a later incarnation. */
+  /** True if this copy is at or past the given position. Any position in a later incarnation is past it. */
   covers(incarnation: number, sequence: number): boolean {
     return this.incarnation > incarnation || (this.incarnation === incarnation && this.sequence >= sequence);
   }
 
-  /** Gives the change the next number. The caller must apply it to the entries. */
+  /** Records the change under the next sequence number. The caller must apply the change to `entries`. */
   append(change: Change): void {
     this.sequence++;
     this.#history.push(change);
@@ -92,7 +98,10 @@ export class OwnerLog {
     return entry;
   }
 
-  /** Removes all entries, and moves to the given position. The caller must touch the instances of the old entries. */
+  /**
+   * Removes all entries, and moves to the given position. The caller must call `InstanceTable.touch` for the instance
+   * of each removed entry, so that the instance is checked again.
+   */
   restart(incarnation: number, sequence: number): void {
     for (const instance of this.entries.keys()) instance.setEntry(this, undefined);
     this.entries.clear();

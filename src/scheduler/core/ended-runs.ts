@@ -1,11 +1,11 @@
-/** The rows of the most recently ended runs, oldest first, in a ring buffer. */
+/** A ring buffer of the most recently ended runs, oldest first. It stores each run's row number in the `RunTable`. */
 export class EndedRuns {
   readonly #max: number;
   #rows: Uint32Array;
   #first = 0;
   #size = 0;
 
-  /** `max`: how many runs to remember. */
+  /** `max`: how many runs to remember. The buffer doesn't enforce this: the caller removes the excess. */
   constructor(max: number) {
     this.#max = Math.max(1, max);
     this.#rows = new Uint32Array(Math.min(this.#max + 1, 1_024));

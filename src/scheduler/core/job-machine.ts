@@ -21,8 +21,9 @@ const accepted = { accepted: true, code: 0, message: '' };
 export const liveRunsMax = 100_000;
 
 /**
- * The overlap rule. Returns true if the job has too many runs to create another. A job may have two active runs, where
- * "active" means leased or waiting for the first attempt. Runs that wait for a retry count only towards `liveRunsMax`.
+ * The overlap rule. Returns true if the job has too many runs to create another. A job may have at most two active
+ * runs. A run is active while it is leased or waiting for its first attempt. Runs that wait for a retry count only
+ * towards `liveRunsMax`.
  */
 export function overlaps(job: Job): boolean {
   return job.occupancy >= 2 || job.live.size >= liveRunsMax;
@@ -119,8 +120,8 @@ export class JobMachine {
   }
 
   /**
-   * JobRun: creates the run `id`. If the overlap rule forbids this run, its state is REFUSED. Returns false if the job
-   * doesn't exist.
+   * JobRun: creates a run with the given id. If the job has too many runs (see `overlaps`), the new run's state is
+   * REFUSED. Returns false if the job doesn't exist.
    */
   runRequested(message: taskd.JobRun, id: number, appendMs: number): boolean {
     const job = this.#state.jobs.find(message.appId, message.name);
@@ -129,7 +130,7 @@ export class JobMachine {
     return true;
   }
 
-  /** RunScheduled: consumes the planned fire and creates the run `id`. */
+  /** RunScheduled: consumes the planned fire and creates a run with the given id. */
   scheduled(message: taskd.RunScheduled, id: number, appendMs: number): boolean {
     const job = this.#firing(message.job, message.version, message.fireMs);
     if (job === undefined) return false;

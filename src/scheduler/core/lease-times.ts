@@ -1,10 +1,11 @@
 /** How long leases last, and how long workers may take to stop an attempt. */
 
-/** A lease expires this long after the scheduler last answered a ping from the worker holding it. */
+/** A worker's leases expire this long after the scheduler last answered one of the worker's pings. */
 export const leaseMs = 10_000;
 /**
- * After this long without reading the log, the process counts as paused or cut off. Leases don't expire in that state,
- * and their timeouts restart once the log is readable again.
+ * A scheduler that hasn't read its shard's log for this long counts as paused or cut off from the broker. It answers no
+ * pings then, so it can't tell live workers from dead ones and lets no lease expire. The leases' timeouts restart once
+ * the log is readable again.
  */
 export const cutOffMs = 3_000;
 /**

@@ -2,7 +2,10 @@ import type { Assignor, AssignQuestion } from './assignor.js';
 
 /** Move partitions only if the busiest member's load exceeds the mean by more than this fraction. */
 const tolerance = 0.1;
-/** Minimum weight of a partition, as a share of the mean load, so that idle partitions are spread too. */
+/**
+ * Each partition counts as having at least this fraction of the mean load per partition. Otherwise idle partitions
+ * would weigh nothing, and could all go to one member.
+ */
 const idleShare = 0.25;
 
 /**

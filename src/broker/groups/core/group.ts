@@ -1,9 +1,10 @@
 /**
- * One consumer group: its members, the owner of each partition, and the committed offsets. Only replayed records change
- * it. The epoch of a change is the offset of its record plus one. So epochs always grow, even if the broker restarts,
- * or if the group is forgotten and created again.
+ * One consumer group: its members, the member that owns each partition, and the committed offsets. The group changes
+ * only when a record of `__groups` is replayed. Each change has an *epoch*: the offset of its record plus one. So
+ * epochs always grow, even if the broker restarts, or if the group is forgotten and created again.
  *
- * How a partition moves between members. Its target T is the member that should own it:
+ * A partition's *target* is the member that should own it. The figure shows how a partition moves to a member T, and
+ * away again when another member becomes the target:
  *
  * ```
  *  free ──a target──▶ assigned to T ──another target──▶ revoking (T still owns it) ──T releases it or leaves──▶ free
@@ -21,8 +22,8 @@ import { Member } from './member.js';
 import { partitionKeysOf } from './topic-partitions.js';
 
 /**
- * When a process takes over an instance id, the previous process gets MEMBER_FENCED. The group remembers at most this
- * many earlier processes for each instance id.
+ * When a process takes over an instance id, the previous process gets MEMBER_FENCED. To recognise such processes, the
+ * group remembers up to this many former member ids for each instance id.
  */
 const formerMax = 8;
 
@@ -32,8 +33,8 @@ interface Seat {
   /** Epoch at which the owner got the partition. */
   grantedEpoch: number;
   /**
-   * Epoch at which the owner was asked to release the partition, or 0 if it was not asked. It remains the owner until
-   * it has released the partition.
+   * Epoch at which the owner was asked to release the partition, or 0 if it was not asked. The member remains the owner
+   * until it has released the partition.
    */
   revokedEpoch: number;
   target: Member | undefined;
@@ -54,7 +55,7 @@ export interface StoredOffset {
 
 /** Changes that the coordinator has not yet passed on to the members. */
 export interface GroupChanges {
-  /** Members whose assigned or planned partitions have changed. */
+  /** Members that have gained or lost a partition, as its owner or as its target. */
   readonly members: Set<Member>;
   /** Members that are no longer in the group, and why; `replaced` if another process has taken the instance id. */
   readonly gone: Map<Member, taskd.MemberOutReason | 'replaced'>;
@@ -106,8 +107,8 @@ export class Group {
   }
 
   /**
-   * True if the member may commit an offset of the partition. It must own the partition now, and must have owned it at
-   * `memberEpoch`.
+   * True if the member may commit an offset of the partition. The member must own the partition now. It must also have
+   * owned the partition at `memberEpoch`, the epoch that it sent with the commit.
    */
   mayCommit(member: Member, memberEpoch: number, key: number): boolean {
     const seat = this.#seats.get(key);
@@ -124,7 +125,10 @@ export class Group {
     return false;
   }
 
-  /** Adds a new member. If its instance id is in use, it takes over the partitions of the former process. */
+  /**
+   * Adds a new member. If another member has the same instance id, the new member replaces it and takes over its
+   * partitions.
+   */
   join(fields: taskd.MemberJoined, epoch: number): void {
     const member = new Member(this.name, fields.memberId, fields.instanceId);
     member.epoch = epoch;
@@ -140,8 +144,9 @@ export class Group {
   }
 
   /**
-   * Handles a member that joins again. If it sends no epoch, it has dropped all of its partitions. Partitions that were
-   * being revoked become free immediately. The member's other partitions are assigned to it again.
+   * Handles a member that joins again. A `fields.memberEpoch` of 0 means that the member has dropped all of its
+   * partitions. In that case, those that were being revoked become free immediately, and the others are assigned to the
+   * member again.
    */
   rejoin(member: Member, fields: taskd.MemberJoined, epoch: number): void {
     member.joinEpoch = epoch;
@@ -176,8 +181,8 @@ export class Group {
   }
 
   /**
-   * Sets the targets of partitions. Skips members that are no longer in the group, because their removal causes a new
-   * plan.
+   * Sets the targets of partitions. Skips moves to members that have left the group. That is safe, because the
+   * coordinator computes new targets after a member is removed.
    */
   retarget(moves: readonly taskd.TargetMove.$Properties[], epoch: number): void {
     const keys: number[] = [];
@@ -193,8 +198,8 @@ export class Group {
   }
 
   /**
-   * Returns the revoked partitions that the member has released. `held` are all partitions that it held at
-   * `memberEpoch`.
+   * Returns the revoked partitions that the member has released. The member has reported that, at `memberEpoch`, it
+   * held only the partitions in `held`.
    */
   releasedBy(member: Member, memberEpoch: number, held: ReadonlySet<number>): number[] {
     const keys: number[] = [];
@@ -205,8 +210,8 @@ export class Group {
   }
 
   /**
-   * Handles the release of the partitions `keys` by the member. Ignores partitions that were revoked after
-   * `memberEpoch`, or not at all.
+   * Frees the partitions in `keys`, which the member has released. A partition is freed only if it was revoked at or
+   * before `memberEpoch`.
    */
   release(member: Member, memberEpoch: number, keys: readonly number[], epoch: number): void {
     const free = [...new Set(keys)].filter((key) => {
@@ -230,19 +235,19 @@ export class Group {
     for (const key of this.offsets.keys()) if (topicIdOf(key) === topicId) this.offsets.delete(key);
   }
 
-  /** All seats by partition, for `piecesOf`. */
+  /** All seats by partition, for a snapshot of the group (`piecesOf` in group-pieces.ts). */
   *seats(): Iterable<[number, SeatState]> {
     for (const [key, { owner, target, grantedEpoch, revokedEpoch }] of this.#seats) {
       yield [key, { owner: owner?.memberId ?? '', target: target?.memberId ?? '', grantedEpoch, revokedEpoch }];
     }
   }
 
-  /** Former processes by instance id, for `piecesOf`. */
+  /** The member ids of replaced processes by instance id, for a snapshot of the group. */
   former(): ReadonlyMap<string, string[]> {
     return this.#former;
   }
 
-  /** Restores one piece produced by `piecesOf`. The pieces of a group must be restored in order. */
+  /** Restores one piece of a snapshot made by `piecesOf`. The pieces of a group must be restored in order. */
   restore(piece: taskd.GroupPiece): void {
     this.assignor = piece.assignor;
     this.epoch = piece.epoch;
