@@ -1,6 +1,8 @@
 /**
- * Matches tokens: the text between `taskd://` and the next `@`, any other text directly before an `@`, and text that
- * begins like a JWT.
+ * Matches text that may be an access token:
+ * - the text between `taskd://` and the next `@`;
+ * - any other text directly before an `@`;
+ * - text that begins like a JWT.
  */
 const tokens = /(?<=taskd:\/\/)(?!: )[^\s"';,)@]+|(?<![^\s"'/@])[^\s"'/@]+(?=@)|\beyJ[\w.-]{16,}/gi;
 

@@ -4,14 +4,14 @@ import { Attribute, type BatchHeader, headerBytes } from './header.js';
 import { RecordError } from './record.js';
 import { RecordLimitError } from './record-walk.js';
 
-/** How a batch's body is compressed. The numbers are part of the format, which calls them codecs. */
+/** How a batch's body is compressed. The numbers are stored in batch headers, where they are called codecs. */
 export const Compression = { NONE: 0, GZIP: 1 } as const;
 export type Compression = (typeof Compression)[keyof typeof Compression];
 
 /** A compressed body that expands to more than its reader allows. */
 export class RecordExpandedError extends RecordLimitError {}
 
-/** Returns the codec number from a header. A newer version may use numbers that are not in `Compression`. */
+/** Returns the codec number from a header. A newer taskd may use numbers that are not in `Compression`. */
 export const compressionOf = (header: BatchHeader): number => header.attributes & Attribute.COMPRESSION_MASK;
 
 /**

@@ -90,7 +90,7 @@ export class TopicService {
 
   /**
    * Replies once the topic is deleted for all clients and its files are in the trash. If the files can't be moved, the
-   * next start moves them.
+   * broker moves them at its next start.
    */
   deleteTopic(request: taskd.DeleteTopicRequest, call: ServerCall<taskd.IDeleteTopicResponse>): void {
     answer(call, async () => {
@@ -168,7 +168,10 @@ export class TopicService {
     throw principal.forbidden(`viewing the topics ${prefixes[0] ?? ''}*`, 'consume:TOPIC for one of their topics');
   }
 
-  /** Returns the existing topics among `names`. With auto-creation, first creates the missing topics of `toCreate`. */
+  /**
+   * Returns the existing topics among `names`. If auto-creation is enabled, a missing topic is created first, provided
+   * that its name is in `toCreate`.
+   */
   async #named(names: ReadonlySet<string>, toCreate: ReadonlySet<string>): Promise<TopicInfo[]> {
     const topics: TopicInfo[] = [];
     for (const name of names) {

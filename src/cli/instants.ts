@@ -149,8 +149,9 @@ function offsetMs(text: string): number {
 }
 
 /**
- * Checks that Node.js understands the time zone in TZ. `Date` silently falls back to UTC for an unknown zone. It does
- * the same for some abbreviations that `toLocaleString` accepts, so this check compares the results of both.
+ * Checks that Node.js understands the time zone in TZ. `Date` silently falls back to UTC for an unknown zone. `Date`
+ * also uses UTC for some abbreviations that `toLocaleString` accepts, so acceptance alone proves nothing. This check
+ * therefore requires `Date` and `toLocaleString` to give the same local time.
  */
 function checkLocalZone(): void {
   const name = process.env['TZ']?.replace(/^:/, '');

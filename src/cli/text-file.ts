@@ -41,7 +41,7 @@ type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /**
  * Detects the encoding from the byte-order mark. Without a mark, a zero in the first two bytes indicates UTF-16, since
- * YAML and JSON files start with an ASCII character.
+ * YAML and JSON files start with an ASCII character, and UTF-16 pads such a character with a zero byte.
  */
 function encodingOf([first, second]: Uint8Array): Encoding {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';

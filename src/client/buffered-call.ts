@@ -58,7 +58,7 @@ export class BufferedCall {
     this.mark = mark;
   }
 
-  /** Fails a call that `SendBuffer` has not admitted. */
+  /** Fails a call that never got room in the `SendBuffer`. */
   refuse(error: TaskdError): void {
     this.error = error;
     this.done(this);
@@ -66,8 +66,8 @@ export class BufferedCall {
 
   /**
    * Marks `count` records, starting at index `from`, as stored at consecutive offsets from `baseOffset`. If the call
-   * was spread over several batches, their answers may come in any order. Returns true if every record now has an
-   * outcome.
+   * was spread over several batches, the broker may acknowledge them in any order. Returns true if every record now has
+   * an outcome.
    */
   stored(from: number, count: number, baseOffset: number, appendTimestampMs: number): boolean {
     for (let i = 0; i < count; i++) this.offsets[from + i] = baseOffset + i;

@@ -62,8 +62,10 @@ function levelMs(level: string | number): number {
 /**
  * Stores a record in the internal topic of a delay level, where it waits until brokers deliver it to `target`. The
  * record is on disk when this resolves. It is delivered once, at `deliverAtMs`, unless it is cancelled with its
- * `delayedId`. The delivery timeout starts at `sinceMs`. Rejects with the errors of `Producer.send`, and with NOT_FOUND
- * if the target topic does not exist.
+ * `delayedId`.
+ *
+ * The producer's delivery timeout, which limits the time for storing the record, starts at `sinceMs`. Rejects with the
+ * errors of `Producer.send`, and with NOT_FOUND if the target topic does not exist.
  * @internal
  */
 export async function sendDelayed(

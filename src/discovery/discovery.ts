@@ -43,8 +43,8 @@ export interface DiscoveryOptions {
   /** The zone in which this program runs. The picker `zone-first` prefers instances in the same zone. */
   readonly zone?: string;
   /**
-   * Absolute path of a file for the latest lists of watched services. With this file, the program can start even if no
-   * name server is reachable. Each process needs its own file. Default: no file.
+   * Absolute path of a file that caches the latest instance lists of watched services. With this file, the program can
+   * start even if no name server is reachable. Each process needs its own file. Default: no file.
    */
   readonly cachePath?: string;
   /**
@@ -66,7 +66,8 @@ export interface ServiceOptions extends BalancerOptions {
   readonly selector?: string;
   /**
    * The service name under which this program and its replicas register. The `zone-first` picker counts these replicas
-   * per zone to decide how much traffic to send to other zones. By default, it assumes that they are spread evenly.
+   * per zone to decide how much traffic to send to other zones. Without this option, the picker assumes that the
+   * replicas are spread evenly over the zones.
    */
   readonly callers?: string;
 }
@@ -126,7 +127,8 @@ export class Discovery {
     const { selector: _, ...scope } = scopeOf(options);
     const counts = (): ReadonlyMap<string, number> | undefined => this.#countByZone(callers, scope);
     const made = pickerNamed(picker, { random, clock, callers: { zone: this.#zone, counts } });
-    // Watch the callers to count them by zone. The watch ends when this `Discovery` is closed.
+    // Watch this program's replicas (the service named by `callers`) to count them by zone. The watch ends when this
+    // `Discovery` is closed.
     if (callers !== undefined) this.registry.watch(callers, () => {}, scope);
     return new Service(this.registry, new Balancer(made, clock, options), name, scopeOf(options));
   }

@@ -19,7 +19,7 @@ interface Update {
 export class InstanceContent {
   #current: InstanceFields;
   #accepted: InstanceFields | undefined;
-  /** The content of the last request, and how many of the updates it contains. */
+  /** The fields sent in the last request. They include the first `#sentCount` entries of `#updates`. */
   #sent: InstanceFields;
   #sentCount = 0;
   #updates: Update[] = [];

@@ -119,11 +119,13 @@ export class LogStore {
   }
 
   /**
-   * Opens a data folder, or creates it if it is missing. Checks or writes `meta`, reads the state journal, and writes
-   * and syncs a new generation of the journal. If that fails, an existing folder is unchanged, and the promise rejects
-   * with a `TaskdError` that says what is wrong and what to do:
+   * Opens a data folder, or creates it if it is missing. Checks or writes the file `meta`. Then reads the state journal
+   * (see state-journal.ts), and writes and syncs a new generation of it.
+   *
+   * If any step fails, an existing folder is unchanged, and the promise rejects with a `TaskdError` that says what is
+   * wrong and what to do:
    * - CONFLICT: the folder is in use or belongs to another cluster.
-   * - INVALID: it is not a data folder.
+   * - INVALID: the path is not a data folder.
    * - UNSUPPORTED_VERSION: its format version is not supported.
    * - STORAGE_FAILED: it can't be read or written, or its journal is damaged.
    */
@@ -256,8 +258,8 @@ export class LogStore {
   }
 
   /**
-   * Caches the promise from `make`, so that concurrent callers share one log. A rejected promise is evicted, so the
-   * next call retries.
+   * Caches the promise that `make()` returns, so that concurrent callers share one log. A rejected promise is evicted,
+   * so the next call retries.
    */
   #remember(name: string, make: () => Promise<PartitionLog>): Promise<PartitionLog> {
     if (this.#isClosed) return Promise.reject(new TaskdError(ErrorCode.DRAINING, `${this.#folder} is closed`));

@@ -23,7 +23,10 @@ export class PendingCall {
   readonly dueMs: number;
   readonly promise: Promise<Answer<unknown>> | undefined;
   readonly events: StreamEvents<unknown> | undefined;
-  /** A stream's initial credit, in messages. It can still grow while the request is queued. */
+  /**
+   * A stream's initial credit: the number of messages that the server may push. The credit can still grow while the
+   * request is queued.
+   */
   credit: number;
   /** The correlation id. 0 until the call is sent. */
   correlation = 0;

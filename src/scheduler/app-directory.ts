@@ -51,8 +51,8 @@ export class AppDirectory {
   }
 
   /**
-   * Returns the app's creation time. For an unknown app, throws NOT_READY while the topic is still being read, and
-   * returns 0 after that.
+   * Returns the app's creation time, or 0 for an unknown app. While the topic is still being read, throws NOT_READY
+   * instead of returning 0.
    */
   createdMs(appId: number): number {
     if (!this.#createdMs.has(appId)) this.#assertReady();

@@ -145,8 +145,8 @@ export class RemoteTaskLog implements TaskLog {
 }
 
 /**
- * Returns the records of a batch. Copies the batch, because the receive buffer is reused. Returns no records if they
- * are malformed, which shouldn't happen because brokers check them.
+ * Returns the records of a batch. Copies the batch, because the receive buffer is reused. Returns an empty array if any
+ * record is malformed. That shouldn't happen, because brokers validate records.
  */
 function recordsOf(header: BatchHeader, bytes: Uint8Array): StoredRecord[] {
   const body = new Uint8Array(bytes.subarray(headerBytes, header.length));

@@ -73,8 +73,8 @@ const moreCities: readonly (readonly [zone: string, names: string])[] = [
 ];
 
 /**
- * Reads a zone as a person writes it: a name of the IANA database in any case, an offset such as `+08:00` or `-0330`,
- * or nothing for UTC. Throws INVALID if the zone is unknown or ambiguous. The message says what to write instead.
+ * Reads a zone as a person writes it: an IANA name (case-insensitive), an offset such as `+08:00` or `-0330`, or
+ * nothing for UTC. Throws INVALID if the zone is unknown or ambiguous. The message says what to write instead.
  */
 export function readZone(zone: string): NamedZone {
   const text = plainText(zone);

@@ -19,7 +19,10 @@ import { LoopSignals } from './loop-signals.js';
 const checkMs = 250;
 const answerMsMax = 2_000;
 
-/** The session of a worker. If the shard has a new owner, `key` is stale and the other fields identify the worker. */
+/**
+ * The session of a worker. `key` identifies the session, but only to the scheduler that issued the key. A new owner of
+ * the shard recognises the worker by the other fields.
+ */
 export interface WorkerSession {
   readonly shard: number;
   readonly key: number;
@@ -40,7 +43,7 @@ export interface WatchedLoop {
   readonly self: ClientIdentity;
   /** The server that holds the session. */
   readonly server: Address;
-  /** Workers only. The known fallback schedulers, and the name servers to ask for more. */
+  /** Workers only. Other schedulers to try if `server` fails, and the name servers that can list further schedulers. */
   readonly others?: {
     readonly known: readonly Address[];
     readonly nameServers: readonly Address[];

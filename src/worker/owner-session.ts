@@ -2,8 +2,8 @@
  * Opens a worker's session with the scheduler that owns the app's shard, and reconnects whenever the session ends.
  *
  * `SEEKING ── dialled ──► OPEN ── disconnect, timeout or new owner ──► SEEKING`, with backoff between sessions. After
- * `close`, no new session is opened. If the cluster rejects the token of a worker that has never had a session,
- * `refused` is called and the worker doesn't retry.
+ * `close`, no new session is opened. If the cluster rejects the access token of a worker that has never had a session,
+ * `SessionEvents.refused` is called and the worker doesn't retry.
  *
  * A new session begins with three messages: attach, ping, and claim (the list of leases that the worker still holds).
  * Before sending them, a reconnecting worker checks that its leases weren't lost in a restore from backup.
@@ -33,7 +33,10 @@ const backoffMinMs = 50;
 const backoffMaxMs = 1_000;
 /** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
 const refusedMs = 60_000;
-/** Number of pushes that the owner may send without new credit. The worker replenishes the credit when half is used. */
+/**
+ * Flow control: how many messages the owner may push on the session's stream before it needs more credit. The worker
+ * replenishes the credit when half is used.
+ */
 const pushCredit = 128;
 
 /** What the owner must know about a worker. Sent with `attach`. */
@@ -59,10 +62,13 @@ export interface SessionEvents {
   replaced(attempts: readonly Attempt[]): void;
   /** The worker may now be able to start runs or send messages. */
   changed(): void;
-  /** The session has ended. Messages that weren't sent yet must not be sent on the next session. */
+  /** The session has ended. Discard its unsent messages, so that they don't go out on the next session. */
   ended(): void;
   trouble(error: unknown, message: string, fields: object): void;
-  /** The worker's first session was refused, because its token is invalid or lacks a right. It is not retried. */
+  /**
+   * The worker's first session was refused, because the access token is invalid or lacks a right. The worker doesn't
+   * retry.
+   */
   refused(error: Error): void;
 }
 
@@ -125,8 +131,8 @@ export class OwnerSession {
   }
 
   /**
-   * Shared with the thread that watches the event loop. The driver must record every run start here. Undefined if there
-   * is no session.
+   * Shared with the thread that watches the event loop. `WorkerDriver` must record every run start here. Undefined if
+   * there is no session.
    */
   get signals(): LoopSignals | undefined {
     return this.#session?.signals;
@@ -175,8 +181,8 @@ export class OwnerSession {
   }
 
   /**
-   * Opens a new session after the event loop was blocked. The scheduler has already requeued this worker's unstarted
-   * runs.
+   * Opens a new session after the event loop was blocked. The thread that watches the event loop has reported the
+   * stall, so the scheduler has already requeued this worker's unstarted runs.
    */
   renew(): void {
     if (this.#session !== undefined) this.#lost(this.#session, new Error('the event loop was blocked'));
@@ -301,7 +307,10 @@ export class OwnerSession {
     this.#events.claimed(this.#core.claimed(message.epoch, message.kept));
   }
 
-  /** Removes the leases that are no longer in the log. If the check fails, closes `connection` and rethrows. */
+  /**
+   * Checks whether the shard's log was restored from a backup, and removes any leases that the restore lost. If the
+   * check fails, closes `connection` and rethrows.
+   */
   async #checkLeases(connection: SessionConnection): Promise<void> {
     try {
       const removed = await removeReplaced(this.#core.folder, (mark) =>

@@ -29,7 +29,7 @@ export interface HostRun {
   readonly arguments: Uint8Array;
   readonly context: Omit<RunContext, 'signal' | 'deadline' | 'log' | 'progress'>;
   readonly deadline: number | undefined;
-  /** The attempt's span as a traceparent. Empty if the worker has not started one. */
+  /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
   readonly span: string;
 }
 
@@ -53,8 +53,8 @@ export interface HostLines {
 export type HostMessage = HostRun | { readonly kind: 'stop'; readonly cause: StopCause };
 
 /**
- * A thread or process. `reported` is called with the report of its current run, and `failed` if the thread or process
- * ends.
+ * A thread or process. The `reported` callback receives the report of the current run. The `failed` callback is called
+ * if the thread or process ends.
  */
 interface Host {
   readonly script: SideScript;

@@ -4,17 +4,19 @@ import { type HeldLease, LeasePhase } from './lease-core.js';
 
 /**
  * Call this before each session. If the broker was restored from an older copy, some leases may no longer be in its
- * log. The worker must forget them, because their tokens will be reused.
+ * log. The worker must forget them, because lease tokens are log offsets, and the restored log will reuse those
+ * offsets.
  *
- * Resolves with the removed leases, or with undefined if the log is intact. Only started leases are removed here. The
- * rest are dropped anyway when the session opens.
+ * Resolves with the removed leases, or with undefined if the log is intact. Only started leases are removed here.
+ * Unstarted leases are dropped anyway when the session opens.
  */
 export async function removeReplaced<L extends HeldLease>(
   folder: FolderLeases<L>,
   isInLog: (mark: LogMark) => Promise<boolean>,
 ): Promise<L[] | undefined> {
   if (folder.mark === undefined || (await isInLog(folder.mark))) return undefined;
-  // The leases are in arrival order, so a binary search finds the first one that was replaced.
+  // A restore loses the end of the log, and the leases are in arrival order. So the lost leases come last, and a binary
+  // search finds the first of them.
   const leases = [...folder.byToken.values()];
   let kept = 0;
   for (let end = leases.length; kept < end; ) {

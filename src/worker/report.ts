@@ -6,7 +6,7 @@ import { encodePayload } from '../client/payload.js';
 import { taskd } from '../wire/generated/messages.js';
 import { errorTextMax, NonRetryable, type StopCause } from './run-error.js';
 
-/** The report of an attempt. It is encoded only when it is sent or appended. */
+/** The report of an attempt. It is encoded only when it is sent to the scheduler or appended to the log. */
 export type Report = taskd.RunReport.$Properties;
 
 export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
@@ -23,7 +23,7 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 export function resultReport(value: unknown): Report {
   try {
     const result = encodePayload(value, 'the results');
-    // `AttemptRunner.finish` overwrites these zeros, which is faster than adding the fields later.
+    // The zeros are placeholders for `AttemptRunner.finish`. Overwriting fields is faster than adding them later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {
     throw new NonRetryable((error as Error).message, { cause: error });
@@ -91,7 +91,7 @@ function isNamed(thrown: unknown, name: string): boolean {
   }
 }
 
-/** Estimated size of a report in a frame. Each character may take three bytes. */
+/** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
 export function reportBytes(report: Report): number {
   return 64 + (report.result?.length ?? 0) + 3 * (report.error?.length ?? 0);
 }

@@ -3,7 +3,7 @@ import { type BatchHeader, readHeader } from '../../batch/header.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { Partition } from '../partition.js';
 
-/** A committed batch. `bytes` is a view that stays valid. */
+/** A committed batch. `bytes` is a view that stays valid after the cursor moves on. */
 export interface ReadBatch {
   readonly header: BatchHeader;
   readonly bytes: Uint8Array;
@@ -16,7 +16,8 @@ const damagedRetryMs = 10_000;
 
 /**
  * Steps through the committed batches of a partition. Batches in memory are available immediately. Other batches are
- * first read from the file, and `wake` is called when they are available. Holds the result of at most one read.
+ * first read from the file, and `wake` is called when they are available. The cursor holds the result of at most one
+ * read.
  */
 export class BatchCursor {
   readonly #runtime: Runtime;

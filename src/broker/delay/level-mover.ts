@@ -1,21 +1,23 @@
 /**
- * Moves the records of one partition of a level to other levels. In level k, the full waiting time of a record is 4^k
- * seconds. Two cursors read the partition. Each starts at its position in the last committed `Moved` record, and has
- * its own producer id at the destinations:
+ * Moves the records of one partition of a delay level (see base/delay-level.ts) to other levels. In level k, the full
+ * waiting time of a record is 4^k seconds. Two cursors, named `express` and `due`, read the partition:
  *
- * - *express* follows the end of the log. It moves a record immediately if the record is due before its full waiting
- *   time here is over. Such a record arrived late after an outage, or was stored in the wrong level.
- * - *due* moves all other records, in log order, when they have waited their full time.
+ * - The `express` cursor follows the end of the log. It moves a record immediately if the record is due before its full
+ *   waiting time here is over. Such a record arrived late after an outage, or was stored in the wrong level.
+ * - The `due` cursor moves all other records, in log order, when they have waited their full time.
  *
  * | if a record is due         | cursor  | it is moved      | to the level for the remaining time |
  * |----------------------------|---------|------------------|-------------------------------------|
  * | before append time + 4^k s | express | immediately      | due time − append time              |
  * | later                      | due     | after its 4^k s  | due time − (append time + 4^k s)    |
  *
- * A parked record (see parked-record.ts) is already due, but waits its full time. So it is always moved by *due*.
+ * A parked record (see parked-record.ts) is already due, but waits its full time. So it is always moved by the `due`
+ * cursor.
  *
- * A record's destination depends only on fields stored in the log. So after a restart, the mover makes the same moves
- * again, and the destinations recognise repeated records by their sequences.
+ * The mover saves the positions of both cursors by appending a `Moved` record to its own partition. After a restart,
+ * the cursors resume from the last committed `Moved`, so they may repeat some moves. A repeated record goes to the same
+ * destination, because the choice depends only on fields stored in the log. The destination recognises the duplicate by
+ * its producer id and sequence (see ../mover-table.ts). Each cursor has its own producer id.
  *
  * Order of effects: 1. read committed records; 2. move them; 3. when their destinations have committed them, write
  * `Moved`, at most once a second; 4. when `Moved` is committed, trim the log.
@@ -42,15 +44,15 @@ export interface MoverHost {
   readonly runtime: Runtime;
   readonly clockError: ClockError;
   /**
-   * Looks up a partition of the destination level. Returns undefined while it is being created or has no room. In that
-   * case, ask again later.
+   * Looks up a partition of the destination level. Returns undefined while that partition is being created or has no
+   * room. In that case, ask again later.
    */
   destination(level: number, partition: number): Partition | undefined;
   /** See `LogTrimmer`. */
   readonly trimBytes: number;
 }
 
-/** The numbers of the cursors in producer ids. Part of the format. */
+/** Each cursor's number is encoded in its producer id. Don't change the numbers: producer ids are stored on disk. */
 const cursorNumbers = { express: 1, due: 2 } as const;
 /** Minimum time between two `Moved` records. */
 const movedEveryMs = 1_000;
@@ -89,7 +91,7 @@ export class LevelMover implements CommitListener {
   #written: Moved = { express: 0, due: 0 };
   #writtenMs = Number.NEGATIVE_INFINITY;
   #hasPassedData = false;
-  /** The batch that the due cursor waits for. Its records have waited their full time at `expiryMs`. */
+  /** The batch that the `due` cursor waits for. Its records will have waited their full time at `expiryMs`. */
   #head: { readonly offset: number; readonly expiryMs: number; readonly wakeMs: number } | undefined;
   #isWriting = false;
   /** Number of moved records, for metrics. */
@@ -104,7 +106,10 @@ export class LevelMover implements CommitListener {
     this.#trimmer = new LogTrimmer(host.runtime.logger, partition, host.trimBytes);
   }
 
-  /** Finds the position in the log and starts. If the log can't be read, tries again later. */
+  /**
+   * Reads the cursors' saved positions from the log and starts moving records. If the log can't be read, tries again
+   * later.
+   */
   start(): void {
     this.#partition.listen(this);
     void this.#begin();
@@ -117,7 +122,7 @@ export class LevelMover implements CommitListener {
     this.#due?.batches.close();
   }
 
-  /** Approximate number of waiting records; the mover's own records are included. */
+  /** Approximate number of waiting records. The count includes the mover's own `Moved` records. */
   get waiting(): number {
     return this.#due === undefined ? 0 : Math.max(0, this.#partition.highWatermark - this.#due.queues.low);
   }
@@ -127,7 +132,7 @@ export class LevelMover implements CommitListener {
     return (this.#express?.queues.records ?? 0) + (this.#due?.queues.records ?? 0);
   }
 
-  /** True when no record that is due by `dueMs` waits here. */
+  /** True if every record due at or before `dueMs` is known to have left this partition. */
   hasPassed(dueMs: number): boolean {
     const express = this.#express;
     const due = this.#due;
@@ -203,7 +208,8 @@ export class LevelMover implements CommitListener {
   #readDue(cursor: Cursor): number {
     const { batches, queues, from } = cursor;
     const nowMs = this.#host.runtime.clock.wallMs();
-    // If the clock was ahead when a batch was appended, the batch's age is unknown. Move it now.
+    // An append time far in the future means that the clock was ahead and has since been set back. The batch's age is
+    // then unknown, so move the batch now.
     const isAhead = (appendMs: number): boolean => appendMs > nowMs + setBackMsMax;
     const aheadMs = this.#host.clockError.aheadMs();
     const head = this.#head;
@@ -283,7 +289,10 @@ export class LevelMover implements CommitListener {
     return { key, value, headers, timestampDelta, type: 0, deliverAtMs, targetTopicId, targetPartition, origin };
   }
 
-  /** Writes the positions of the cursors, at most once a second, and only if a cursor has passed a delayed record. */
+  /**
+   * Saves the cursors' positions in a `Moved` record, at most once a second. Writes only after a cursor has passed a
+   * delayed record. Otherwise, passing one `Moved` record would trigger the next.
+   */
   #writePositions(express: Cursor, due: Cursor): void {
     const positions = { express: express.queues.low, due: due.queues.low };
     if (this.#isWriting || !this.#hasPassedData) return;

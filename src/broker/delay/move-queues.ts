@@ -1,6 +1,6 @@
 import { assert } from '../../base/errors.js';
 
-/** A record to be moved; `offset` is its offset in the source. */
+/** A record to be moved; `offset` is its offset in the source, the partition that it is leaving. */
 export interface Moving {
   readonly offset: number;
   readonly bytes: number;
@@ -16,8 +16,8 @@ interface Queue<T> {
 const batchRecordsMax = 8_192;
 const batchBytesMax = 1024 * 1024;
 /**
- * Limits on the records and bytes that one cursor holds. A single batch of the source may exceed them. They are low
- * because a broker has about a hundred cursors.
+ * Limits on the records and bytes that one cursor holds. A cursor always reads whole batches, so it may exceed the
+ * limits by one batch. The limits are low because a broker has about a hundred cursors.
  */
 const heldRecordsMax = 8_192;
 const heldBytesMax = 1024 * 1024;
@@ -27,7 +27,7 @@ const heldBytesMax = 1024 * 1024;
  * has its own queue, in log order. Pure.
  *
  * At most one batch per destination is in flight, so records arrive there in log order. After a restart, the mover must
- * begin at `low`.
+ * resume at the offset `low`, because records from there on may still need moving.
  */
 export class MoveQueues<T extends Moving> {
   readonly #queues: (Queue<T> | undefined)[] = [];
@@ -102,7 +102,7 @@ export class MoveQueues<T extends Moving> {
     return queue.items.slice(0, count);
   }
 
-  /** Notes that `destination` has all its records up to the offset `last`. */
+  /** Notes that `destination` has committed its queued records up to and including the source offset `last`. */
   moved(destination: number, last: number): void {
     const queue = this.#queues[destination]!;
     queue.sending = 0;

@@ -22,7 +22,7 @@ export class Pump {
     return this.#isStopped;
   }
 
-  /** Looks for work once at the end of this turn, however often it is called. */
+  /** Calls `work` at the end of this turn. Several wakes in the same turn result in one call. */
   wake(): void {
     if (this.#isAwake || this.#isStopped) return;
     this.#isAwake = true;
@@ -32,7 +32,7 @@ export class Pump {
     });
   }
 
-  /** Looks for work within `delayMs`. */
+  /** Calls `work` after `delayMs`, or sooner if an earlier timer is already set. */
   wakeIn(delayMs: number): void {
     const atMs = this.#clock.monotonicMs() + delayMs;
     if (this.#isStopped || atMs >= this.#timerMs) return;

@@ -15,9 +15,12 @@ import type { GroupVerdict } from './core/group-shard.js';
 
 /** Pause between the end of one write of commits and the start of the next. */
 const lingerMs = 5;
-/** Limit on the offsets in all waiting commits. */
+/** Limit on the total number of offsets in all waiting commits. */
 export const offsetsWaitingMax = 200_000;
-/** If a record has more bytes than this, the next commit of the same member gets a new record. */
+/**
+ * A member's waiting commits are merged into one record. Once that record exceeds this size, the member's next commit
+ * starts a new one.
+ */
 const recordBytesWanted = 1024 * 1024;
 
 export type CommitCall = ServerCall<taskd.CommitOffsetsResponse.$Properties>;
@@ -51,7 +54,7 @@ export class CommitQueue {
   readonly #latest = new Map<string, Entry>();
   /** By group: number of commit records that are not durable yet. */
   readonly #pending = new Map<string, number>();
-  /** Groups that will be created by these commits. */
+  /** Groups that don't exist yet, and will be created by unanswered commits. */
   readonly #new = new Set<string>();
   #waiting = 0;
   #writing = 0;
@@ -71,7 +74,10 @@ export class CommitQueue {
     return this.#waiting;
   }
 
-  /** True while a commit of the group waits or is being written, and the stored offsets may still change. */
+  /**
+   * True while a commit of the group waits or is being written. During that time, the group's stored offsets may still
+   * change.
+   */
   hasPending(group: string): boolean {
     return this.#pending.has(group);
   }
@@ -112,8 +118,8 @@ export class CommitQueue {
   }
 
   /**
-   * Writes all waiting commits now. Must be called before any other record is written, because that record may take a
-   * partition from the member that commits.
+   * Writes all waiting commits now. Call this before writing any other record. That record may take a partition away
+   * from a member, and the member's commit would be refused if it came later in the log.
    */
   flush(): void {
     const entries = this.#entries;

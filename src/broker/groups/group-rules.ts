@@ -16,8 +16,8 @@ import type { taskd } from '../../wire/generated/messages.js';
 /** Limit on the groups of one coordinator, that is, of one partition of `__groups`. */
 export const groupsMax = 2_000;
 /**
- * Once a coordinator has this many groups, only a join can create another; commits and offset resets can't. This leaves
- * room for groups with members.
+ * Once a coordinator has this many groups, commits and offset resets can no longer create groups. Only a joining member
+ * can. This leaves room for groups with members.
  */
 export const memberlessGroupsMax = 1_500;
 /** Limit on the groups without members that one client may create. */

@@ -134,8 +134,8 @@ export class OffsetService {
   }
 
   /**
-   * Refuses an offset beyond the end of the log. Accepts any offset while the partition is not active, because its end
-   * is not known.
+   * Refuses an offset beyond the end of the log. Accepts any offset while the partition is not active, because the end
+   * of its log is then not known.
    */
   #commitProblem(commit: Commit): TaskdError | undefined {
     const problem = this.#problem(commit);

@@ -1,7 +1,7 @@
 import type { BlockFile } from './block-file.js';
 import type { BlockIndex } from './block-index.js';
 
-/** An LRU cache of block indexes. A million runs need about 40 MiB. */
+/** An LRU cache for the indexes of the history's block files. The indexes for a million runs need about 40 MiB. */
 export class IndexCache {
   readonly #bytesMax: number;
   /** Ordered from least to most recently used. */

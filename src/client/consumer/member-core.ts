@@ -1,6 +1,10 @@
 /**
  * A member's side of the group protocol. Pure: no clock, socket or promise.
  *
+ * A member joins by opening a stream to the group's coordinator. On this stream, the coordinator sends *pushes*, which
+ * tell the member its assigned partitions. Each assignment has an *epoch*; a higher epoch is newer. The member is
+ * *fenced* when the coordinator no longer accepts it.
+ *
  * States of the session:
  * ```
  *   OUT ── join ──► JOINING ── first push ──► IN ── stream ended ──► OUT (rejoins with its epoch and its partitions)
@@ -13,15 +17,16 @@
  *                           └──────── fenced, refused ────────────┴───────────────────► (none)
  * ```
  * These rules prevent two members from processing the same partition at the same time:
- * - Each heartbeat lists the partitions that the member holds, in `owned`. A partition stays in this list until none of
- *   its handlers runs and its progress is committed.
+ * - Each heartbeat lists the partitions that the member holds, in `owned`. A partition stays in this list until all its
+ *   handlers have ended and its progress is committed.
  * - No handler starts while the session is *in doubt*. In this state, the coordinator may have removed the member and
- *   assigned its partitions to others. The member joins again, and continues after the next push.
- * - The session is in doubt once the session timeout has elapsed since the member sent its last confirmed heartbeat (or
- *   join). The coordinator measures the same timeout from when it received that heartbeat, so the member always stops
- *   first. The member also shortens its timeout by 2 % to allow for clock drift.
+ *   assigned its partitions to others. The member joins again, and resumes when the first push arrives on the new
+ *   stream.
+ * - The session is in doubt once the last confirmed heartbeat (or join) is older than the session timeout. The member
+ *   measures this age from when it sent the heartbeat. The coordinator measures from when the heartbeat arrived, so the
+ *   member always stops first. The member also shortens its timeout by 2 % to allow for clock drift.
  * - The session is also in doubt if its stream was lost more than half a second ago. The coordinator removes a member
- *   one second after its connection has closed.
+ *   one second after the member's connection has closed.
  * - A push with a lower epoch than the previous push is ignored.
  */
 import { assert } from '../../base/errors.js';
@@ -48,7 +53,7 @@ export class Holding<W> implements PartitionId {
   }
 }
 
-/** Effects that the driver must perform, in this order. */
+/** An effect for the driver. The driver must perform effects in the order in which `MemberCore.take` returns them. */
 export type MemberEffect<W> =
   /** Open a stream; it replaces the current one. */
   | { readonly kind: 'join'; readonly epoch: number; readonly owned: readonly PartitionId[] }

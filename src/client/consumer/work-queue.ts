@@ -8,15 +8,16 @@
  *                   │ stop, drop             │                                             records are done)
  *                   └────────────────────────┴──► DROPPED
  * ```
- * - The order decides which records wait. `partition`: one record of a partition is handled at a time. `key`: one
- *   record of a key is handled at a time, in the order of their offsets; records without a key never wait. `none`: no
- *   record waits. With batches, the order is ignored, and one batch of a partition is handled at a time.
- * - The `doneEnd` of a partition is the offset to commit: all records below it are done. The queue also remembers which
- *   higher records are done, for at most `aheadMax` records of a partition. So if one handler never ends, its partition
- *   stops after this number of records.
+ * - The `order` option decides which records wait. With `'partition'`, each partition runs one record at a time. With
+ *   `'key'`, records with the same key run one at a time, in offset order; records without a key never wait. With
+ *   `'none'`, no record waits. If the handler takes batches, `order` is ignored, and each partition runs one batch at a
+ *   time.
+ * - The `doneEnd` of a partition is the offset to commit: all records below it are done. Records above `doneEnd` stay
+ *   in the queue even if they are done, and the queue holds at most `aheadMax` records per partition. So if one handler
+ *   never ends, its partition stalls `aheadMax` records later.
  * - A *stopped* partition hands out only records below `startedMax`, the highest offset started so far. Once they are
- *   done, every started record is below `doneEnd`, so the next member reprocesses nothing. A *dropped* partition hands
- *   out nothing.
+ *   done, every started record is below `doneEnd`, so the group member that takes over the partition reprocesses
+ *   nothing. A *dropped* partition hands out nothing.
  */
 import { assert } from '../../base/errors.js';
 
@@ -202,8 +203,9 @@ export class WorkQueue<R> {
   }
 
   /**
-   * Suspends normal dispatch for all partitions, so that `CrashGuard` can take records one at a time with `nextOf`.
-   * `next` returns nothing until every reserved partition has been passed to `release`.
+   * Suspends normal dispatch for all partitions, so that `CrashGuard` can take records one at a time with `nextOf` to
+   * find the record that crashes the process. `next` returns nothing until every reserved partition has been passed to
+   * `release`.
    */
   reserve(work: PartitionWork<R>): void {
     this.#reserving.add(work);

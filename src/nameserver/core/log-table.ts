@@ -24,7 +24,7 @@ export interface ReceivedTombstone {
   readonly origin: OwnerPosition | undefined;
 }
 
-/** The whole state of a log at one sequence. */
+/** The whole state of a log at one sequence number. */
 export interface LogState {
   readonly incarnation: number;
   readonly sequence: number;
@@ -33,9 +33,11 @@ export interface LogState {
 }
 
 /**
- * One log per name server (the log's "owner"). Change a log only with the methods of this class, because they also mark
- * the changed instances (`InstanceTable.touch`), so that clients see the change. The only exception is
- * `OwnerLog.renumber`, which changes nothing that clients see.
+ * Holds one log per name server. That server is the log's *owner*. ../README.md explains the other terms and the named
+ * rules.
+ *
+ * Change a log only through this class. Its methods also call `InstanceTable.touch` for each changed instance, so that
+ * clients see the change. Only `OwnerLog.renumber` may be called directly, because it changes nothing that clients see.
  */
 export class LogTable {
   readonly own: OwnerLog;
@@ -67,8 +69,8 @@ export class LogTable {
   }
 
   /**
-   * True if this node's copy of the owner's log has reached this position. Also true in two cases where the missing
-   * changes no longer matter:
+   * True if this node's copy of the owner's log has reached the given position. Also true in two cases where the
+   * missing changes no longer matter:
    * - The owner is considered down, and its instances are hidden from clients (rule `goneCover`).
    * - The position belongs to an incarnation that ended at least 15 s ago.
    */

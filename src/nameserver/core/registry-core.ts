@@ -15,7 +15,8 @@
  *
  * ../README.md explains the terms, and the rules that comments refer to (for example rule `tombGate`).
  *
- * After every input, `#settle` checks the instances that were touched, and creates effects for the changes.
+ * An input *touches* (flags) each instance that it may have changed. After every input, `#settle` checks the touched
+ * instances and creates effects for the changes.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { Random } from '../../runtime/random.js';
@@ -163,7 +164,8 @@ export class RegistryCore {
   /**
    * Registers a claim for a session, and creates the session if it is new. Repeating the same claim changes nothing.
    * Throws NOT_READY if this node isn't ready, and QUOTA if there are too many instances. Throws SUPERSEDED if another
-   * claim or a tombstone has the same version or a higher one. The error's hint contains that version.
+   * claim or a tombstone has the same version or a higher one. The error's hint contains the version of that claim or
+   * tombstone.
    */
   register(sessionId: number, claim: InstanceClaim, nowMs: number): void {
     this.#observe(nowMs);
@@ -197,9 +199,12 @@ export class RegistryCore {
   }
 
   /**
-   * Handles a beat and returns the answer. `superseded`: claims that the client has lost and not yet registered with a
-   * higher version. `isFrozen`: this node can't reach a majority, so the client should switch nodes. `held`: number of
-   * instances that the session holds. If the client's own count differs, it re-registers all its instances.
+   * Handles a client's heartbeat and returns the answer:
+   * - `superseded`: the client's claims that a higher claim or a tombstone has overridden. Each is listed until the
+   *   client registers the instance with a higher version.
+   * - `isFrozen`: this node can't reach a majority, so the client should switch nodes.
+   * - `held`: number of instances that the session holds. If the client's own count differs, the client re-registers
+   *   all its instances.
    */
   beat(sessionId: number, nowMs: number): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
     this.#observe(nowMs);
@@ -229,7 +234,7 @@ export class RegistryCore {
 
   /**
    * Call this when there is a new connection to or from a peer. Frames on the previous connection may be lost, so both
-   * nodes exchange digests.
+   * nodes exchange digests (summaries of their logs) to find out what they missed.
    */
   linked(peer: string, nowMs: number): void {
     this.#observe(nowMs);
@@ -244,8 +249,8 @@ export class RegistryCore {
   }
 
   /**
-   * Call this if a frame couldn't be sent to a peer because there is no connection. Pending pulls can then be retried
-   * with a different peer.
+   * Call this if a frame couldn't be sent to a peer because there is no connection. If this node had asked that peer
+   * for missing changes, it can then ask a different peer.
    */
   unsent(peer: string): void {
     this.#exchange.relinked(peer);
@@ -263,14 +268,17 @@ export class RegistryCore {
     this.#settleState();
   }
 
-  /** Sends the collected changes. Call this when a `wake` effect is due. */
+  /** Sends the unsent changes of this node's own log to the peers. Call this when a `wake` effect is due. */
   flush(nowMs: number): void {
     this.#observe(nowMs);
     this.#identity.start(0);
     this.#settle();
   }
 
-  /** Call this when the incarnation of the last `store` effect is durable, or if the disk is full. */
+  /**
+   * Call this when the incarnation of the last `store` effect is durable. Also call it if the write failed because the
+   * disk is full: the node then uses the incarnation before it is stored.
+   */
   incarnationStored(incarnation: number, nowMs: number): void {
     this.#observe(nowMs);
     const isFirst = this.incarnation === 0;
@@ -346,8 +354,8 @@ export class RegistryCore {
   }
 
   /**
-   * True if this node has reached all log positions in `known`, which come from a watcher. Positions that no longer
-   * matter are ignored (see `LogTable.covers`).
+   * True if this node has reached all log positions in `known`. These are the positions that a watching client has
+   * already seen, possibly at other nodes. Positions that no longer matter are ignored (see `LogTable.covers`).
    */
   covers(known: readonly OwnerPosition[]): boolean {
     return known.every((position) => this.#logs.covers(position, this.#time.nowMs));
@@ -360,7 +368,10 @@ export class RegistryCore {
     return [self, ...this.#owners.info()];
   }
 
-  /** Notes the time of an input. After a pause, asks for digests before anything expires (rule `wakePull`). */
+  /**
+   * Notes the time of an input. If this process was paused, its copies of the logs may be outdated, so it asks the
+   * peers for digests before anything expires (rule `wakePull`).
+   */
   #observe(nowMs: number): void {
     if (this.#time.observe(nowMs) === 0) return;
     this.#readiness.resumed();
@@ -426,7 +437,7 @@ export class RegistryCore {
     else for (const delta of changes) this.#send(allPeers, { delta });
   }
 
-  /** Settles after an input that may also change `viewState`. */
+  /** Like `#settle`, for an input that may also change `viewState`. */
   #settleState(): void {
     this.#settle();
     this.#noteState();

@@ -27,7 +27,10 @@ interface Receiver {
   failures: number;
   /** When the next message may be sent. Monotonic clock. */
   retryMs: number;
-  /** For each kind, the time until which changes are batched instead of sent. Monotonic clock. */
+  /**
+   * For each kind of message (see `keyOf`), the earliest time at which another may be sent. Until then, notices
+   * accumulate. Monotonic clock.
+   */
   readonly quietMs: Map<string, number>;
 }
 
@@ -35,8 +38,8 @@ interface Receiver {
  * Notifies receivers when alarms start or end. Pending notices of the same kind are combined into one message. Each
  * receiver gets one message at a time. Failed messages are retried with exponential backoff, from 5 s to 10 min.
  *
- * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the next sender
- * sends the message again.
+ * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the scheduler that
+ * takes over sends the message again.
  */
 export class AlarmSender {
   readonly #runtime: Runtime;
@@ -46,7 +49,7 @@ export class AlarmSender {
   readonly #receivers = new Map<string, Receiver>();
   readonly #tries = new Set<Promise<void>>();
 
-  /** `write` adds a record to the topic. It resolves once the table has applied the record. */
+  /** `write` adds a record to the alarms topic. It resolves once `table` has applied the record. */
   constructor(
     runtime: Runtime,
     outlet: AlarmOutlet,
@@ -59,7 +62,10 @@ export class AlarmSender {
     this.#write = write;
   }
 
-  /** Sends the messages that are due. The active sender calls this periodically and whenever there are new changes. */
+  /**
+   * Sends the messages that are due. Only one scheduler sends alarms (see alarms.ts). That scheduler calls this
+   * periodically and whenever alarms change.
+   */
   send(): void {
     for (const name of this.#outlet.settings.receivers) {
       let receiver = this.#receivers.get(name);

@@ -6,12 +6,13 @@ import type { RunTable } from './run-table.js';
  */
 export const deadLettersMax = 100_000;
 
-/** The dead letters of a shard, oldest first. Each app also has its own list. */
+/** The dead letters of a shard, oldest first. Each app also has its own list, in ready-queue.ts. */
 export class DeadLetters {
   readonly #runs: RunTable;
   readonly #max: number;
   /**
-   * Ids of the dead letters, oldest first. May include stale ids of replayed runs, which are removed lazily in batches.
+   * Ids of the dead letters, oldest first. When a dead letter is replayed, its id stays here until `#leave` compacts
+   * the array.
    */
   #ids: number[] = [];
   #first = 0;

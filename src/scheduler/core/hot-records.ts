@@ -79,7 +79,7 @@ export const newReportFields = (): ReportFields => ({
 
 const reader = new FieldReader();
 
-/** Fills `into`. Returns false if the bytes are not a RunSubmit. */
+/** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunSubmit. */
 export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   into.appId = into.priority = into.timeoutMs = 0;
   into.runAtMs = into.delayMs = -1;
@@ -104,7 +104,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   return reader.isWhole;
 }
 
-/** Fills `into`. Returns false if the bytes are not a RunLeased. */
+/** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunLeased. */
 export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
   into.epoch = into.run = into.attempt = into.lost = into.incarnation = into.timeoutMs = 0;
   into.guarded = false;
@@ -125,7 +125,7 @@ export function readLeased(bytes: Uint8Array, into: LeasedFields): boolean {
   return reader.isWhole;
 }
 
-/** Fills `into`. Returns false if the bytes are not a RunReport. */
+/** Decodes `bytes` and stores the fields in the given object. Returns false if the bytes are not a RunReport. */
 export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.run = into.token = into.outcome = into.ranMs = 0;
   into.nonRetryable = false;

@@ -28,11 +28,13 @@ export const Flag = {
 
 /** Properties of a run that only this process knows. */
 export const Mark = {
-  /** A decision on the run has not been read back yet. */
+  /** The owner has made a decision on the run, but has not read its record back from the log yet. */
   PENDING: 1,
-  /** The attempt has ended, and its report is being written. The lease no longer uses credit. */
+  /**
+   * The attempt has ended, and its report is being written. The lease no longer counts against the worker's capacity.
+   */
   REPORTED: 2,
-  /** The worker didn't stop the attempt in time, so it can't keep the lease by claiming it. */
+  /** The worker didn't stop the attempt in time. If the worker reconnects, it may not reclaim this lease. */
   HUNG: 4,
   /** `ShardCore.watchRun` was called for the run. */
   WATCHED: 8,
@@ -52,7 +54,10 @@ export class RunTable {
   readonly id: DoubleColumn = new DoubleColumn();
   /** Time at which the run may start, by the wall clock. */
   readonly due: DoubleColumn = new DoubleColumn();
-  /** Append time at which the run's submit delay or retry backoff began, or 0 if the run is in neither. */
+  /**
+   * While the run waits out a submit delay or a retry backoff, this is the append time at which the wait began.
+   * Otherwise it is 0.
+   */
   readonly waitsSince: DoubleColumn = new DoubleColumn();
   readonly created: DoubleColumn = new DoubleColumn();
   /**
@@ -68,7 +73,7 @@ export class RunTable {
    * Location of the arguments:
    * - Positive: a position in the arguments cache.
    * - 0: the run has no arguments.
-   * - Negative: in the log record at `offset`, encoded as `-offset - 1`.
+   * - Negative: in a log record. The column holds that record's offset, encoded as `-offset - 1`.
    */
   readonly arguments: DoubleColumn = new DoubleColumn();
   /**
@@ -180,7 +185,7 @@ export class RunTable {
     return state === RunState.RUNNING || state === RunState.CANCELLING;
   }
 
-  /** True if the run has failed and won't be tried again, and was neither replayed nor dropped. */
+  /** True if the run has failed permanently and is still a dead letter. Replayed or dropped runs don't count. */
   isDeadLetter(row: number): boolean {
     const state = this.state.get(row);
     return (state === RunState.DEAD || state === RunState.TIMED_OUT) && !this.hasFlag(row, Flag.UNLISTED);
@@ -225,7 +230,7 @@ export class RunTable {
     for (let row = 1; row < this.#used; row++) if (this.id.get(row) >= 0) visit(row);
   }
 
-  /** Calls `each` with the runs whose id is below `before`, highest id first, until it returns false. */
+  /** Visits the runs with `id < before`, highest id first, until the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
     this.#index.walkDown(before, each);
   }
