@@ -134,6 +134,8 @@ export const registryMutants: MutantList = {
           'this.#ghosts.add(instance, claim, log.owner, liveMs + removalMs, liveMs);',
           ';',
         ],
+        // The restarted node also keeps them, and passes them to its peers.
+        ['nameserver/core/peer-exchange.js', 'ghosts.add(instance, claim, this.#self, untilMs, time.nowMs);', ''],
       ],
     },
     {

@@ -44,6 +44,7 @@ class Comings {
   stop(): void {
     this.#isOn = false;
     this.#world.network.heal();
+    this.#consume.cutOff.length = 0;
     this.#keepUp(goingMsMax / lookMs);
   }
 
@@ -90,7 +91,10 @@ class Comings {
     const { random, network } = this.#world;
     const forMs = random.unit() * silenceMsMax;
     this.#silences++;
-    if (random.below(3) === 0) network.cut(name, this.#consume.broker.name);
+    if (random.below(3) === 0 && network.cut(name, this.#consume.broker.name) > 0) {
+      // The coordinator may give the partitions to other members one second after the reset.
+      this.#consume.cutOff.push({ name, fromMs: this.#world.nowMs + 1_000, untilMs: this.#world.nowMs + forMs });
+    }
     network.block(name, this.#consume.broker.name, forMs);
     network.block(this.#consume.broker.name, name, forMs);
   }

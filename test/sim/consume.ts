@@ -37,6 +37,8 @@ export class Consume {
   readonly broker: SimProcess;
   readonly members: readonly SimProcess[];
   readonly processes: readonly SimProcess[];
+  /** Periods in which a member has no connection, and must start no handler. */
+  readonly cutOff: { readonly name: string; readonly fromMs: number; readonly untilMs: number }[] = [];
   readonly #world: SimWorld;
   readonly #slowEvery: number;
   readonly #failEvery: number;
@@ -179,6 +181,10 @@ export class Consume {
     if (record.topic !== topic) this.#world.fail(new Error(`a record of ${record.topic}`));
     if (isMine()) this.checks.started(call);
     const beganMs = this.#world.nowMs;
+    const periods = this.cutOff.filter(({ name }) => member.startsWith(`${name}#`));
+    if (periods.some(({ fromMs, untilMs }) => fromMs < beganMs && beganMs < untilMs)) {
+      this.#world.fail(new Error(`${member} begins ${piece.id} more than a second after it lost its connection`));
+    }
     const isSlow = random.below(this.#slowEvery) === 0;
     await Promise.race([
       elapse(clock, isSlow ? random.unit() * 3_000 : random.unit() * 30),

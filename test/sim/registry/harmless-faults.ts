@@ -1,6 +1,6 @@
 /**
- * Faults that must not affect a healthy registry: no watcher may lose an instance. Each of them runs alone, because the
- * checkers have to allow removals when several faults overlap.
+ * Faults that must not affect a healthy registry: no watcher and no complete view may lose an instance. Each fault runs
+ * alone, because the other checkers have to allow removals when several faults overlap.
  */
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import type { RegistryCluster } from './cluster.js';
@@ -42,7 +42,12 @@ export async function runHarmlessFault(
     }
   }
   const sizes = watchers.map(({ list }) => list?.length ?? 0);
-  const loser = () => watchers.find(({ list }, i) => (list?.length ?? 0) < sizes[i]!);
+  const { key } = held[0]!;
+  const loser = () =>
+    watchers.find(({ list }, i) => (list?.length ?? 0) < sizes[i]!) ??
+    nodes.find(({ isUp, nameServer }) => {
+      return isUp && nameServer?.core.visible(key) === undefined && nameServer?.core.viewState().isComplete;
+    });
   if (await world.run({ untilMs: world.nowMs + calmMs, until: () => loser() !== undefined })) {
     throw new Error(`seed ${world.seed}: ${loser()!.name} lost a live instance after only one fault: ${fault}`);
   }
