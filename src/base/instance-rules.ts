@@ -1,6 +1,6 @@
 /**
- * The rules for the fields of an instance. Clients check an instance before they register it, because some invalid
- * values can't be encoded in Protobuf. Name servers check each request again.
+ * The rules for the fields of a service instance in the registry. Clients check an instance before they register it,
+ * because some invalid values can't be encoded in Protobuf. Name servers check each request again.
  */
 import { ErrorCode, TaskdError } from './errors.js';
 import { nameLengthMax } from './limits.js';
@@ -73,8 +73,9 @@ export interface WeightFields {
 }
 
 /**
- * Encodes a weight. The field `weight` can only contain whole numbers, and 0 means the default. So 0 and fractions are
- * also stored in `exactWeight`. Older versions read only `weight`, and get the nearest weight above 0.
+ * Encodes a weight. The field `weight` holds only whole numbers, and 0 in that field means "use the default". So a
+ * weight of 0 or a fractional weight is stored in `exactWeight`. Older versions of taskd read only the field `weight`,
+ * which is then set to the nearest whole number above 0.
  */
 export function weightFields(weight: number): { weight: number; exactWeight: number | null } {
   if (weight > 0 && Number.isInteger(weight)) return { weight, exactWeight: null };

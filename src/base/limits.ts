@@ -8,7 +8,7 @@ import { assert } from './errors.js';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Bytes that a connection may send in total before its hello completes. */
+/** Bytes that a connection may send in total before its handshake (the hello) completes. */
 export const preHelloBytesMax: number = 16 * KIB;
 /** Time from accept until the hello must complete. */
 export const helloDeadlineMs: number = 5_000;
@@ -16,8 +16,8 @@ export const helloDeadlineMs: number = 5_000;
 export const preHelloConnectionsMax: number = 1_024;
 /**
  * Concurrent connections of a server, including those whose hello is incomplete. Further connections are reset. Some
- * systems allow a process only 20,000 file descriptors; the rest is for segments, the log and connections to other
- * servers.
+ * systems allow a process only 20,000 file descriptors. This limit leaves 5,000 of them for segment files, the log and
+ * connections to other servers.
  */
 export const connectionsMax: number = 15_000;
 /**
@@ -31,8 +31,8 @@ export const nameServerConnectionsMax: number = 18_000;
  */
 export const hostConnectionsMax: number = 10_000;
 /**
- * Memory for incomplete frames, over all connections of a server. If a connection would exceed it, the connection is
- * closed.
+ * Memory for incomplete frames, over all connections of a server. A connection is closed if its frame would push the
+ * total above this limit.
  */
 export const gatheredBytesMax: number = 256 * MIB;
 /** Maximum time from the first to the last byte of a frame. Applies after the hello. */
@@ -41,17 +41,17 @@ export const unfinishedFrameMs: number = 60_000;
 export const produceBytesMax: number = 256 * MIB;
 /** As `produceBytesMax`, for one connection. */
 export const peerProduceBytesMax: number = 64 * MIB;
-/** Largest frame of a control method. */
+/** Largest frame of a control method, which is a method with little or no payload. */
 export const controlFrameBytesMax: number = 1 * MIB;
 /** Largest frame of a data method (produce, fetch). */
 export const frameBytesMax: number = 16 * MIB;
-/** Largest meta part of a data frame. */
+/** Largest meta part of a data frame. The meta part is the Protobuf message that precedes the payload. */
 export const metaBytesMax: number = 1 * MIB;
 /** Interval of heartbeats on an idle connection. A connection closes after three intervals without a byte received. */
 export const heartbeatMs: number = 3_000;
 /** Calls that a server accepts in flight on one connection. */
 export const inFlightCallsMax: number = 4_096;
-/** Calls that a client queues for one connection while its in-flight slots are full. Above this: BUSY. */
+/** Calls that a client queues for one connection while the maximum number of calls is in flight. Above this: BUSY. */
 export const queuedCallsMax: number = 65_536;
 /**
  * Water marks of a connection's send queue. Above the high mark, stop reading from the peer; below the low mark,
@@ -59,7 +59,10 @@ export const queuedCallsMax: number = 65_536;
  */
 export const writeHighWaterBytes: number = 1 * MIB;
 export const writeLowWaterBytes: number = 256 * KIB;
-/** A peer must accept `writeStallBytes`, or everything queued, within this time. Otherwise it is disconnected. */
+/**
+ * A peer is disconnected unless it reads at least `writeStallBytes` within this time. If fewer bytes are queued,
+ * reading all of them is enough.
+ */
 export const writeStallMs: number = 30_000;
 export const writeStallBytes: number = 256 * KIB;
 /**
@@ -82,13 +85,13 @@ export const batchRecordsMax: number = 65_535;
 export const keyBytesMax: number = 64 * KIB;
 export const headersMax: number = 64;
 /**
- * Largest decompressed body of a batch that readers accept. Don't lower it, because logs may already contain such
- * batches.
+ * Largest decompressed body of a batch that readers accept. Don't lower this limit, because logs may already contain
+ * batches of this size.
  */
 export const expandedBytesMax: number = 64 * MIB;
 /**
  * Largest total size of a produce request's batches after decompression. An uncompressed request has the same limit.
- * The broker decompresses synchronously, and this takes up to a millisecond per MiB.
+ * The limit is needed because decompression blocks the broker's event loop, for up to a millisecond per MiB.
  */
 export const producedExpandedBytesMax: number = frameBytesMax;
 /** Largest write group: the bytes that become durable together. */

@@ -1,12 +1,10 @@
-/**
- * While urgent and ordinary requests are both queued, one slot in every `ordinaryEvery` goes to an ordinary request.
- */
+/** While urgent and ordinary requests are both queued, one slot out of this many goes to an ordinary request. */
 const ordinaryEvery = 8;
 
 /**
- * A semaphore with `runningMax` slots and two priorities, which limits concurrent operations on a device. Urgent
- * requests go first, and each priority is served in FIFO order. Users therefore take turns, as long as each releases
- * its slot before requesting another.
+ * A semaphore that limits concurrent operations on a device. It has `runningMax` slots and two priorities. Urgent
+ * requests go first, and each priority is served in FIFO order. So callers take turns, provided that each caller
+ * releases its slot before it requests another.
  */
 export class SlotQueue<T> {
   readonly #runningMax: number;

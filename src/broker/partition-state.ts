@@ -1,7 +1,7 @@
 /**
  * The state that a partition keeps in addition to its records: its producers, and the offset to which its log is to be
- * trimmed. This state can be computed from the committed log. With regular snapshots, only the part of the log after
- * the last snapshot must be read when the partition is opened.
+ * trimmed. This state can be computed from the committed log. It is also saved regularly in a snapshot, so that opening
+ * the partition reads only the log after the last snapshot.
  *
  * The content of a snapshot and its end offset are captured in the same event-loop turn, so the content is exactly the
  * committed state at that offset. If a snapshot is invalid, the log is read from its start instead. State can't be
@@ -15,13 +15,16 @@ import type { PartitionLog } from '../log/partition-log.js';
 import { decodePartitionSnapshot, encodePartitionSnapshot } from './partition-snapshot.js';
 import { ProducerTable } from './producer-table.js';
 
-/** Types of records in control batches. */
+/** Types of control records, which the broker writes to a log for its own use. */
 export const ControlRecord = { NO_OP: 1, TRIM: 2 } as const;
 
 /** Shared by all partitions of a broker. */
 export interface StateHost {
   readonly logger: Logger;
-  /** Save a snapshot after this many committed bytes, or four times the size of the last snapshot if that is more. */
+  /**
+   * Committed bytes between two snapshots. A partition with a large snapshot waits longer: for at least four times the
+   * size of its last snapshot.
+   */
   readonly snapshotBytes: number;
 }
 
@@ -47,14 +50,14 @@ export class PartitionState {
   }
 
   /**
-   * One past the last record that is not a control record, committed or not. Everything from this offset on is a
-   * control record, which readers don't need.
+   * The offset after the last data record, even if that record isn't committed yet. Only control records follow, and
+   * readers don't need those.
    */
   get recordsEnd(): number {
     return this.#recordsEnd;
   }
 
-  /** Notes that records, other than control records, were appended up to `endOffset`. */
+  /** Notes that data records were appended up to `endOffset`. */
   appended(endOffset: number): void {
     this.#recordsEnd = endOffset;
   }
@@ -131,8 +134,8 @@ export class PartitionState {
   }
 
   /**
-   * Moves the start of the log to `offset`, which must not be above the watermark. Saves a snapshot first, because the
-   * state of the producers can't be read from deleted records. Durable when it resolves.
+   * Moves the start of the log to `offset`, which must not be above the high watermark. Saves a snapshot first, because
+   * the state of the producers can't be read from deleted records. Durable when it resolves.
    */
   async moveLogStart(offset: number): Promise<void> {
     if (offset <= this.#log.logStart) return;

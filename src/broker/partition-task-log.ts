@@ -40,7 +40,8 @@ export class PartitionTaskLog implements TaskLog {
   readonly #runtime: Runtime;
   readonly #partition: Partition;
   /**
-   * Appends that the partition can't accept yet, for example because the disk is full. Later appends wait behind them.
+   * Holds the appends that the partition can't accept yet, for example because the disk is full. Later appends wait
+   * behind them.
    */
   readonly #queue: PendingAppend[] = [];
   readonly #builder = new BatchBuilder(recordBatchBytesMax);
@@ -119,8 +120,8 @@ export class PartitionTaskLog implements TaskLog {
   }
 
   /**
-   * Appends the remaining batches of `pending` and resolves it once they are committed. Returns the error if an append
-   * fails.
+   * Appends the remaining batches of a queued append, and resolves its promise once they are committed. Returns the
+   * error if an append fails.
    */
   #tryAppend(pending: PendingAppend): TaskdError | undefined {
     const { batches, offsets, resolve, reject } = pending;
@@ -267,8 +268,8 @@ class TaskLogReader implements LogSubscription {
   }
 
   /**
-   * Passes the batches of `chunk` to the reader. Returns false if the reader is closed, perhaps by one of its
-   * callbacks.
+   * Passes the batches of `chunk` to the reader. Returns false if this subscription is closed. The reader's own
+   * callback may close it during this call.
    */
   #deliver(chunk: Uint8Array): boolean {
     for (let at = 0; at < chunk.length; ) {

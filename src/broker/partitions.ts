@@ -10,7 +10,10 @@ import { Partition } from './partition.js';
 /** Limit on the partitions that are opened or created concurrently. Each needs a few syncs. */
 const openingMax = 16;
 
-/** Approximate limit on the bytes to replay at startup: everything after each log's last snapshot, summed. */
+/**
+ * At startup, each partition replays its unsaved bytes: the part of its log after the last snapshot. This is the
+ * approximate limit on the unsaved bytes of all partitions together.
+ */
 const unsavedBytesMax = 512 * 1024 * 1024;
 /**
  * On a clean shutdown, snapshot a partition only if it has more unsaved bytes than this. Smaller amounts are quick to
@@ -22,7 +25,7 @@ const snapshotBytesMax = 64 * 1024 * 1024;
 
 /** The partitions of this broker by topic id and number. */
 export class Partitions {
-  /** Called when the watermark or the state of any partition has changed. */
+  /** Called when the high watermark or the state of any partition has changed. */
   onCommitted: (partition: Partition) => void = () => {};
   /** Chosen at random each time the broker starts. Never 0. */
   readonly startId: number;
@@ -54,8 +57,8 @@ export class Partitions {
   }
 
   /**
-   * Stops all partitions and saves their snapshots. Batches that were already appended are still answered once they are
-   * on disk.
+   * Stops all partitions and saves their snapshots. Batches that were already appended are still acknowledged once they
+   * are on disk.
    */
   async stop(): Promise<void> {
     const all = [...this.#byKey.values()];

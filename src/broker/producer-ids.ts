@@ -1,7 +1,7 @@
 /**
- * Limits how many producer ids one host gets. A partition remembers each producer for a day, and refuses new ones once
- * it has `partitionProducersMax`. The rate limit keeps a single host from filling that table. `ProduceService` refuses
- * ids that no broker has issued.
+ * Limits how many producer ids one host gets. A partition remembers each producer for a day, and refuses new producers
+ * once its table has `partitionProducersMax` entries. The rate limit keeps a single host from filling that table. A
+ * host can't avoid the limit by inventing ids, because `ProduceService` accepts only ids that a broker has issued.
  *
  * Callers pass in the current time.
  */
@@ -28,7 +28,9 @@ export class ProducerIdShares {
   /** One token bucket per host, least recently used first. */
   readonly #shares = new Map<string, Share>();
 
-  /** Takes one id from the share of `host`. If the share is used up, throws BUSY with the time until the next id. */
+  /**
+   * Takes one id from the token bucket of `host`. If the bucket is empty, throws BUSY with the time until the next id.
+   */
   take(host: string, nowMs: number): void {
     const share = this.#shares.get(host) ?? { left: burst, atMs: nowMs };
     share.left = Math.min(burst, share.left + ((nowMs - share.atMs) / 1_000) * perSecond);

@@ -50,7 +50,7 @@ export function jobJson(job: Job): Record<string, unknown> {
     version: job.version,
     processor: job.processor,
     arguments: payloadValue(job.arguments),
-    // Also print the bytes if they can't be restored from the value in `arguments`.
+    // Also print the arguments in base64 if they can't be restored from the JSON value above.
     ...(isClear(job.arguments) ? {} : { argumentsBase64: Buffer.from(job.arguments).toString('base64') }),
     cron: job.cron || null,
     zone: job.zone || null,
@@ -70,8 +70,8 @@ export function jobJson(job: Job): Record<string, unknown> {
 }
 
 /**
- * True if the arguments survive a round trip through the JSON output. Non-JSON arguments don't. Neither does JSON null,
- * because null also means "no arguments".
+ * True if the arguments survive a round trip through the JSON output. False if they aren't JSON. Also false for JSON
+ * null, because the output uses null for "no arguments".
  */
 function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;

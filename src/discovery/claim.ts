@@ -12,8 +12,9 @@ export interface InstanceVersion {
 export type Supersession = 'stale' | 'again' | 'duplicate';
 
 /**
- * How many times per minute a claim may raise its version after being superseded. Beyond this limit, the claim assumes
- * that another live process is using the same instance id.
+ * A claim is *superseded* when a name server reports a higher version of its instance. The claim then raises its own
+ * version, at most this many times per minute. Beyond this limit, the claim assumes that another live process is using
+ * the same instance id.
  */
 const raisesMax = 3;
 const raiseWindowMs = 60_000;
@@ -31,9 +32,9 @@ export interface UsedVersions {
 }
 
 /**
- * Assigns the versions of one registration. Pure. Each version is higher than all earlier ones of this process. So
- * after a move to another connection or name server, the new registration replaces the old one without a gap. A delayed
- * deregistration can't remove a newer registration of the same instance either.
+ * Assigns the versions of one registration, without any I/O. Each version is higher than all earlier ones of this
+ * process. So after a move to another connection or name server, the new registration replaces the old one without a
+ * gap. For the same reason, a delayed deregistration can't remove a newer registration of the instance.
  *
  *   IDLE ──nextVersion──▶ CLAIMED ──superseded──▶ IDLE (register again, above the version that was seen)
  *                                └──superseded more than 3 times a minute──▶ DUPLICATE
@@ -70,16 +71,17 @@ export class Claim {
   }
 
   /**
-   * Handles a version of our instance that a name server has reported. If this version is not higher than our own, it
-   * is from one of our own requests, so the result is `stale`.
+   * Handles a version of our instance that a name server has reported. A version at or below our current one is from
+   * one of our own requests, so the result is then `stale`.
    */
   superseded(seen: InstanceVersion, nowMs: number): Supersession {
     return this.#compare(seen) <= 0 ? 'stale' : this.#raise(seen, nowMs);
   }
 
   /**
-   * Call this when a name server rejects our registration because it already holds version `seen`. Unlike in
-   * `superseded`, an equal version counts as a conflict, because it must have come from a different process.
+   * Call this when a name server rejects our registration. The parameter `seen` is the version that the name server
+   * already holds. If it equals ours, a different process must have registered it. So an equal version is a conflict
+   * here, whereas `superseded()` ignores it.
    */
   refused(seen: InstanceVersion, nowMs: number): Supersession {
     return this.#compare(seen) < 0 ? 'stale' : this.#raise(seen, nowMs);
@@ -99,7 +101,8 @@ export class Claim {
 }
 
 /**
- * Parses `incarnation.counter`, which is the hint of the error SUPERSEDED. Returns undefined if the text is malformed.
+ * Parses the `hint` field of a SUPERSEDED error, which has the form `incarnation.counter`. Returns undefined if the
+ * text is malformed.
  */
 export function parseVersion(text: string): InstanceVersion | undefined {
   const match = /^(\d{1,16})\.(\d{1,16})$/.exec(text);

@@ -2,7 +2,11 @@ import { sameBytes } from '../base/bytes.js';
 import { type JournalRecord, journalAlignment, readJournalRecord } from './journal-record.js';
 import type { ReplicaState } from './replica-state.js';
 
-/** A generation of the journal: a complete snapshot, and the flushes written after it. */
+/**
+ * A generation of the state journal (see state-journal.ts): a snapshot of the whole state, followed by flushes. A flush
+ * is a group of records that are written and synced together. A generation is complete once its whole snapshot is on
+ * disk.
+ */
 export interface JournalGeneration {
   readonly generation: number;
   readonly states: readonly ReplicaState[];
@@ -31,7 +35,8 @@ export interface JournalReading {
  * - If no later flush exists, the record is treated as torn.
  *
  * Damage in the older generation doesn't matter if the newer generation is complete, because each generation contains
- * the whole state. Such damage is normal after a crash, because a new generation is written over the older one.
+ * the whole state. Such damage is normal: each new generation overwrites the older file, and a crash can interrupt that
+ * write.
  */
 export function readJournal(files: readonly Uint8Array[], diskId: Uint8Array): JournalReading | string {
   let best: JournalReading | undefined;

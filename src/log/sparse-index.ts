@@ -3,8 +3,8 @@ import type { BatchRange } from './log-region.js';
 const intervalBytes = 4_096;
 
 /**
- * Finds batches in a segment. It maps offsets and append times to positions, with about one entry for each 4 KiB of
- * batches. So a search returns the position of the requested batch or of an earlier one.
+ * Finds batches in a segment. It maps offsets and append times to byte positions in the segment's file, with about one
+ * entry for each 4 KiB of batches. So a search returns the position of the requested batch or of an earlier one.
  */
 export class SparseIndex {
   #offsets: number[] = [];
@@ -29,7 +29,7 @@ export class SparseIndex {
     this.#timestamps.push(timestampMs);
   }
 
-  /** Adds the entries of `earlier`, which must all lie before the entries of this index. */
+  /** Adds the entries of another index. They must all lie before the entries of this index. */
   prepend(earlier: SparseIndex): void {
     this.#offsets = earlier.#offsets.concat(this.#offsets);
     this.#positions = earlier.#positions.concat(this.#positions);

@@ -1,6 +1,7 @@
 /**
- * Keeps the newest batches of a log in memory. Each batch is copied once, into a slab, a buffer that holds many
- * batches. The write to disk uses the slab, and readers near the end of the log get views of it.
+ * Keeps the newest batches of a log in memory. They are stored in slabs: buffers that hold many batches each. A batch
+ * is copied only once, into its slab. The write to disk uses the slab, and readers near the end of the log get views of
+ * the slab.
  *
  * When the oldest batches are dropped, their slab's memory is reused, because allocating new memory all the time would
  * keep the garbage collector busy. A slab is not reused if a reader ever got a view of it, because the reader may still
@@ -23,7 +24,7 @@ export class Slab {
   /** Base offset and position of each batch. */
   readonly bases: number[] = [];
   readonly positions: number[] = [];
-  /** One past the last record. */
+  /** The offset after the last record. */
   end = 0;
   /** True once a reader has been given a view of `bytes`. The memory must then never be reused. */
   isLent = false;
@@ -74,7 +75,7 @@ export class TailCacheBudget {
     if (this.#slabs.delete(slab)) this.#bytes -= slab.bytes.length;
   }
 
-  /** Keeps the memory of a dropped slab for reuse. Its batches must be on disk. */
+  /** Keeps the memory of a dropped slab for reuse. The slab's batches must be on disk. */
   recycle({ bytes, isLent }: Slab): void {
     if (!isLent && bytes.length === slabBytesMax && this.#spare.length < spareSlabsMax) this.#spare.push(bytes);
   }

@@ -3,12 +3,13 @@
  * registers. Each name server has a copy of all overrides and merges the changes of the other name servers into it.
  * This file does no I/O.
  *
- * Mode and weight are merged separately. For each of them, the latest value wins. If two values were set at the same
- * time, the one from the higher node id wins. All copies therefore converge, regardless of the order in which the
- * entries arrive.
+ * An override has a mode (enabled, draining or disabled) and a weight, which are merged separately. For each of them,
+ * the latest value wins. If two values were set at the same time, the one from the higher node id wins. All copies
+ * therefore converge, regardless of the order in which the entries arrive.
  *
- * When an override ends, its entry is kept. Otherwise an old copy from another name server would restore the override.
- * If there are too many entries, those with the oldest changes are dropped.
+ * An override ends when the instance is enabled and has its registered weight again. The entry is still kept, because
+ * otherwise an old copy from another name server would restore the override. If there are too many entries, those with
+ * the oldest changes are dropped.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { murmur2 } from '../base/murmur2.js';
@@ -18,7 +19,7 @@ export type OverrideMode = 'enabled' | 'draining' | 'disabled';
 
 /**
  * When a value was set, and at which name server. If the value was never set, the fields are 0 and ''. `atMs` may be
- * ahead of the real time, because every update must increase it.
+ * ahead of the real time, because each update must get a later stamp than the previous update.
  */
 export interface Stamp {
   readonly atMs: number;
@@ -33,7 +34,7 @@ export interface Override extends InstanceKey {
   readonly weightSet: Stamp;
 }
 
-/** If a field is missing, its value doesn't change. */
+/** Omit a field to leave that part of the override unchanged. */
 export interface OverrideChange {
   readonly mode?: OverrideMode;
   readonly weight?: number;
@@ -109,7 +110,7 @@ export class Overrides {
     return entry;
   }
 
-  /** Merges an entry. Returns false if neither its mode nor its weight is newer than the known value. */
+  /** Merges an entry. Returns true if the entry is new, or if its mode or weight is newer than the stored one. */
   put(entry: Override): boolean {
     const key = instanceKey(entry);
     const before = this.#entries.get(key);
@@ -126,8 +127,8 @@ export class Overrides {
   }
 
   /**
-   * Drops the entries with the oldest changes if there are too many. Returns the dropped overrides that were in force.
-   * Call this after `put`.
+   * If there are too many entries, drops those with the oldest changes. Returns the dropped overrides that were in
+   * force. Call this after `put`.
    */
   trim(): readonly Override[] {
     const excess = this.#entries.size - overrideEntriesMax;

@@ -17,8 +17,8 @@ import { behindMs } from './watcher.js';
 
 const gatherMs = 20;
 /**
- * Maximum length of `known` in a watch request. That list holds one log position for each name server that the client
- * has seen, including name servers that no longer exist.
+ * Maximum length of the list `known` in a watch request. That list holds one log position for each name server that the
+ * client has seen, including name servers that no longer exist.
  */
 const knownMax = 256;
 
@@ -73,8 +73,9 @@ export class WatchService {
   }
 
   /**
-   * Starts sending lists to watchers that no longer have to wait (see `WatchSet.catchUp`). Must be called at every
-   * tick.
+   * If a client has seen newer data than this node has, its watcher waits for its first list of instances. The wait
+   * ends when this node has caught up, or after `behindMs`. This method starts the lists of the watchers whose wait has
+   * ended. Call it at every tick of the name server.
    */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;
@@ -123,7 +124,7 @@ export class WatchService {
     this.#flusher = this.#clock.timer(0, () => this.#flush());
   }
 
-  /** Schedules `catchUp` in `behindMs` if any client has seen newer data than this node has. */
+  /** If any client has seen newer data than this node has, sets a timer that calls `catchUp` after `behindMs`. */
   #armCatchUp(): void {
     if (this.#catchUp !== undefined || !this.#watches.hasUncovered) return;
     this.#catchUp = this.#clock.timer(behindMs, () => {

@@ -9,13 +9,13 @@ export interface Peer {
   /** Never reused within a process. */
   readonly id: number;
   readonly address: Address;
-  /** From the client's hello. */
+  /** The id that the client sent in its hello, the first request on a connection. */
   readonly clientId: string;
   readonly kind: string;
   /** The holder of the client's token. Undefined on a server without access control, where everything is allowed. */
   readonly principal?: Principal | undefined;
   readonly isOpen: boolean;
-  /** True after this server sent GOAWAY or cut the connection, so the disconnect isn't the peer's fault. */
+  /** True once this server has sent GOAWAY or cut the connection. In that case, a disconnect isn't the peer's fault. */
   readonly isSentAway: boolean;
   /** Bytes waiting to be sent to this peer. */
   readonly queuedBytes: number;

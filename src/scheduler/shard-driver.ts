@@ -43,7 +43,10 @@ const rulesCheckMs = 10_000;
 
 /** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
-/** If the shard assignment is unavailable, acquire a shard anyway once it has had no owner for this long. */
+/**
+ * Applies while this process doesn't know which shards are assigned to it. It then acquires any shard that has had no
+ * owner for this long.
+ */
 const unassignedMs = 10_000;
 
 export type DriverState = 'reading' | 'following' | 'acquiring' | 'active' | 'lost' | 'stopped';
@@ -130,7 +133,7 @@ export class ShardDriver {
     if (this.#state === 'following') this.#subscription?.poke();
   }
 
-  /** Like `stop`, but writes nothing. Used when the log has been replaced since this process read it. */
+  /** Like `stop`, but writes nothing. Used when the shard's log has been replaced, for example by a backup. */
   discard(): void {
     this.core.abandon();
     this.#reports = [];
@@ -160,7 +163,7 @@ export class ShardDriver {
 
   /**
    * Returns the error that says why this process can't handle calls for the shard now. If another scheduler is known to
-   * own the shard, the error includes its address as a hint.
+   * own the shard, the error includes that scheduler's address as a hint.
    */
   notOwner(): TaskdError {
     const isElsewhere = this.#state === 'following' || this.#state === 'stopped';
@@ -170,7 +173,10 @@ export class ShardDriver {
     return notOwnedHere(this.shard, owner?.owner === this.#scheduler.nodeId ? undefined : owner);
   }
 
-  /** Schedules a turn and a check for new records. Call this after requesting an effect, e.g. with `watchRun`. */
+  /**
+   * Schedules a turn and a check for new records. Call this after a core method that may add an effect, such as
+   * `watchRun`, because effects are performed only in a turn.
+   */
   planEffects(): void {
     this.#subscription?.poke();
     this.#planTurn();
@@ -233,7 +239,7 @@ export class ShardDriver {
     return epoch < 0 || (owner === undefined && now - this.#seenMs >= unassignedMs);
   }
 
-  /** Upgrades the shard to newer replay rules, by writing a new Acquire, once all running schedulers support them. */
+  /** If all running schedulers support newer replay rules, writes a new Acquire that upgrades the shard to them. */
   async #renewRules(): Promise<void> {
     const now = this.#runtime.clock.monotonicMs();
     if (now - this.#rulesCheckedMs < rulesCheckMs) return;
@@ -380,7 +386,7 @@ export class ShardDriver {
         this.#runtime.logger.debug({ shard: this.shard, epoch: effect.epoch }, 'shard acquired');
         break;
       case 'notAcquired':
-        // If the winning Acquire is from this node's previous process, try again with the next generation.
+        // Another Acquire reached the log before ours. If this node's previous process wrote it, try again.
         if (this.core.owner?.owner === this.#scheduler.nodeId) void this.#acquire();
         else this.#deposed();
         break;
@@ -431,7 +437,8 @@ export class ShardDriver {
           return;
         }
         session.dispatch({ ...effect, arguments: argumentsOf(record) });
-        // Resend the cancel. The worker ignored the first one because it didn't have the lease yet.
+        // A cancel was sent while the arguments were being read. The worker ignored it, because the dispatch hadn't
+        // arrived yet. So send the cancel again.
         if (lease === 'cancelling') session.cancel(effect.token);
         session.flush();
       },

@@ -1,7 +1,7 @@
 /**
  * The Gregorian calendar in integer arithmetic, based on Howard Hinnant's "chrono-compatible low-level date
- * algorithms". Years begin in March, so that the leap day is the last day. An era of 400 years has 146,097 days. Days
- * are counted from 1970-01-01.
+ * algorithms". Inside the calculations, a year begins in March, so that the leap day is the last day of the year. An
+ * era of 400 years has 146,097 days. Days are counted from 1970-01-01.
  */
 
 export interface CivilDate {

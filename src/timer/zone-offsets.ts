@@ -48,8 +48,8 @@ export class ZoneOffsets implements Zone {
   }
 
   /**
-   * Returns the zone that `Intl` knows by this name. `Intl` also knows short names such as `CST`. Throws INVALID if
-   * there is none.
+   * Returns the zone with this name, or throws INVALID if `Intl` doesn't know the name. Besides IANA names, `Intl`
+   * accepts short names such as `CST`.
    */
   static of(name: string): ZoneOffsets {
     const known = zones.get(name);

@@ -19,8 +19,9 @@ export function clear(field: Range): void {
 const malformed = 0x2000_0000;
 
 /**
- * Never throws: check `isWhole` after the last field. A message is malformed if it contains a number above 2^53, a
- * length beyond its end, or an unknown wire type.
+ * Reads the fields of a message. Never throws: to detect a malformed message, check `isWhole` after the last field. A
+ * message is malformed if it contains a number above 2^53, a field that extends past the end of the message, or an
+ * unknown wire type.
  */
 export class FieldReader {
   #bytes: Uint8Array = new Uint8Array(0);
@@ -60,7 +61,7 @@ export class FieldReader {
   #highBits(value: number): number {
     const bytes = this.#bytes;
     for (let scale = 2 ** 28; scale <= 2 ** 49; scale *= 128) {
-      // Past the end of the buffer, `byte` is undefined and `byte < 128` is false, so we fall through to `malformed`.
+      // Past the end of the buffer, `byte` is undefined and `byte < 128` is false, so the message counts as malformed.
       const byte = bytes[this.#at++]!;
       value += (byte & 0x7f) * scale;
       if (byte < 128) {

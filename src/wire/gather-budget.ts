@@ -1,14 +1,14 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
 /**
- * Buffers up to this size don't count towards the budget, so that small frames can still be gathered when other peers
- * have used up the budget. Each connection has at most one such buffer.
+ * A decoder gathers an incomplete frame in a buffer, at most one per connection. Buffers up to this size don't count
+ * towards the budget. So small frames can still be received when other peers have used up the budget.
  */
 export const freeGatherBytes: number = 4 * 1024;
 
 /**
- * A request for more than 256 KiB is refused if it would push total usage above this fraction of the budget. The rest
- * is reserved for smaller buffers, in case a few peers never finish their large frames.
+ * A buffer larger than 256 KiB is refused if it would push total usage above this fraction of the budget. The rest is
+ * reserved for smaller buffers, in case a few peers never finish their large frames.
  */
 export const largeGatherShare = 0.75;
 const largeBytes = 256 * 1024;
@@ -31,15 +31,15 @@ export class GatherBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Number of bytes currently granted. */
+  /** Number of bytes currently charged to the budget. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Call this before a decoder replaces its buffer with one of `capacity` bytes. `owed`: the bytes that were granted
-   * for the old buffer. Returns the bytes that are granted for the new buffer. If the budget is too small, throws BUSY
-   * and changes nothing.
+   * Call this before a decoder replaces its buffer with one of `capacity` bytes. The parameter `owed` is the number of
+   * bytes charged to the budget for the old buffer. Returns the number charged for the new buffer. If the budget is too
+   * small, throws BUSY and changes nothing.
    */
   grow(owed: number, capacity: number): number {
     const owing = capacity <= freeGatherBytes ? 0 : capacity;
@@ -78,8 +78,8 @@ export class GatherBudget {
   }
 
   /**
-   * Makes the buffers from `used` available again, but keeps only the largest ones. Call this between two turns of the
-   * event loop.
+   * Makes the buffers that were passed to `used()` available again, but keeps only the largest ones. Call this between
+   * two turns of the event loop.
    */
   recycle(): void {
     const spares = this.#spares;

@@ -8,7 +8,7 @@ interface MessageClass {
   decode(reader: Reader | Uint8Array, length?: number): unknown;
 }
 type Encodable<C> = C extends { encode(message: infer I, writer?: Writer): Writer } ? I : never;
-/** A method with these generated classes as request and answer. */
+/** The type of a method whose request has the generated class `Q`, and whose answer has the generated class `A`. */
 export type MethodOf<Q extends MessageClass, A extends MessageClass> = Method<
   InstanceType<Q>,
   InstanceType<A>,
@@ -24,7 +24,7 @@ interface Traits {
   readonly deadlineMs?: number;
 }
 
-/** All rows that were created. */
+/** All rows that `method()` has created. */
 export const rows: Method[] = [];
 
 /** Creates a row of the table in methods.ts. */

@@ -32,9 +32,9 @@ export class OutputLines {
 }
 
 /**
- * The log of the current attempt in a processor's own thread or process. Enforces the limits before sending, so that a
- * flood of lines doesn't reach the worker. Sends each line immediately, because a CPU-bound processor may never yield
- * to the event loop.
+ * The log of the current attempt in a processor's own thread or process. Sends the lines to the worker's main thread.
+ * Applies the size and rate limits first (see `AttemptLog`), so that a flood of lines doesn't reach that thread. Sends
+ * each line immediately, because a CPU-bound processor may never yield to the event loop.
  */
 export class HostLog implements LogSink {
   readonly #clock: Clock;

@@ -22,13 +22,13 @@ export class HistoryService {
   #searches = 0;
   #isStopped = false;
 
-  /** `open` returns undefined while no run has been stored yet. */
+  /** The callback `open` opens the store. It returns undefined if there is no history yet. */
   constructor(clock: Clock, open: () => Promise<HistoryStore> | undefined) {
     this.#clock = clock;
     this.#open = open;
   }
 
-  /** Opens the history in the background, if there is one. */
+  /** If a history exists, opens it in the background. */
   start(): void {
     if (this.#isStopped) return;
     this.#opened().catch(() => this.#clock.timer(retryMs, () => this.start()));

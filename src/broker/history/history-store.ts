@@ -76,7 +76,7 @@ export class HistoryStore {
     });
   }
 
-  /** Opens the store. `log` is the topic taskd.history. Resolves once all of its runs are searchable. */
+  /** Opens the store. `log` is the topic taskd.history. Resolves once all runs in the topic are searchable. */
   static async open(runtime: Runtime, folder: string, log: TaskLog, options: HistoryOptions): Promise<HistoryStore> {
     const store = new HistoryStore(runtime, folder, log, options);
     await store.#openFiles();
@@ -103,7 +103,10 @@ export class HistoryStore {
     return [...files, ...this.#full.map(({ builder }) => builder), this.#open].reverse();
   }
 
-  /** Handles a failed read of a block. Returns true if retention has replaced or removed its file in the meantime. */
+  /**
+   * Handles a failed read of a block. Returns true if the read failed only because retention had replaced or removed
+   * the block's file.
+   */
   failed({ base }: SearchedBlock, error: unknown): boolean {
     const file = this.#files.find((each) => each.head.base === base);
     const isGone = error instanceof FileError && error.code === 'ENOENT';
@@ -134,7 +137,7 @@ export class HistoryStore {
     let end = 0;
     for (const range of ranges) {
       const path = `${this.#folder}/${blockName(range)}`;
-      // Delete files that were already replaced, but left behind by a crash.
+      // A file whose range is already covered was replaced by retention, but a crash prevented its deletion.
       if (range.end <= end) await files.remove(path);
       else await this.#openFile(path);
       end = Math.max(end, range.end);

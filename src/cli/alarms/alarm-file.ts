@@ -60,7 +60,10 @@ export function parseAlarmFile(text: string, path: string, environment: Environm
   );
 }
 
-/** Returns the error text `why`, or a generic hint if `why` quotes the value in `line`. The value may be a secret. */
+/**
+ * Keeps the value in the YAML `line` out of an error message, because the value may be a secret. If the message `why`
+ * contains part of the value, returns a generic hint. Otherwise returns the message unchanged.
+ */
 function withoutValue(why: string, line: string): string {
   const value = line.slice(line.indexOf(':') + 1);
   const isQuoted = value.split(/[\s"',{}[\]&*]+/).some((part) => part.length > 2 && why.includes(part));
@@ -171,7 +174,7 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
 
 /**
  * Converts one rule of the file into up to two `AlarmRule`s. Conditions set to `false` go into a separate rule with no
- * receivers, which silences them.
+ * receivers, so their alarms are not sent.
  */
 function rulesOf({ apps, jobs = ['*'], to, ...conditions }: Rule, receivers: readonly string[]): AlarmRule[] {
   const given: Conditions = alarmKinds.some((kind) => conditions[kind] !== undefined) ? conditions : usual;

@@ -58,7 +58,7 @@ function subjectOf(alarm: DescribedAlarm): string {
 }
 
 export function describe({ alarm }: AlarmChange): DescribedAlarm {
-  // Don't copy `alarm` with a spread: that would omit the fields with default values.
+  // Don't copy `alarm` with a spread: fields with default values are on its prototype, and would be omitted.
   const { kind, app, job, processor, shard, run, sinceMs, error, limit, ready, count } = alarm;
   const id = run == null ? '' : `${shard}:${run}`;
   return { kind, app, job, processor, run: id, sinceMs, error, limit, ready, count };

@@ -10,7 +10,8 @@ const dayMs = 86_400_000;
 const authorityDays = 3_650;
 /**
  * Fixed start of the CA certificate's validity. The CA can't be replaced, so it must be valid even if the clock was
- * wrong at creation. It expires ten years after its creation or after this date, whichever is later.
+ * wrong at creation. The certificate expires ten years after its creation, but no earlier than ten years after this
+ * date.
  */
 const authorityFromMs = Date.UTC(2026, 0, 1);
 const serverDays = 90;
@@ -81,7 +82,7 @@ export async function issueCertificate(
     publicKey: (await importPublic(publicKey)) as never,
     signingKey: (await signingKey(authority.key)) as never,
     signingAlgorithm: algorithm,
-    // Backdate the certificate, because the clock may be ahead.
+    // Backdate the certificate, because this machine's clock may be ahead of a client's clock.
     notBefore: new Date(Math.min(nowMs - dayMs, authorityFromMs)),
     notAfter: new Date(nowMs + serverDays * dayMs),
     extensions: [
@@ -92,7 +93,9 @@ export async function issueCertificate(
   return `${certificate.toString('pem')}\n${authorityPem}\n`;
 }
 
-/** The hash of the authority that signed a server's certificate. `pem` is a chain from `issueCertificate`. */
+/**
+ * The public key hash of the authority that signed a server's certificate. `pem` is a chain from `issueCertificate`.
+ */
 export function authorityHash(pem: string): string {
   const certificates = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
   return keyHash(new X509Certificate(certificates.at(-1) ?? ''));

@@ -108,8 +108,9 @@ export class Consumption {
   }
 
   /**
-   * Stops reading the partition. Queued records below the highest started offset are still handled, so that no gap
-   * blocks the commit. The rest are dropped. Resolves once all of the partition's handlers have finished.
+   * Stops reading the partition. An offset can be committed only when all earlier records have been handled. So a
+   * queued record is still handled if the handler of a later record has already started. The other queued records are
+   * dropped. Resolves once all of the partition's handlers have finished.
    *
    * After half of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
    */

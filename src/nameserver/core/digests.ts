@@ -24,11 +24,14 @@ export interface LaggingLog {
 
 /**
  * Creates and reads the two periodic messages between name servers: beats (heartbeats) and digests. Both say how long
- * ago each name server was last heard from (rule `ages`). A digest also says how far its sender has replicated each
- * log. This node has "caught up" with a digest once it has replicated every log at least as far.
+ * ago each name server was last heard from (rule `ages` in ../README.md).
  *
- * Each beat contains a time stamp. A peer's digest echoes the stamp of the last beat it received from this node. That
- * gives a lower bound for when the digest was made, however long it was in flight (rule `askGate`).
+ * Each name server is the *owner* of one log, which the others replicate. A digest also says how far its sender has
+ * replicated each log. This node has "caught up" with a digest once it has replicated every log at least as far.
+ *
+ * Each beat contains a time stamp. In its digest, a peer echoes the stamp of the last beat that it received from this
+ * node. So this node knows that the digest was made after that beat was sent, however long the digest was in flight
+ * (rule `askGate`).
  */
 export class Digests {
   readonly #time: LiveTime;
@@ -124,7 +127,8 @@ export class Digests {
         log.sequence === sequence &&
         (log.hashA !== (each.hashA ?? 0) || log.hashB !== (each.hashB ?? 0))
       ) {
-        // The positions are equal, but the checksums differ. The owner's own state is right, so pull its whole log.
+        // The positions are equal, but the checksums differ. The sender owns this log, so its copy is the correct one.
+        // Pull the whole log.
         behind.push({ owner, isWhole: true });
       }
     }
@@ -139,7 +143,7 @@ export class Digests {
     return this.#time.nowMs - this.#echoed(digest.echoes ?? []);
   }
 
-  /** The time stamp for beats: this node's live time. */
+  /** The time stamp for beats: this node's `LiveTime`, a clock that excludes process pauses. */
   get #stamp(): number {
     return Math.max(0, Math.floor(this.#time.nowMs));
   }
@@ -156,8 +160,8 @@ export class Digests {
   }
 
   /**
-   * Handles an owner's age in a beat or digest of the peer `from`. Returns the owner. Returns undefined if the owner is
-   * this node, or if `Owners.admit` doesn't accept it.
+   * Notes that, according to the peer `from`, the name server `id` was last heard from `ageMs` ago. Returns that name
+   * server's `Owner`. Returns undefined if `id` is this node's own, is invalid, or is refused by `Owners.admit`.
    */
   #learnAge(from: Owner, id: string, ageMs: number): Owner | undefined {
     if (id === this.#logs.own.owner) {

@@ -17,8 +17,8 @@ export interface SideScriptOptions {
   readonly onOutput?: OnOutput;
   readonly onMessage?: (message: unknown) => void;
   /**
-   * Called once when the script has ended. `how` is a phrase for error messages, such as "was ended by SIGKILL".
-   * `cause` is the error that the script threw.
+   * Called once when the script has ended. The argument `how` is a phrase for error messages, such as "was ended by
+   * SIGKILL". `cause` is the error that the script threw.
    */
   readonly onEnd: (how: string, cause: unknown) => void;
 }
@@ -82,10 +82,11 @@ export class SideScript {
     else this.#target.send(message as object, () => {});
   }
 
-  /** Calls `then` after the output that the script has written so far was passed to `onOutput`. */
+  /** Calls back once `onOutput` has received everything that the script has written so far. */
   afterOutput(then: () => void): void {
     if (this.#target instanceof Thread) then();
-    // Output and messages use different pipes. The event loop polls them all between two immediates.
+    // Output and messages use different pipes, so a message can overtake earlier output. Wait for two immediates,
+    // because the event loop polls all pipes between them.
     else setImmediate(() => setImmediate(then));
   }
 
@@ -112,7 +113,10 @@ function readOutput(child: ChildProcess, onOutput: OnOutput | undefined): void {
   }
 }
 
-/** Call this in the script. `last` is called when the script exits while it can still send messages to its parent. */
+/**
+ * Call this in the script. The callback runs when the script exits, but only if the script can still send messages to
+ * its parent.
+ */
 export function onOwnExit(last: () => void): void {
   process.on('exit', () => {
     if (parentPort !== null || process.connected) last();

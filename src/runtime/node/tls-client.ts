@@ -1,13 +1,14 @@
 /**
  * Connects over TLS 1.3, and checks the server in one of two ways.
  *
- * By the cluster's authority: a client knows only the hash of the authority's key, but the standard check needs the
- * authority's certificate. So the first connection to a cluster only fetches the certificates that the server sends,
- * picks the one with that hash, and closes. All later connections are checked against this certificate. `kubeadm join`
- * works in the same way.
+ * By the cluster's certificate authority (CA): a client knows only the hash of the authority's key, but the standard
+ * check needs the authority's certificate. So the first connection to a cluster only fetches the certificates that the
+ * server sends, picks the one whose key has that hash, and closes. All later connections are checked against this
+ * certificate. `kubeadm join` works in the same way.
  *
- * By host name, as browsers do: a server may present a certificate supplied by the operator. The first verified server
- * tells the client the cluster's authority. The client then uses that authority to verify the other servers.
+ * By host name, as browsers do: a server may present a certificate supplied by the operator. Once the client has
+ * verified one server this way, that server sends the key hash of the cluster's authority. The client then uses that
+ * authority to verify the other servers.
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
@@ -35,7 +36,7 @@ export const refusedServerName = 'refused.taskd.invalid';
 /** Cache of CA certificates, keyed by public key hash. */
 const authorities = new Map<string, string>();
 
-/** `sha256:` and the hash of a certificate's public key, as in `kubeadm join`. */
+/** Returns `sha256:` followed by the hash of a certificate's public key, as in `kubeadm join`. */
 export function keyHash(certificate: X509Certificate): string {
   const key = certificate.publicKey.export({ type: 'spki', format: 'der' });
   return `sha256:${createHash('sha256').update(key).digest('hex')}`;

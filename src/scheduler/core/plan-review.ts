@@ -14,9 +14,11 @@ export interface Correction {
 }
 
 /**
- * Finds jobs whose next fire was planned with a wrong clock. Without this review, a clock that briefly jumped two years
- * ahead would stop all jobs for two years. All jobs are reviewed when this process acquires the shard, and when the
- * wall clock was set back.
+ * Finds jobs whose next fire was planned with a wrong clock. Suppose that the clock briefly jumps two years ahead. The
+ * jobs' next fires are then planned from that date. Without this review, no job would fire for two years after the
+ * clock is corrected.
+ *
+ * All jobs are reviewed when this process acquires the shard, and when the wall clock was set back.
  */
 export class PlanReview {
   readonly #jobs: JobTable;
@@ -43,7 +45,10 @@ export class PlanReview {
     this.#offsetMs = offsetMs;
   }
 
-  /** Returns jobs that must fire earlier than planned. Jobs with a pending decision wait for a later call. */
+  /**
+   * Returns jobs that must fire earlier than planned. A job is left for a later call if it has an undecided proposal,
+   * or a decision that hasn't been read back yet.
+   */
   corrections(wallMs: number): Correction[] {
     const found: Correction[] = [];
     let checked = 0;

@@ -60,9 +60,9 @@ export interface DecisionTarget {
 }
 
 /**
- * Applies records to the state, through the machines for runs and jobs. The result is deterministic: it depends only on
- * the state, the record, and the class and append time of its batch. Malformed bytes make a record void and never cause
- * an error.
+ * Applies records to the state, through the state machines for runs and jobs. The result is deterministic: it depends
+ * only on the state, the record, and the class and append time of the record's batch. A malformed record never causes
+ * an exception. It is *void*, which means that it has no effect.
  */
 export class Replayer {
   readonly #state: ShardState;
@@ -91,7 +91,7 @@ export class Replayer {
     return tookEffect;
   }
 
-  /** True if an earlier command has the same request id, because the client sent the command twice. */
+  /** True if a client sent this record twice: its key is a request id that an earlier record has already used. */
   #isRepeat({ key, offset }: StoredRecord, writer: BatchClass): boolean {
     if (key === undefined || writer !== BatchClass.CLIENT || this.#state.rules < replayRulesRequests) return false;
     return !this.#state.requests.add(key, offset);
@@ -212,9 +212,10 @@ export class Replayer {
   }
 
   /**
-   * Makes the record's writer the owner of the shard. The Acquire must contain the next generation, which is the
-   * current generation + 1. A lower number means that another process has acquired the shard in the meantime. A higher
-   * number is refused too, because a jump to the maximum value would leave no generation for the next owner.
+   * Makes the record's writer the owner of the shard. The generation counts how often the shard has been acquired, and
+   * the Acquire must contain the current generation + 1. A lower number means that another process has acquired the
+   * shard in the meantime. A higher number is refused too, because a jump to the maximum value would leave no
+   * generation for the next owner.
    */
   #acquired(message: taskd.Acquire | undefined, offset: number): boolean {
     const { ownership } = this.#state;

@@ -5,8 +5,8 @@ import { Flag, type RunTable } from './run-table.js';
 const { RunState } = taskd;
 
 /**
- * Timers for submit delays and retry backoffs. They use the monotonic clock, so a jump of the wall clock neither
- * shortens nor prolongs these waits. Only the owner of the shard has timers.
+ * Timers for runs that were submitted with a delay or are waiting for a retry. The timers use the monotonic clock, so a
+ * jump of the wall clock neither shortens nor prolongs these waits. Only the owner of the shard has timers.
  */
 export class RunWaits {
   readonly #runs: RunTable;
@@ -18,9 +18,9 @@ export class RunWaits {
   }
 
   /**
-   * Arms a timer for the remainder of each wait when this process acquires the shard. `logMs` is the append time of the
-   * Acquire record. If a wait appears to have begun after `logMs`, the clock has since been set back, so the wait
-   * starts over.
+   * Call this when this process acquires the shard. Arms a timer for the remainder of each wait. `logMs` is the append
+   * time of the Acquire record. Every wait began before that record was written. So a start time after `logMs` means
+   * that the clock was set back. Such a wait starts over.
    */
   activate(monoMs: number, logMs: number): void {
     const runs = this.#runs;
@@ -64,7 +64,7 @@ export class RunWaits {
     this.#wheel?.advance(monoMs, due);
   }
 
-  /** Monotonic time of the next `advance`. */
+  /** The monotonic time at which `advance()` must be called next. */
   nextDueMs(): number | undefined {
     return this.#wheel?.nextDueMs();
   }

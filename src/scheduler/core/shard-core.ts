@@ -47,12 +47,13 @@ export interface ShardCoreOptions {
  *
  * Inputs are committed batches (`replay`), messages of workers (the methods from `attach` to `draining`), checks of the
  * log's end (`caughtUp`), and the time (`decide`). Outputs are effects and records to append. In each turn of the event
- * loop, the driver passes all inputs to the core and then calls `decide`. It appends the records from `report` and then
- * the records from `decide`, in a single append with batch class OWNER. Finally, it calls `drain` to perform the
- * effects.
+ * loop, the driver passes all inputs to the core and then calls `decide`. Both `report` and `decide` return records.
+ * The driver writes them in a single append with batch class OWNER, reports first. Then it performs the effects
+ * (`drain`).
  *
- * This process owns the shard from the effect `active` until the effect `deposed`, or until `release` or `abandon` is
- * called. At other times, the core still replays the log and answers queries, but decides nothing.
+ * This process owns the shard once the core emits the effect `active`. Ownership ends with the effect `deposed`, or
+ * with a call of `release` or `abandon`. Without ownership, the core still replays the log and answers queries, but
+ * decides nothing.
  */
 export class ShardCore {
   readonly #effects: EffectQueue = new EffectQueue();
@@ -104,8 +105,8 @@ export class ShardCore {
   }
 
   /**
-   * The shard's owner according to the log, or undefined if there is none. Clients get its address as the hint of
-   * NOT_OWNER.
+   * The shard's owner according to the log, or undefined if there is none. NOT_OWNER errors include the owner's
+   * address, so that clients know where to retry.
    */
   get owner(): { readonly owner: string; readonly host: string; readonly port: number } | undefined {
     const { owner, host, port } = this.#state.ownership;
@@ -118,16 +119,16 @@ export class ShardCore {
   }
 
   /**
-   * Number of records without effect since the start of the log. `forbidden`: how many of them were of a type that the
-   * writer may not write.
+   * Number of records that replay has ignored since the start of the log. The field `forbidden` counts those that were
+   * ignored because their writer may not write that record type.
    */
   get voided(): { readonly records: number; readonly forbidden: number } {
     return { records: this.#state.voidRecords, forbidden: this.#state.forbiddenRecords };
   }
 
   /**
-   * Number of dead letters that were dropped to make room for newer ones, since the start of the log. They can't be
-   * replayed any more.
+   * Number of dead letters that were dropped to make room for newer ones, since the start of the log. Clients can no
+   * longer replay a dropped dead letter.
    */
   get deadLettersDroppedTotal(): number {
     return this.#state.deadLetters.droppedTotal;
@@ -142,10 +143,14 @@ export class ShardCore {
   }
 
   /**
-   * Returns the Acquire record with which this process requests the shard. Drops all sessions. Replay the log to its
-   * end before you call this, because the record must contain the next generation. `nonce`: 16 new random bytes.
-   * `rules`: the newest replay rules that every running scheduler knows. When the record has been read back, the effect
-   * `active` or `notAcquired` follows.
+   * Returns the Acquire record with which this process requests the shard. Drops all sessions. When the record has been
+   * read back, the effect `active` or `notAcquired` follows.
+   *
+   * Replay the log to its end before you call this. Each Acquire has a number, its generation, and takes effect only if
+   * this number is exactly one above the shard's current generation.
+   *
+   * `nonce`: 16 new random bytes, by which the core recognises its own record. `rules`: the newest replay rules that
+   * every running scheduler knows.
    */
   acquire(owner: string, host: string, port: number, nonce: Uint8Array, rules: number): NewRecord {
     this.#drop();
@@ -175,7 +180,10 @@ export class ShardCore {
     this.#drop();
   }
 
-  /** See `LogReader.caughtUp`. Answers the pings and claims that arrived before `beganMs`. */
+  /**
+   * Completes a *log check*: every record committed before `beganMs` has been replayed (see `LogReader.caughtUp`). If
+   * this process still owns the shard, answers the pings and claims that arrived before `beganMs`.
+   */
   caughtUp(nextOffset: number, beganMs: number, nowMonoMs: number): void {
     this.#owner.logRead(nowMonoMs);
     this.#state.nextOffset = Math.max(this.#state.nextOffset, nextOffset);
@@ -185,9 +193,11 @@ export class ShardCore {
   // Workers. Calls with an unknown session id are ignored, because that session has ended.
 
   /**
-   * A worker connected. Returns false if this process neither owns the shard nor is acquiring it. In that case, answer
-   * NOT_OWNER. The session gets leases once its claim has been handled and a ping has been answered. It replaces the
-   * worker's other session, unless that session belongs to a newer connection.
+   * Adds the session of a worker that has connected. Returns true if this process owns the shard or is acquiring it.
+   * Otherwise returns false, and the caller must answer NOT_OWNER.
+   *
+   * The session gets leases once its claim has been handled and a ping has been answered. If the worker already has a
+   * session, the session on the newer connection replaces the other one.
    */
   attach(session: SessionInfo): boolean {
     if (!this.#owner.isActive && this.#nonce === undefined) return false;
@@ -196,8 +206,8 @@ export class ShardCore {
   }
 
   /**
-   * The session's connection is closed. Its leases stay valid until they expire, or until a new session of the worker
-   * claims them.
+   * Call this when a session's connection has closed. The session's leases stay valid until they expire, or until a new
+   * session of the worker claims them.
    */
   detach(sessionId: number, isClosedByWorker = false): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -207,9 +217,12 @@ export class ShardCore {
   }
 
   /**
-   * The event loop of the session's worker is blocked, so the worker starts no more runs of this session. `starts`: how
-   * many starts the worker has announced. Once all these announcements have arrived here, the core ends the leases that
-   * the worker hasn't started. Returns the run that blocks the event loop, or undefined if it is unknown.
+   * Call this when a worker's event loop is blocked. The worker starts no more runs of this session, so the core ends
+   * the leases that the worker hasn't started.
+   *
+   * A worker announces each start (see `started`), but some announcements may still be in flight. The parameter
+   * `starts` says how many were sent. The core waits for all of them before it ends those leases.
+   * Returns the run that blocks the event loop, or undefined if that run is unknown.
    */
   stalled(sessionId: number, starts: number, unstarted: readonly number[], blocking: number): number | undefined {
     const session = this.#owner.sessions.find(sessionId);
@@ -218,7 +231,7 @@ export class ShardCore {
       : this.#owner.stalled(session, { starts, unstarted: new Set(unstarted) }, blocking);
   }
 
-  /** The worker is about to start the dispatches with these numbers. Returns true if `decide` must be called. */
+  /** The worker announces the start of the dispatches with these numbers. Returns true if `decide` must be called. */
   started(sessionId: number, numbers: readonly number[]): boolean {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return false;
@@ -240,9 +253,10 @@ export class ShardCore {
   }
 
   /**
-   * Queues a claim, the list of leases that a connecting worker still holds. The effect `claimed` follows once
-   * `claim.acknowledgedOffset` has been replayed and a log check has confirmed that this process still owns the shard.
-   * The check must begin after `arrivedMonoMs`.
+   * Queues a claim, the list of leases that a connecting worker still holds. The effect `claimed` follows once two
+   * conditions are met. First, the log has been replayed up to `claim.acknowledgedOffset`, the worker's last
+   * acknowledged report. Second, a log check that began after `arrivedMonoMs` has confirmed that this process still
+   * owns the shard.
    */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -268,8 +282,8 @@ export class ShardCore {
   }
 
   /**
-   * The worker reports ended attempts. Frees their credit, and returns the records to append. When these are on disk,
-   * the effect `acknowledged` follows.
+   * The worker reports ended attempts. Frees the credit that they used, so that the worker can get further runs.
+   * Returns the records to append. When these records are on disk, the effect `acknowledged` follows.
    */
   report(sessionId: number, reports: readonly Report[]): NewRecord[] {
     const records: NewRecord[] = [];
@@ -366,9 +380,7 @@ export class ShardCore {
     return this.#state.verdicts.get(offset);
   }
 
-  /**
-   * Returns the offset of the first command with this request id, or undefined if the id is unknown or was forgotten.
-   */
+  /** The offset of the first client record with this request id. Undefined if the id is unknown or was forgotten. */
   requestOffset(id: string): number | undefined {
     return this.#state.requests.find(id);
   }
@@ -377,7 +389,7 @@ export class ShardCore {
     return this.#views.job(appId, name);
   }
 
-  /** Returns a page of an app's jobs, sorted by name: the first `max` jobs whose names come after `after`. */
+  /** Returns up to `max` jobs of an app, sorted by name. Pass the last name of the previous page as `after`. */
   jobs(appId: number, after: string, max: number): JobSnapshot[] {
     return this.#views.jobs(appId, after, max);
   }
