@@ -62,7 +62,7 @@ export interface BrokerOptions {
   readonly segmentBytes?: number;
   /** See `LogStoreOptions`. */
   readonly space?: SpaceOptions;
-  /** Rate at which the scrub rereads old segments to find bit rot. Absent or 0 disables the scrub. */
+  /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
   readonly scrubBytesPerSecond?: number;
   readonly delay?: DelayLevelsOptions;
   readonly groups?: GroupLogOptions;
@@ -116,8 +116,10 @@ export class Broker {
   /**
    * Registers the handlers in `services`, then opens the data folder. Until the returned promise resolves, every call
    * fails with NOT_READY. After that, every partition serves requests unless it has failed (see `Partition.problem`).
-   * Rejects if `LogStore.open` rejects or if the log of `__cluster` is damaged. `address` returns this broker's
-   * address, which is reported to clients as the leader's address.
+   *
+   * Rejects if `LogStore.open` rejects or if the log of `__cluster` is damaged.
+   *
+   * `address` returns this broker's address. Clients get that address when they look up the leader of a partition.
    */
   static async start(
     runtime: Runtime,

@@ -15,7 +15,10 @@ interface Sample {
 
 /** Clock skew up to this value is ignored. */
 const agreeMs = 20;
-/** Skew above this value means that one of the clocks is wrong, so the broker's time must be sampled again. */
+/**
+ * Skew above this value means that one of the clocks is wrong and may be corrected at any moment. The broker's time
+ * must then be sampled again.
+ */
 const doubtMs = 1_000;
 /** If the brokers' clock is ahead by more than this, `delayFrom` trusts the local clock instead. */
 const aheadMsMax = 2 * 3_600_000;
@@ -23,8 +26,8 @@ const aheadMsMax = 2 * 3_600_000;
 const freshMs = 500;
 
 /**
- * Estimates the brokers' clock from their responses. Brokers evaluate start positions and delays against their own
- * clock, so the client uses this estimate when the local clock disagrees.
+ * Estimates the brokers' clock from their responses. Brokers evaluate the start times of consumers and the due times of
+ * delayed records against their own clock, so the client uses this estimate when the local clock disagrees.
  */
 export class BrokerClock {
   readonly #clock: Clock;
@@ -75,8 +78,8 @@ export class BrokerClock {
   /**
    * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
    *
-   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. A due time based on such a clock
-   * could still be years away after the clock is corrected.
+   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. Suppose their clock is years
+   * ahead and is then corrected. A due time computed from the wrong clock would still be years away.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

@@ -34,8 +34,8 @@ export interface ClientOptions {
   /** Identifies this client in broker logs and for quotas. Default: a random name. */
   readonly clientId?: string;
   /**
-   * Time limit for storing a submission or a change, in milliseconds. Until then the client retries, for example while
-   * the broker's disk is full. Default 2 minutes.
+   * Time limit for storing a submitted run or a change to a job or run, in milliseconds. Until then the client retries,
+   * for example while the broker's disk is full. Default 2 minutes.
    */
   readonly deliveryTimeoutMs?: number;
   /**

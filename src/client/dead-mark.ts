@@ -4,11 +4,11 @@
  * ```
  *   WAITING ── replaying ──► (in doubt) ── replayed ──► GONE          WAITING ── purged ──► GONE
  * ```
- * A replay copies dead letters to the retry topic. Before the first copy, it writes a *replaying* mark to disk, with
- * the current end offset of the retry topic. Every copy is stored at or after that offset.
+ * A replay copies dead letters to the retry topic. Before it copies anything, it writes a *replaying* mark to disk. The
+ * mark contains the current end offset of the retry topic. Every copy is stored at or after that offset.
  *
- * If a replay was interrupted, the next replay finds a *replaying* mark without a *replayed* one. It then searches the
- * retry topic for copies, beginning at the offset in the mark. So no dead letter is lost or copied twice.
+ * If a replay was interrupted, the next replay finds a *replaying* mark without a *replayed* one. The new replay then
+ * searches the retry topic for copies, beginning at the offset in the mark. So no dead letter is lost or copied twice.
  */
 import type { ConsumerRecord } from './consumer/consumer-record.js';
 
@@ -81,7 +81,7 @@ export class Marks {
   /** All records below this offset were passed to `apply`. */
   readTo = 0;
 
-  /** Call it with the records in log order. */
+  /** Applies the record's mark, if it has one. Records must be passed in log order. */
   apply(record: Pick<ConsumerRecord, 'headers' | 'offset' | 'timestampMs'>): void {
     this.readTo = record.offset + 1;
     const mark = markOf(record);

@@ -4,7 +4,7 @@
  *
  * 1. Claim the dead letters by writing a *replaying* mark, a record that lists their offsets (see `dead-mark.ts`).
  * 2. Read all earlier marks, and skip any dead letter that another replay claimed first.
- * 3. If an earlier replay was interrupted, search the retry topic for the copies that it stored.
+ * 3. If an earlier replay was interrupted, search the retry topic and skip the dead letters that are already there.
  * 4. Copy the remaining dead letters, and wait until the copies are on disk.
  * 5. Write a *replayed* mark to disk.
  */

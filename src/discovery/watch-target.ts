@@ -4,7 +4,7 @@ import { defaultNamespace } from './instance.js';
 export interface WatchScope {
   /** Default `taskd`. */
   readonly namespace?: string;
-  /** Default: the empty group. */
+  /** Default: the group whose name is the empty string. */
   readonly group?: string;
   /**
    * Selects instances, for example `zone=east,!canary`; see "Selectors" in docs/protocol.md. Default: all instances.

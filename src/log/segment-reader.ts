@@ -21,7 +21,7 @@ export class SegmentReader {
   readonly #openedMs: number;
   readonly #handles: ReadHandles;
   readonly #indexes: SegmentIndexes;
-  /** The log's own list, not a copy. The log changes it. */
+  /** Shared with the log, which adds and removes segments in this array. */
   readonly #segments: readonly Segment[];
   readonly #gaps: Gaps;
   #indexing: Promise<void> = Promise.resolve();
@@ -44,7 +44,8 @@ export class SegmentReader {
 
   /**
    * Reads whole batches, beginning with the one that holds `offset`. Never reads past the end of the segment or the
-   * next gap. Checks both CRCs, and records damaged bytes as a gap. `offset` must be below the synced end.
+   * next gap. Checks the header CRC and body CRC of each batch, and records damaged bytes as a gap. The record at
+   * `offset` must already be synced.
    */
   async read(offset: number, bytesMax: number): Promise<Uint8Array[]> {
     for (let attempt = 0; ; attempt++) {
@@ -90,7 +91,7 @@ export class SegmentReader {
     }
   }
 
-  /** Finds the lost offsets and records them as gaps. Returns `why`. */
+  /** Finds the lost offsets and records them as gaps. Returns the `why` argument unchanged. */
   async #findGaps(segment: Segment, handle: FileHandle, why: string): Promise<string> {
     // An index that was loaded from a file may itself be wrong, so rebuild it first.
     if (segment.isIndexLoaded) await this.#indexes.rebuild(segment, handle);
@@ -127,8 +128,8 @@ export class SegmentReader {
   /**
    * Base offset of the first synced batch appended at `timestampMs` or later; undefined when there is none.
    *
-   * If the clock ran ahead and was later corrected, some batches have timestamps in the future. The search uses the
-   * time of the correction for those batches.
+   * If the clock ran ahead and was later corrected, some batches have timestamps in the future. The search treats those
+   * batches as if they were appended at the time of the correction.
    */
   async offsetForTime(timestampMs: number): Promise<number | undefined> {
     const { clock } = this.#runtime;
@@ -151,9 +152,10 @@ export class SegmentReader {
   }
 
   /**
-   * Calls `visit` with the header of each synced batch that ends above `offset`, in order. For a control batch, `visit`
-   * also gets its bytes. The bodies of other batches are not checked. `start` is the position of the batch that begins
-   * at `offset`, if known. Unreadable parts are recorded as gaps and skipped.
+   * Calls `visit` with the header of each synced batch, in order, beginning with the batch that holds `offset`. For a
+   * control batch (one with internal records such as TRIM), `visit` also gets the bytes. The bodies of other batches
+   * are not checked. `start` is the position of the batch that begins at `offset`, if known. Unreadable parts are
+   * recorded as gaps and skipped.
    */
   async eachHeader(
     offset: number,
@@ -179,7 +181,7 @@ export class SegmentReader {
     this.#indexing = this.#indexing.then(() => this.#storeIndex(segment));
   }
 
-  /** Resolves when the indexes of all rolled segments are written. */
+  /** Resolves when all index writes that `rolled()` has queued are done. */
   idle(): Promise<void> {
     return this.#indexing;
   }
@@ -191,7 +193,10 @@ export class SegmentReader {
     return segment.lastTimestampMs;
   }
 
-  /** Reads a full segment, including bodies, to find lost records. Awaits `pace` with the size of each read. */
+  /**
+   * Reads a segment that is full, including the batch bodies, to find lost records. Before each read, it awaits
+   * `pace(bytes)`, which lets the caller limit the rate.
+   */
   async scrub(segment: Segment, pace: (bytes: number) => Promise<void>): Promise<void> {
     segment.acquire();
     try {
@@ -289,8 +294,8 @@ export class SegmentReader {
   }
 
   /**
-   * Base offset of the segment's first batch appended from `timestampMs` to `latestMs`; undefined if there is none.
-   * Returns `index` if the index doesn't match the segment.
+   * Base offset of the segment's first batch whose append time is between `timestampMs` and `latestMs`, inclusive.
+   * Returns undefined if there is none, and the string 'index' if the index doesn't match the segment.
    */
   async #firstSince(
     segment: Segment,
@@ -312,7 +317,10 @@ export class SegmentReader {
     return undefined;
   }
 
-  /** When the segment began; undefined if it is empty. */
+  /**
+   * Append time of the first batch in `segments[at]`; undefined if that segment is empty. If that time is in the
+   * future, tries the following segments in turn, and finally falls back to the current time.
+   */
   async #beganMs(segments: readonly Segment[], at: number): Promise<number | undefined> {
     const nowMs = this.#runtime.clock.wallMs();
     for (let i = at; i < segments.length; i++) {
@@ -387,7 +395,10 @@ function pacedReads(handle: FileHandle, pace: (bytes: number) => Promise<void>):
   });
 }
 
-/** True when a batch that begins with `offset` is at `position`, or when the batches end at `position`. */
+/**
+ * True if the batch at byte `position` has the base offset `offset`, or if `position` is the end of the data. Always
+ * false for position 0.
+ */
 async function startsAt(handle: FileHandle, position: number, limit: number, offset: number): Promise<boolean> {
   if (position === 0) return false;
   if (position === limit) return true;
@@ -396,8 +407,9 @@ async function startsAt(handle: FileHandle, position: number, limit: number, off
 }
 
 /**
- * Checks a range that came from the index: a batch at or before `offset` must begin at `from`. `to` must be the start
- * of a batch or the end of the readable data.
+ * Checks a byte range that came from the index:
+ * - `range.from` must be the start of a batch whose base offset is at most `offset`.
+ * - `range.to` must be the start of a batch, or the end of the readable data.
  */
 async function bounds(handle: FileHandle, range: BatchRange, limit: number, offset: number): Promise<boolean> {
   const { from, to } = range;
@@ -411,7 +423,7 @@ interface Selection {
    * Whole batches, beginning with the requested one; undefined when the bytes don't contain the whole requested batch.
    */
   readonly chunk: Uint8Array | undefined;
-  /** Bytes of batches that end at or before the requested offset. */
+  /** Total size of the batches that were skipped because they precede the requested one. */
   readonly skipped: number;
   /** Length of the next batch, or `headerBytes` if its header has not been read in full. */
   readonly need: number;

@@ -18,8 +18,8 @@ export function segmentBase(name: string): number | undefined {
 /**
  * One file of a log. It contains batches back to back. Zeros may follow them, because `GroupWriter` preallocates space.
  *
- * Code that reads or sends a segment holds a reference to it. If retention or a trim drops the segment, its file stays
- * on disk until the last reference is released.
+ * Code that reads or sends a segment holds a reference to it. If the segment is removed from the log, by retention or
+ * by an explicit trim, its file stays on disk until the last reference is released.
  */
 export class Segment {
   readonly base: number;
@@ -33,7 +33,7 @@ export class Segment {
   /** Size of the file: batches and zeros. */
   size: number;
   index: SparseIndex = new SparseIndex();
-  /** The index covers only the batches from this byte position on, so 0 means that it is complete. */
+  /** The index covers only the batches from this byte position on, so 0 means that the index is complete. */
   indexedFrom: number;
   /** The index is also stored in a file. */
   isIndexStored = false;
@@ -53,7 +53,7 @@ export class Segment {
   #references = 0;
   #onUnused: (() => void) | undefined;
 
-  /** `end` is the number of bytes of the batches that the segment already holds. None of them is indexed yet. */
+  /** `end` is the total size in bytes of the batches already in the segment. These batches are not indexed yet. */
   constructor(base: number, path: string, end: number, size: number) {
     this.base = base;
     this.path = path;
@@ -86,7 +86,7 @@ export class Segment {
     if (this.#references === 0) this.#onUnused?.();
   }
 
-  /** Calls `unused` as soon as the segment has no references. After this call, no code may acquire a new reference. */
+  /** Runs the callback as soon as the segment has no references. Do not call `acquire` after `retire`. */
   retire(unused: () => void): void {
     this.#onUnused = unused;
     if (this.#references === 0) unused();

@@ -4,9 +4,12 @@ import { compareVersions, type InstanceClaim, type InstanceVersion } from './ins
 type ServiceName = Pick<InstanceKey, 'namespace' | 'group' | 'service'>;
 
 /**
- * The highest version of each instance that this name server has sent to watchers. While this node may be missing
- * changes, a tombstone could be stale. So a removal is reported only if its tombstone is at least as new as the version
- * sent. Versions are kept only for watched services, and only until the instance is removed.
+ * The highest version of each instance that this name server has sent to watchers. Versions are kept only for watched
+ * services, and only until the instance is removed.
+ *
+ * They are needed while this name server may be missing changes. Its *tombstone* for an instance, the record that the
+ * instance has ended, could then refer to an older registration. So it reports the removal only if the tombstone's
+ * version is at least the version that watchers have received.
  */
 export class SentVersions {
   readonly #services = new Map<string, ServiceName & { readonly versions: Map<string, InstanceVersion> }>();
@@ -36,8 +39,8 @@ export class SentVersions {
   }
 
   /**
-   * Call this when the last watcher of a service has ended. `service` is '' for the last watcher of a whole group.
-   * `isWatched` returns whether the service with this key still has watchers.
+   * Call this when the last watcher of a service has ended. If that watcher watched all services of a group, `service`
+   * is ''. `isWatched` takes a `serviceKey` and returns whether that service still has watchers.
    */
   forgetUnwatched({ namespace, group, service }: ServiceName, isWatched: (key: string) => boolean): void {
     const key = serviceKey(namespace, group, service);

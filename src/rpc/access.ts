@@ -24,8 +24,11 @@ export type Verb = (typeof verbs)[number];
 const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
 
 /**
- * Maps each method role to the verbs that grant access; any one of them is enough. Undefined allows every token. An
- * empty list allows only administrators and servers of the cluster.
+ * Each method has a `role` that says who may call it (see `wire/methods.ts`). This table lists the verbs that grant
+ * each role. A verb is the part of a right before the colon, such as `submit` in `submit:mail`.
+ *
+ * A token needs any one of the listed verbs. `undefined` allows every token. An empty list allows only administrators
+ * and servers of the cluster.
  */
 const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   none: undefined,
@@ -125,7 +128,8 @@ export class Principal {
   /**
    * Returns an error if the token has no right for this method, otherwise undefined. Only the verb is checked here,
    * such as `submit` in `submit:mail`. The method's handler must check whether the token has the right for the
-   * requested app, topic or service. `read` decodes the request, so that the error message can include that name.
+   * requested app, topic or service. `read` decodes the request, so that the error message can name the app, topic or
+   * service.
    */
   refusal(method: Method, read: () => unknown): TaskdError | undefined {
     const wanted = verbsOf[method.role];
@@ -148,6 +152,6 @@ export class Principal {
 
 /** Checks the tokens of new connections. */
 export interface AccessControl {
-  /** Rejects with UNAUTHENTICATED and the reason. The reason never contains the token. */
+  /** Rejects with UNAUTHENTICATED if the token is invalid. The message says why, but never contains the token. */
   check(token: string): Promise<Principal>;
 }

@@ -18,7 +18,7 @@ export class InboundCall implements ServerCall<unknown> {
   /** For the audit log: the logged fields of an administrative call. */
   subject: Subject | undefined;
   readonly #dispatcher: Dispatcher;
-  /** On the monotonic clock. */
+  /** The call's deadline, on the monotonic clock. */
   readonly #dueMs: number;
   #isAnswered = false;
   #isCancelled = false;

@@ -1,6 +1,6 @@
 /**
- * Decides when background reads may begin, so that they hardly delay syncs. Background reads come from the scrub and
- * from readers that are far behind the end of a log.
+ * Decides when background reads may begin, so that they hardly delay syncs. Background reads come from the scrub (the
+ * periodic check for bit rot) and from readers that are far behind the end of a log.
  *
  * ```
  * free ── a sync begins ──► beside ── no sync for 1 s ──► free
@@ -11,8 +11,8 @@
  * ```
  *
  * - *free*: there are no syncs. Up to 8 reads run at the same time.
- * - *beside*: reads share the disk with syncs. One read runs at a time, within the rate limit below. A read waits until
- *   no sync is running, but at most 2 ms.
+ * - *beside*: reads share the disk with syncs. One read runs at a time, subject to a rate limit. A read waits until no
+ *   sync is running, but at most 2 ms.
  * - *clear*: no reads begin, so that the duration of undisturbed syncs can be measured.
  *
  * The rate limit adapts to the disk. The baseline is the 99th percentile of sync latency in the *clear* state. A sync
@@ -20,7 +20,7 @@
  * raises it by a thousandth. So the limit settles where about 1 % of the syncs are late. It never falls below a
  * minimum, so reads always make progress.
  *
- * Delays can also come from busy processors or file system locks. To include them, the duration of a sync is measured
+ * Delays can also come from busy CPUs or file system locks. To include such delays, the duration of a sync is measured
  * until its result is back in the event loop.
  */
 
@@ -46,7 +46,7 @@ export const yieldMsMax = 2;
 const besideMs = 900;
 export const clearMs = 100;
 const settleMs = 20;
-/** Reads can save up at most this many ms of unused allowance, to make up for a late start. */
+/** If a read starts later than the rate limit allowed, the following reads may catch up by at most this much. */
 const catchUpMs = 4;
 /** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;

@@ -13,8 +13,9 @@ const noBytes = new Uint8Array(0);
 interface Rule {
   readonly verb: Verb;
   /**
-   * Returns the app or the run that a record is about. Decodes the whole record instead of stopping at the id, because
-   * Protobuf allows a field to appear twice and uses the last value.
+   * Returns the app or the run that a record is about. Decodes the whole record instead of stopping at the first id.
+   * Protobuf allows a field to appear twice and uses the last value, so a client could otherwise hide a forbidden id
+   * behind an allowed one.
    */
   readonly about: (value: Uint8Array) => { readonly appId?: number; readonly run?: number };
 }
@@ -49,7 +50,9 @@ export class CommandCheck {
     this.#core = core;
   }
 
-  /** Throws FORBIDDEN if the token doesn't allow every record, and MALFORMED if a batch or record is unreadable. */
+  /**
+   * Throws FORBIDDEN if the token lacks the right for some record. Throws MALFORMED if a batch or record is unreadable.
+   */
   batches(payload: Uint8Array): void {
     for (let at = 0; at < payload.length; ) {
       const header = readBatch(payload, at);

@@ -10,7 +10,7 @@ const searchMonths = 400 * 12;
 /** Returns true if a day matches, given its weekday (0 is Sunday) and the length of its month. */
 export type DayTest = (day: number, weekday: number, monthLength: number) => boolean;
 
-/** The meaning of an expression in any dialect. Lists may be unsorted and contain duplicates. */
+/** A parsed cron expression, in the same form for all dialects. Lists may be unsorted and contain duplicates. */
 export interface CronRules {
   readonly seconds: readonly number[];
   readonly minutes: readonly number[];
@@ -26,11 +26,12 @@ export interface CronRules {
 
 /**
  * A cron expression, compiled to small tables that find the next matching wall time with integer arithmetic. It knows
- * nothing about time zones. A wall time is given in seconds since 1970-01-01T00:00 on the wall clock.
+ * nothing about time zones. A *wall time* is a local date and time, given as seconds since 1970-01-01T00:00 with 86,400
+ * seconds in every day.
  */
 export class CronFields {
   readonly isFixedTime: boolean;
-  /** For each value, the first allowed value at or after it; -1 when there is none. */
+  /** In these four tables, entry `n` is the lowest matching value that is at least `n`, or -1 if there is none. */
   readonly #seconds: Int8Array;
   readonly #minutes: Int8Array;
   readonly #hours: Int8Array;
@@ -99,7 +100,7 @@ export class CronFields {
     return next < 0 ? -1 : next * 3_600 + this.#minutes[0]! * 60 + this.#seconds[0]!;
   }
 
-  /** Returns the first matching day at or after `days`. */
+  /** Returns the first matching day at or after `days`. Both are counted in days since 1970-01-01. */
   #nextDay(days: number): number | undefined {
     const date = civilFromDays(days);
     let { year, month } = date;

@@ -3,8 +3,8 @@ import type { OutboundFrame } from '../wire/frame-writer.js';
 import type { Channel } from './channel.js';
 
 /**
- * The frame codec and the handlers before it receive bytes. Handlers after it receive frames. Both are valid only
- * during `channelRead`.
+ * Handlers from the socket up to and including the frame codec receive bytes. Later handlers receive frames. The bytes
+ * and frames are valid only during `channelRead`.
  */
 export type Inbound = Uint8Array | Frame;
 
@@ -26,7 +26,7 @@ export type CloseMode = 'end' | 'leave' | 'reset';
  * override the methods that they need.
  */
 export abstract class Handler {
-  /** The neighbour towards the application. Like the other two fields, it is set when the channel is created. */
+  /** The neighbour towards the application. All three fields are set when the channel is created. */
   next!: Handler;
   /** The neighbour towards the socket. */
   previous!: Handler;
@@ -66,7 +66,8 @@ export abstract class Handler {
   }
 
   /**
-   * Called periodically. `wasPaused`: our own process was paused, so that time must not count as the peer's silence.
+   * Called periodically. `wasPaused` is true if our own process was paused. We could not receive anything during the
+   * pause, so that time must not count towards the peer's timeout.
    */
   tick(nowMs: number, wasPaused: boolean): void {
     this.next.tick(nowMs, wasPaused);

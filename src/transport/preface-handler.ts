@@ -1,7 +1,7 @@
 /**
- * Exchanges the preface: the first eight bytes that each side sends. They are a magic number and the sender's protocol
- * version. The client sends its preface first. The server answers only if the magic number is correct, so that port
- * scans learn nothing.
+ * Exchanges the preface: the first eight bytes that each side sends. It consists of a magic number and the sender's
+ * protocol version. The client sends its preface first. The server answers only if the magic number is correct, so that
+ * port scans learn nothing.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { guessProtocol, isMagic, preface, prefaceBytes, protocolMajor } from '../wire/preface.js';

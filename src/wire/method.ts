@@ -10,12 +10,15 @@ export interface Codec<T, In = T> {
 /** `control`: frames up to 1 MiB, with little or no payload. `data`: frames up to 16 MiB. */
 export type SizeClass = 'control' | 'data';
 
-/** `call`: one request, one answer. `stream`: one request, then pushes. `oneway`: a request without an answer. */
+/**
+ * `call`: one request, one answer. `stream`: one request, then any number of messages from the server (*pushes*).
+ * `oneway`: a request without an answer.
+ */
 export type MethodShape = 'call' | 'stream' | 'oneway';
 
 /**
- * The permission needed to call a method on a server that checks tokens. With `member`, a client may register its own
- * service instances.
+ * The permission needed to call a method on a server that checks tokens. `member` is the permission for a client to
+ * register its own service instances. `rpc/access.ts` lists the rights that grant each permission.
  */
 export type AuthRole =
   | 'none'

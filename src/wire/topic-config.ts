@@ -27,7 +27,8 @@ export function writeTopicConfig(config: TopicConfig): taskd.ITopicConfig {
 }
 
 /**
- * True if the field was sent. An absent field can't be recognised by its value, because the prototype returns 0 for it.
+ * True if the field was sent. A decoded message inherits default values from its prototype, so an absent field reads as
+ * 0. Only the fields that were sent are own properties.
  */
 function isSet(message: taskd.ITopicConfig, field: keyof taskd.ITopicConfig): boolean {
   return Object.hasOwn(message, field) && message[field] != null;

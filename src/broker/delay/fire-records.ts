@@ -1,6 +1,6 @@
 /**
  * Bookkeeping records of the last delay level: delivery decisions (Fire), completed deliveries (FireDone) and
- * cancellations (Cancel). They share a log with the delayed records.
+ * cancellations (Cancel). They share a log with the delayed records. See "How it works" in docs/delay.md.
  */
 import type { NewRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -14,7 +14,10 @@ export interface Fire {
   readonly partition: number;
   /** Offsets of the delayed records, in ascending order. */
   readonly offsets: readonly number[];
-  /** Offset of an earlier Fire whose records this one takes over. */
+  /**
+   * Offset of an earlier Fire whose target topic was deleted. This Fire redirects the earlier Fire's records to the
+   * dead-letter topic.
+   */
   readonly insteadOf: number | undefined;
 }
 
@@ -42,7 +45,7 @@ export function readFire(value: Uint8Array): Fire {
   return { topicId: targetTopicId, partition: targetPartition, offsets, insteadOf };
 }
 
-/** Notes that the Fires for a target partition are delivered, up to and including the Fire at offset `upTo`. */
+/** Marks the Fires for one target partition as completed, up to and including the Fire at offset `upTo`. */
 export interface FireDone {
   readonly topicId: number;
   readonly partition: number;
@@ -60,12 +63,15 @@ export function readFireDone(value: Uint8Array): FireDone {
 }
 
 export interface Cancel {
-  /** See `originOf`. */
+  /** Identifies the delayed record by the level and offset at which it was first stored. See `originOf`. */
   readonly origin: number;
   readonly dueMs: number;
-  /** True for a copy of an earlier Cancel, written so that the log can be trimmed. */
+  /**
+   * True for a copy of an earlier Cancel. Cancels that are still needed are copied to the end of the log, so that the
+   * start of the log can be deleted.
+   */
   readonly carried: boolean;
-  /** If nonzero, the record is cancelled only if this is its target topic. */
+  /** If nonzero, the Cancel applies only if the delayed record is addressed to this topic. */
   readonly topicId?: number;
 }
 

@@ -63,7 +63,7 @@ export class Groups {
   /** Number of commits received, for metrics. */
   commitsTotal = 0;
 
-  /** Registers the handlers in `services`. Until `start`, every request fails with NOT_READY. */
+  /** Registers the handlers in `services`. Until `start` is called, every request fails with NOT_READY. */
   constructor(runtime: Runtime, services: ServiceRegistry, assignors: readonly Assignor[] = ownAssignors) {
     this.#runtime = runtime;
     this.#assignors = new Map(assignors.map((assignor) => [assignor.name, assignor]));
@@ -220,7 +220,10 @@ export class Groups {
     return groupNameProblem(group);
   }
 
-  /** Throws FORBIDDEN unless the caller may see at least one (`some`) or all (`every`) of the group's topics. */
+  /**
+   * Throws FORBIDDEN unless the caller may see the group's topics. With 'some', one visible topic is enough. With
+   * 'every', all topics must be visible.
+   */
   #checkShown(principal: Principal | undefined, group: Group | undefined, which: 'some' | 'every'): void {
     if (principal === undefined || group === undefined || isGroupShown(principal, group, this.#topics!, which)) return;
     const topics = which === 'some' ? 'one' : 'each';

@@ -8,11 +8,11 @@ import { planTarget, type TopicLookup } from './core/target-plan.js';
 
 /** Access to the coordinator. */
 export interface PlannerHost {
-  /** Resolves when the record was read back. */
+  /** Appends the record to the coordinator's log. Resolves when the record has been read back from there. */
   write(record: NewRecord): Promise<unknown>;
-  /** The load of a partition, as reported by its owner. */
+  /** The load of a partition, as reported by the member that holds it. */
   loadOf(key: number, owner: Member | undefined): number;
-  /** False for a removed group, and when the coordinator is not active. */
+  /** True if the group still exists and the coordinator is active. */
   isCurrent(group: Group): boolean;
 }
 
@@ -28,7 +28,7 @@ export class TargetPlanner {
   readonly #host: PlannerHost;
   readonly #due = new Set<Group>();
   readonly #writing = new Set<Group>();
-  /** By group: the `epoch` for which its last plan was made. */
+  /** Each group's `epoch` at the time of its last plan. The epoch changes when the members or their topics do. */
   readonly #planned = new WeakMap<Group, number>();
   #isScheduled = false;
   /** Number of plans that changed a target, for metrics. */
@@ -55,7 +55,7 @@ export class TargetPlanner {
     if (this.#planned.get(group) !== group.epoch) this.changed(group);
   }
 
-  /** Must be called when any other input of the plan has changed. */
+  /** Schedules a new plan. Must be called for changes that `replayed()` cannot detect, such as new partitions. */
   changed(group: Group): void {
     this.#due.add(group);
     this.planSoon();
@@ -86,7 +86,7 @@ export class TargetPlanner {
         this.planSoon();
       },
       () => {
-        // The next tick tries again.
+        // The coordinator's next tick calls `planSoon`, which tries again.
         this.#writing.delete(group);
         if (this.#host.isCurrent(group)) this.#due.add(group);
       },

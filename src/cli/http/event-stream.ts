@@ -14,8 +14,8 @@ export class EventStreams {
   #count = 0;
 
   /**
-   * Calls `read` every second, and sends its result as an event when it has changed. Resolves when the client
-   * disconnects. Polling pauses while a slow client is still receiving the previous event.
+   * Calls `read` every second, and sends each changed result as an event. Resolves when the client disconnects. Polling
+   * pauses while a slow client is still receiving the previous event.
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     if (this.#count >= streamsMax) {

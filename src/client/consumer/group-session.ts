@@ -3,7 +3,7 @@
  * interruptions. `member-core.ts` makes the decisions.
  *
  * The core's effects run in order: join, drop lost partitions, release partitions, take new ones. The heartbeat is sent
- * last, so it never reports a partition as released while one of its handlers is still running.
+ * last, so it never reports a partition as released while a handler is still processing a record from that partition.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { Backoff } from '../../rpc/backoff.js';
@@ -38,7 +38,10 @@ export interface MemberOptions {
 
 export interface SessionEvents<W> {
   take(holdings: readonly Holding<W>[]): void;
-  /** Release these partitions. When one is released, pass it to `core.released` and call `perform`. */
+  /**
+   * Asks the consumer to release these partitions. After releasing each one, the consumer must pass it to
+   * `MemberCore.released` and then call `GroupSession.perform`.
+   */
   release(holdings: readonly Holding<W>[]): void;
   lose(holdings: readonly Holding<W>[]): void;
   /** Called when handlers may start or resume, because the coordinator has confirmed this member's session. */
@@ -55,7 +58,10 @@ const backoffMaxMs = 2_000;
 const leaveMs = 3_000;
 /** The event loop counts as blocked after this time: two heartbeat intervals. */
 const stallMs = 2_000;
-/** Flow-control window for the coordinator's pushes. One credit is returned for each push received. */
+/**
+ * Flow control: the number of messages (*pushes*) that the coordinator may send ahead on the stream. Each time this
+ * member receives one, it grants credit for one more.
+ */
 const pushCredit = 64;
 
 /** Errors that rejoining can't fix. */
@@ -130,8 +136,8 @@ export class GroupSession<W> {
   }
 
   /**
-   * Leaves the group permanently. A static member only disconnects, and keeps its partitions until its session times
-   * out.
+   * Leaves the group permanently. A static member (one with an instance id) only disconnects, and keeps its partitions
+   * until its session times out.
    */
   async leave(): Promise<void> {
     const { group, memberId, instanceId } = this.#options;

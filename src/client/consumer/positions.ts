@@ -12,7 +12,7 @@ export type Position = 'earliest' | 'latest' | { readonly timeMs: number } | { r
 
 /**
  * Returns `given` if it is a valid position, otherwise throws INVALID. `what` is the option's name for the message.
- * Without this check, a misspelt `{ time }` would silently start at the first record.
+ * Without this check, writing `{ time }` for `{ timeMs }` would silently start at the first record.
  * @internal
  */
 export function checkPosition(given: unknown, what: string): Position {
@@ -39,8 +39,8 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
 
 /**
  * Where a consumer starts in a partition without a committed offset. 'latest' means the first record stored after the
- * consumer started, no matter when the partition is assigned. A partition created after that time is therefore read in
- * full.
+ * consumer started, no matter when the partition is assigned. A partition created after the consumer started is
+ * therefore read in full.
  * @internal
  */
 export class StartPosition {

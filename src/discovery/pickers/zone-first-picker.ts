@@ -7,8 +7,8 @@ export interface CallerZones {
   /** The zone of this process; empty if it has none. */
   readonly zone: string;
   /**
-   * Number of callers by zone, including this process. Called for each new list. If this returns undefined,
-   * `zone-first` assumes the same number of callers in each zone.
+   * Number of callers by zone, including this process. Called when the picker gets a new list of candidates. If this
+   * returns undefined, `zone-first` assumes the same number of callers in each zone.
    */
   counts?(): ReadonlyMap<string, number> | undefined;
 }
@@ -26,8 +26,8 @@ interface Zone {
 /**
  * `zone-first`: prefers candidates in the caller's own zone. If that would overload the zone (say it has 40 % of the
  * callers but only 25 % of the weight), some calls spill over to zones with spare capacity. `zoneSplit` computes the
- * split with Envoy's formula. Unlike Envoy, this picker prefers the zone even if there are only a few candidates. If
- * the caller has no zone, or its zone has no usable candidates, all zones are treated as one.
+ * split with Envoy's formula. Unlike Envoy, this picker prefers the caller's zone even if there are only a few
+ * candidates. If the caller has no zone, or its zone has no usable candidates, all zones are treated as one.
  *
  * Each zone has an inner picker that chooses among its candidates. A pick costs O(zones) plus the inner pick.
  */
@@ -42,7 +42,7 @@ export class ZoneFirstPicker implements Picker {
   #order: readonly Zone[] = [];
   #lastList: readonly Candidate[] | undefined;
 
-  /** `within` makes a picker for a zone. */
+  /** The `within` function creates the inner picker of a zone. */
   constructor(random: Random, callers: CallerZones, within: () => Picker) {
     this.#random = random;
     this.#callers = callers;
@@ -85,8 +85,8 @@ export class ZoneFirstPicker implements Picker {
   }
 
   /**
-   * Splits the whole list by zone. The parts include candidates that aren't usable now, so that the zones' pickers
-   * don't forget them.
+   * Groups all candidates by zone. Unusable candidates are included, so that the inner pickers keep their state for
+   * those candidates.
    */
   #lists(candidates: readonly Candidate[], open: readonly Candidate[]): Map<string, Candidate[]> {
     const { zone: own } = this.#callers;
@@ -95,8 +95,8 @@ export class ZoneFirstPicker implements Picker {
     const lists = new Map<string, Candidate[]>();
     for (const candidate of candidates) {
       const name = isHere ? (candidate.zone ?? '') : anyZone;
-      // A suspect candidate may be picked only if no zone has a better one. An inner picker sees only its own zone and
-      // can't tell, so mark unusable candidates as disabled.
+      // A suspect candidate (one that may no longer exist) is usable only if no zone has a better one. An inner picker
+      // can't decide that, because it sees only its own zone. So decide here, and disable unusable candidates.
       const listed = isUsable.has(candidate) ? candidate : { ...candidate, isDisabled: true };
       const list = lists.get(name);
       if (list === undefined) lists.set(name, [listed]);
@@ -105,7 +105,7 @@ export class ZoneFirstPicker implements Picker {
     return lists;
   }
 
-  /** The zones to choose from, each with its `below`. */
+  /** The zones to choose from, with their cumulative probabilities (`Zone.below`) updated. */
   #split(open: readonly Candidate[]): readonly Zone[] {
     if (open.length === 0) return [];
     const everywhere = this.#zones.get(anyZone);

@@ -4,41 +4,52 @@ import type { LogTable } from './log-table.js';
 import { goneMs, hideMs, type Owners } from './owners.js';
 import type { OwnerPosition } from './view-state.js';
 
-/** Warm-up period for a node that had no ready peer to copy from. A "cold" node marks its answers as incomplete. */
+/**
+ * Warm-up period for a node that had no ready peer to copy from. During this period the node is *cold*: it marks its
+ * answers as incomplete, because some clients may not have registered yet.
+ */
 export const coldMs: number = 2 * removalMs;
 /** Timeout for catching up with the peers. */
 export const gateMs = 10_000;
 
 /**
  * Decides whether this node answers clients, and whether its answers are complete. If an instance is missing from a
- * complete answer, it has ended.
+ * complete answer, that instance has ended. `nameserver/README.md` explains the terms and the named rules.
  *
  *   STARTING ──incarnation stored──▶ NOT_READY ──gate opens──▶ READY ──clean stop──▶ LEAVING
  *
- * The "gate" keeps a node from serving a stale view as complete. It opens as soon as one of these holds:
+ * The *gate* is shut while this node may be behind its peers. During that time, the node marks its answers as
+ * incomplete. The gate opens as soon as one of these holds:
  * - This node has caught up with a ready peer (rule `readyGate`).
- * - No peer is ready, and this node has caught up with all of them (`gateCaught`).
- * - 10 s have passed.
+ * - No peer is ready, and this node has caught up with every peer (`gateCaught`).
+ * - 10 s have passed since the gate shut.
  *
- * Progress is measured against the peers' digests. Digests from before the gate shut are ignored as stale (`askGate`).
+ * Each peer sends *digests*, which list its position in every log. This node has caught up with a peer when it has
+ * reached those positions. Digests made before the gate shut are ignored as stale (`askGate`).
  *
- * If the gate opens without a ready peer, this node is cold for 30 s. If it opens because of a cold peer, this node
- * inherits the peer's remaining cold time (`coldPass`). The gate shuts again after a pause of this process
- * (`wakePull`), when this node loses or regains a majority (`majGate`), and when it loses or regains its only reachable
- * peer. While the gate is shut, answers are incomplete.
+ * If the gate first opens without a ready peer, this node is cold for 30 s (see `coldMs`). If it first opens because
+ * this node caught up with a cold peer, this node inherits the peer's remaining cold time (`coldPass`).
+ *
+ * The gate shuts again when:
+ * - This process resumes after a pause (`wakePull`).
+ * - This node loses or regains contact with a majority of the nodes (`majGate`).
+ * - This node loses contact with its last peer, or hears from a peer again after that.
  */
 export class Readiness {
   readonly #time: LiveTime;
   readonly #logs: LogTable;
   readonly #owners: Owners;
-  /** There are two nodes, and this one continues without the other (`--on-peer-loss=expire`). */
+  /**
+   * True if the cluster has two nodes, and this one is configured to continue if it loses the other
+   * (`--on-peer-loss=expire`).
+   */
   readonly #isLoneExpiry: boolean;
   #status: 'starting' | 'notReady' | 'ready' | 'leaving' = 'starting';
   /** True if this node is ready and hears from no peer. */
   isAlone = false;
   /**
-   * True if this node hears from no peer, whether or not it is ready. In that case, no instances of other owners expire
-   * (rule `freeze`).
+   * True if this node hears from no peer, and so doesn't expire instances that are registered at other nodes (rule
+   * `freeze`). Unlike `isAlone`, this flag is also set before the node is ready.
    */
   expiresNothing = false;
   /** True if this node is ready and doesn't reach a majority. */
@@ -93,7 +104,7 @@ export class Readiness {
     return !this.#owners.isAnyHidden || this.#time.nowMs - this.#majoritySinceMs >= hideMs;
   }
 
-  /** Call this when the first incarnation is stored. */
+  /** Call this at startup, once this node has stored its incarnation. */
   begin(): void {
     this.#status = 'notReady';
     this.#shut();
@@ -105,7 +116,7 @@ export class Readiness {
     this.#shut();
   }
 
-  /** True while the gate is shut. Meanwhile, beats must ask for digests. */
+  /** True while the gate is shut. During that time, this node's heartbeats must ask its peers for digests. */
   get isGateShut(): boolean {
     return this.#isShut;
   }
@@ -162,8 +173,8 @@ export class Readiness {
   }
 
   /**
-   * True if a digest with this `madeAfterMs` was made after the gate shut. Digests contain whole milliseconds, so
-   * `#shutMs` is rounded down too.
+   * True if a digest was made after the gate shut. `madeAfterMs` is the earliest time at which the digest can have been
+   * made. That time is in whole milliseconds, so `#shutMs` is rounded down too.
    */
   #isAnswer(madeAfterMs: number): boolean {
     return madeAfterMs >= Math.floor(this.#shutMs);

@@ -6,8 +6,8 @@ import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';
 
 /**
- * @opentelemetry/api sets this global symbol when the program registers a component such as a tracer provider. We load
- * the package only once the symbol is set.
+ * @opentelemetry/api adds this key to `globalThis` when the program registers a component such as a tracer provider. We
+ * don't load the package until the key exists.
  */
 const registered = Symbol.for('opentelemetry.js.api.1');
 const format = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;

@@ -3,7 +3,10 @@ import type { ReportFields } from './hot-records.js';
 import { Flag } from './run-table.js';
 import type { ShardState } from './shard-state.js';
 
-/** Caches the payloads of a run that is about to succeed, if this process writes the shard's history. */
+/**
+ * Caches the arguments and result of a run that is about to succeed, so that the history writer needn't read them from
+ * the log. Applies only if this process writes the shard's history.
+ */
 export function cachePayloads(state: ShardState, row: number, record: StoredRecord, report: ReportFields): void {
   const position = state.runs.arguments.get(row);
   if (state.keptAfter === Number.POSITIVE_INFINITY || position <= 0 || report.error.end > 0) return;
@@ -27,7 +30,8 @@ export function freeArguments({ runs, arguments: cache, traces }: ShardState, ro
 export function rememberEnded(state: ShardState, row: number): void {
   const { runs, ended, keptAfter } = state;
   ended.add(row);
-  // Evict up to two runs per call, so that the backlog shrinks once the history catches up.
+  // Evict up to two runs per call, although only one was added. This lets an oversized buffer shrink once the history
+  // catches up.
   for (let i = 0; i < 2 && ended.excess > 0; i++) {
     const { oldest } = ended;
     if (runs.cause.get(oldest) > keptAfter && !ended.isDouble) return;

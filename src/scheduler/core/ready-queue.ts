@@ -6,7 +6,10 @@ import type { SessionHeap } from './session-heap.js';
 
 const { RunState } = taskd;
 export const priorityMax = 9;
-/** A run that has lost this many leases gets a worker to itself, because it may be what crashes the workers. */
+/**
+ * A run becomes a *suspect* when its worker has been lost this many times. The run itself may be crashing the workers,
+ * so it gets a worker to itself.
+ */
 const lostTogetherMax = 2;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
@@ -17,9 +20,9 @@ export class App {
   /** Number of runs by state. Dead letters that were replayed or dropped are not included. */
   readonly counts: Float64Array = new Float64Array(statesMax + 1);
   readonly dead: RunList = new RunList();
-  /** Queues with at least one ready run. Runs in `suspects` don't count. */
+  /** Queues with at least one ready run. Runs in `ReadyQueue.suspects` don't count. */
   readonly busy: ReadyQueue[] = [];
-  /** Scratch list for `Decider.decide`: the queues from `busy` whose workers may still have room for a run. */
+  /** Scratch list for `Decider.decide`: those queues in the `busy` list whose workers may still have room. */
   open: ReadyQueue[] = [];
   submittedTotal = 0;
   succeededTotal = 0;
@@ -36,7 +39,10 @@ export class App {
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
-  /** The load-balancing key of the most recently chosen worker session. See `SessionTable.useCredit`. */
+  /**
+   * For load balancing, each worker session has a numeric key, and the lowest key gets the next run. This is the key at
+   * which the latest session was chosen. See `SessionTable.useCredit`.
+   */
   pickedKey = 0;
 
   constructor(id: number) {
@@ -45,8 +51,8 @@ export class App {
 }
 
 /**
- * The ready runs of one app for one processor. There is one FIFO list per priority, plus `suspects`. There is one queue
- * per processor, so that runs without a suitable worker don't block other runs.
+ * The ready runs of one app for one processor. A queue consists of one FIFO list per priority and a list of suspects.
+ * Each processor has its own queue, so that runs without a suitable worker don't block other runs.
  */
 export class ReadyQueue {
   readonly index: number;
@@ -159,12 +165,12 @@ export class ReadyQueues {
     return this.#queues.at(index);
   }
 
-  /** Adds a reference, which must be released with `release`. */
+  /** Returns the index of the processor's queue, and adds a reference to the queue. Call `release` when done. */
   intern(appId: number, bytes: Uint8Array, start: number, end: number): number {
     return this.#queues.intern(bytes, start, end, appId);
   }
 
-  /** Adds a reference, which must be released with `release`. */
+  /** Returns the index of the processor's queue, and adds a reference to the queue. Call `release` when done. */
   internName(appId: number, processor: string): number {
     const bytes = toUtf8.encode(processor);
     return this.#queues.intern(bytes, 0, bytes.length, appId);

@@ -7,7 +7,7 @@ const fromUtf8 = new TextDecoder();
 export class Traces {
   readonly #byRun: Map<number, string> = new Map<number, string>();
 
-  /** Reads the context from `bytes`. Does nothing if it is empty. */
+  /** Stores the run's context, which is in `bytes` from `start` to `end`. Ignores an empty or overlong context. */
   add(run: number, bytes: Uint8Array, { start, end }: { readonly start: number; readonly end: number }): void {
     if (start === end || end - start > lengthMax || this.#byRun.size >= runsMax) return;
     this.#byRun.set(run, fromUtf8.decode(bytes.subarray(start, end)));
