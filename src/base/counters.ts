@@ -15,8 +15,8 @@ export interface Metric {
 }
 
 /**
- * A metric with a varying set of rows, one per combination of labels. The code that registers it must limit the number
- * of rows.
+ * A metric with a varying set of rows, one per combination of labels. The code that registers the family must limit the
+ * number of rows.
  */
 export interface MetricFamily {
   readonly name: string;
@@ -41,7 +41,7 @@ export interface GaugeFamily {
   readonly help: string;
   /** The label that distinguishes the rows. */
   readonly label: string;
-  /** Returns the current rows: label value and number. */
+  /** Returns the current rows: pairs of a label value and the gauge's reading. */
   readonly read: () => Iterable<readonly [string, number]>;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Checks the batches that a client produces. Nothing that a client sends is trusted before it has passed these checks.
- * Pure. For any input, it throws only `TaskdError`s, which say what is wrong.
+ * The functions in this file are pure. Whatever the input, they throw only `TaskdError`s, which say what is wrong.
  */
 import { readU16, readU32 } from '../base/bytes.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -24,23 +24,26 @@ export const requestBatchesMax = 64;
 /** Describes which batches the destination partition accepts. */
 export interface Destination {
   readonly batchClass: BatchClass;
-  /** Brokers read the records of internal topics, so these are never compressed. */
+  /** True for an internal topic. Its batches must not be compressed, because brokers read the records themselves. */
   readonly internal: boolean;
-  /** Set for a delay level, which accepts only delayed batches. Throws for a record that the level must not accept. */
+  /**
+   * Set only if the destination is a delay level, where delayed records wait. A level accepts only delayed batches.
+   * This function is called for each record, and throws to refuse it.
+   */
   readonly admit?: ((record: StoredRecord, header: BatchHeader) => void) | undefined;
 }
 
 export interface ProducedBatch {
   readonly header: BatchHeader;
-  /** A view of the payload. */
+  /** The batch's bytes: a view into the request's payload, not a copy. */
   readonly bytes: Uint8Array;
 }
 
 /**
  * Checks every batch of a produce payload. Each batch's CRCs, class and attributes must be valid, and it must have as
- * many readable records as its header says. The sequences of all batches must be consecutive. Compressed bodies are
- * decompressed for the check, up to `producedExpandedBytesMax` per request. Returns all batches, or throws for the
- * first one that is invalid.
+ * many readable records as its header says. The sequence numbers of all batches must be consecutive. Compressed bodies
+ * are decompressed for the check, up to `producedExpandedBytesMax` bytes per request. Returns all batches, or throws
+ * for the first one that is invalid.
  */
 export function readProduced(payload: Uint8Array, destination: Destination): ProducedBatch[] {
   if (payload.length === 0) throw invalid('the request carries no batch');
@@ -110,8 +113,8 @@ function checkCompression(header: BatchHeader, internal: boolean): void {
 }
 
 /**
- * Makes sure that every reader of the log will be able to read the records. Returns the unpacked size of a compressed
- * body, which may be at most `expandedMax`. Returns 0 for a plain body.
+ * Makes sure that every reader of the log will be able to read the records. Returns the size of the body after
+ * decompression, or 0 if the body isn't compressed. Throws if decompression yields more than `expandedMax` bytes.
  */
 function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destination, expandedMax: number): number {
   try {
@@ -134,8 +137,8 @@ function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destinatio
 }
 
 /**
- * Throws if there is a gap between the sequences of two batches. Without this check, a partition could accept the first
- * batch of a request and refuse the second one.
+ * Throws if there is a gap between the sequence numbers of two batches. Without this check, a partition could accept
+ * the first batch of a request and refuse the second one.
  */
 function checkFollows(before: BatchHeader, header: BatchHeader): void {
   if (header.producerId !== before.producerId || header.producerEpoch !== before.producerEpoch) {

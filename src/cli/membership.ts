@@ -36,15 +36,15 @@ export class Membership {
 
   /** Rejects with CONFLICT if this server conflicts with a running server. See `Rivals`. */
   async check(service: string): Promise<void> {
-    // The watch keeps the list in the discovery cache up to date.
+    // Watch the service only to keep its list of servers in the discovery cache up to date.
     this.#registry.watch(service, () => {});
     await this.#rivals.refuse(this.#registry, service);
     if (!this.#registry.isConnected) this.#usedCache = true;
   }
 
   /**
-   * Registers a broker or a scheduler after `check`. If no name server answers, resolves immediately and registers it
-   * later. Clients that know its address can use it in the meantime.
+   * Registers a broker or a scheduler. Call `check` first. If no name server answers, resolves immediately and
+   * registers the instance later. Until then, clients can use this server if they already know its address.
    */
   async enter(instance: NewInstance): Promise<void> {
     const { service } = instance;
@@ -66,7 +66,7 @@ export class Membership {
   /** Keeps the instance registered. Resolves when a name server has registered it. */
   register(instance: NewInstance): Promise<void> {
     const { registered } = this.#registry.register(instance, (error) => {
-      // Ignore a rejection, which only means that this server is stopping.
+      // `#registerAgain` rejects only if this server is stopping, so ignore the rejection.
       if (isTaskdError(error, ErrorCode.DUPLICATE_ID)) this.#registerAgain(instance).catch(() => {});
     });
     return registered;

@@ -36,7 +36,7 @@ const instances: EntryKind = {
   },
 };
 
-/** The parsed settings of an entry. */
+/** The parsed settings of one instance in the YAML file. */
 interface InstanceSettings {
   readonly service: string;
   readonly id: string;
@@ -50,8 +50,8 @@ interface InstanceSettings {
 }
 
 /**
- * Reads the static instances in a YAML file. Throws INVALID if the file is invalid; the message includes the line
- * number.
+ * Reads the YAML file given by `--static-instances`, which lists instances that don't register themselves. Throws
+ * INVALID if the file is invalid; the message includes the line number.
  */
 export function readStaticInstances(path: string): InstanceClaim[] {
   return orInvalid(() => parseStaticInstances(readTextFile(path, bytesMax), path));

@@ -50,7 +50,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     nameServers: (cluster) => new NameServerClient(cluster, patienceFor(cluster)),
     screen: process.stdout.isTTY
       ? {
-          // Read the size again for each frame, because windows can be resized. A terminal that doesn't know its size
+          // Read the size again for each redraw, because windows can be resized. A terminal that doesn't know its size
           // reports 0.
           get rows() {
             return process.stdout.rows || 24;

@@ -26,7 +26,7 @@ export interface ClusterEntry {
 
 const scheme = 'taskd://';
 const defaultPort = 7_400;
-/** The remedy for a damaged connection string. */
+/** Advice that is appended to error messages about a damaged connection string. */
 export const copyAll = 'copy everything between the quotes in the line that taskd printed';
 
 export function isConnectionString(text: string): boolean {

@@ -4,26 +4,28 @@ export interface Candidate {
   readonly id: string;
   /** Relative share of the load. A candidate whose weight is not above 0 is never chosen. */
   readonly weight: number;
-  /** The weight that a new candidate reaches once it has warmed up (slow start). Default: `weight`. */
+  /**
+   * The weight after slow start, the period in which a new candidate's `weight` is raised gradually. Default: `weight`.
+   */
   readonly fullWeight?: number;
-  /** True if the candidate may no longer exist. Choose it only if there is no other candidate. */
+  /** True if the candidate may no longer exist. Choose it only if all enabled candidates are suspect. */
   readonly isSuspect: boolean;
   /**
-   * True if the candidate is draining or disabled by an operator. It is never chosen, but pickers must not forget it
-   * while it is listed. Its calls in flight, its latency and its place on the hash ring must still be correct when it
-   * is enabled again.
+   * True if the candidate is draining or disabled by an operator. It is never chosen, but a picker must keep the
+   * candidate's state as long as the list passed to `pick` includes it. Its calls in flight, its latency and its place
+   * on the hash ring must still be correct when it is enabled again.
    */
   readonly isDisabled?: boolean;
   /** The zone where the candidate runs; empty or omitted if it is unknown. */
   readonly zone?: string;
-  /** Changes with each start of the process. A restarted candidate goes through slow start again. */
+  /** Changes with each start of the candidate's process. A restarted candidate goes through slow start again. */
   readonly incarnation?: number;
 }
 
 /**
  * A load-balancing strategy. Create one picker per service that is called. Neither the caller nor the picker may modify
  * a list that was passed to `pick`. So if a picker gets the same array again, it can reuse its earlier computations.
- * `checkPicker` tests whether a picker follows the rules.
+ * `checkPicker` tests whether a picker follows the rules in this file.
  */
 export interface Picker {
   /**
@@ -34,8 +36,8 @@ export interface Picker {
   /** Returns all candidates that get the call. Only for strategies that send a call to more than one. */
   pickAll?<C extends Candidate>(key: string | undefined, candidates: readonly C[]): readonly C[];
   /**
-   * Reports that the call to a picked candidate has ended. Call it at most once for each pick. Strategies that count
-   * calls in flight need exactly one `done` per pick. Ids of candidates that are not listed any more are ignored.
+   * Reports that the call to a picked candidate has ended. Invoke `done` at most once for each pick. Strategies that
+   * count calls in flight need exactly one `done` per pick. Ids of candidates that are not listed any more are ignored.
    */
   done?(id: string, outcome: PickOutcome): void;
 }
@@ -48,7 +50,7 @@ export interface PickOutcome {
   readonly isOk: boolean;
 }
 
-/** False for candidates that are never chosen, even if there is no other one. */
+/** True if the candidate may be chosen at all. Pickers must skip all others, even if that leaves no candidate. */
 export function isEnabled({ weight, isDisabled }: Candidate): boolean {
   return isDisabled !== true && weight > 0 && weight < Number.POSITIVE_INFINITY;
 }

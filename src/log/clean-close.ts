@@ -5,8 +5,10 @@ import { readRange } from './segment-scan.js';
 
 /**
  * Closes a log cleanly, so that the next start doesn't scan the last segment. Trims the segment's preallocated zeros,
- * syncs the file, and records where the log ends in `state.clean`. The caller must then put `state` into the journal.
- * Everything up to `end` must be on disk already, and the segment must be open for writing.
+ * syncs the file, and records where the log ends in `state.clean`. The caller must then put `state` into the state
+ * journal.
+ *
+ * All records below the offset `end` must be on disk already, and the segment must be open for writing.
  */
 export async function closeCleanly(last: Segment, end: number, state: ReplicaState): Promise<void> {
   const handle = last.handle!;

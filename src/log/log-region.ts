@@ -3,7 +3,7 @@ import type { FileHandle } from '../runtime/files.js';
 
 /** A range of whole batches in a segment file. */
 export class LogRegion extends FileRegion {
-  /** Offset after the region's last record, if the index knows it. */
+  /** The log offset after the region's last record. Undefined if the segment's index doesn't provide it. */
   readonly end: number | undefined;
 
   constructor(file: FileHandle, range: BatchRange, released: () => void) {

@@ -23,7 +23,10 @@ export class ClientTable {
     return this.#watchers;
   }
 
-  /** Returns the connection of a session, or undefined if it is closed. */
+  /**
+   * Returns the client connection with this id, or undefined if it is closed. A registry session has the same id as its
+   * connection.
+   */
   peer(id: number): Peer | undefined {
     return this.#clients.get(id)?.peer;
   }

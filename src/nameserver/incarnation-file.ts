@@ -1,13 +1,13 @@
 /**
- * The file that contains a name server's incarnation, a number that increases with each start. It consists of two slots
- * of 4,096 bytes. Each slot contains readable text, followed by zeros.
+ * The file that contains a name server's incarnation, a number that increases with each start. The file consists of two
+ * slots of 4,096 bytes. Each slot contains readable text, followed by zeros.
  *
  *     taskd name server
  *     incarnation 1764136000123
  *     check 89abcdef             CRC-32 of everything above
  *
- * A new incarnation overwrites the older slot. So if the write is interrupted, the newer slot is still intact. This
- * also works if the disk is full, because the file doesn't grow.
+ * A new incarnation overwrites the older slot. So if the write is interrupted, the newer slot is still intact.
+ * Overwriting works even if the disk is full, because the file doesn't grow.
  */
 import { crc32 } from '../base/crc32.js';
 import type { FileHandle, Files } from '../runtime/files.js';
@@ -57,7 +57,8 @@ export class IncarnationFile {
   }
 
   /**
-   * Resolves when the incarnation is durable. If it rejects, the file may contain this incarnation or the previous one.
+   * Resolves when the incarnation is durable. After a rejection, the file may contain this incarnation or the previous
+   * one.
    */
   store(incarnation: number): Promise<void> {
     const stored = this.#storing.then(() => this.#write(incarnation));

@@ -4,10 +4,11 @@
  *     selector = term { "," term }
  *     term     = key "=" value | key "!=" value | key " in " "(" value { "," value } ")" | key | "!" key
  *
- * An instance matches if all terms are true. A key is the name of a metadata entry, except for `zone` and `tag`. `zone`
- * is the instance's zone. `tag=gpu` is true if one of the instance's tags is `gpu`. `key!=value` is also true if the
- * instance doesn't have the key. `key` is true if the instance has the key, and `!key` if it doesn't. Spaces around
- * keys, values and operators are ignored.
+ * An instance matches if all terms are true. A key normally names a metadata entry. Two keys are special: `zone` is the
+ * instance's zone, and `tag` tests its tags. For example, `tag=gpu` is true if one of the tags is `gpu`.
+ *
+ * The term `key!=value` is true if the key has a different value or is missing. A bare `key` is true if the instance
+ * has the key, and `!key` is true if it doesn't. Spaces around keys, values and operators are ignored.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { InstanceClaim } from './instance.js';

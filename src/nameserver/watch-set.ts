@@ -1,16 +1,17 @@
 /**
- * The watchers of one name server. A watcher first gets the list of all instances, in several events if the list is
- * long. After that, it gets the changes.
+ * The watchers of one name server (a "node"). A watcher is a client's subscription to a service or to a group of
+ * services. It first gets the list of all instances, in several events if the list is long. After that, it gets the
+ * changes.
  *
  * All watchers of a service share one journal with the names of the changed instances. Each watcher has its own
  * position in the journal. An instance's state is read only when it is sent, so a slow watcher skips older states and
- * gets the latest one. If a watcher's backlog exceeds the size of its last list by more than 1,024 changes, the whole
- * list is resent instead. Memory use therefore depends on the number of watched instances, not on the number of
- * changes.
+ * gets the latest one. If a watcher falls too far behind, it gets the whole list again: after a list of N instances,
+ * the limit is N + 1,024 pending changes. Memory use therefore depends on the number of watched instances, not on the
+ * number of changes.
  *
- * This node's view can be incomplete, for example just after startup or during a network partition. An instance missing
- * from such a view may still be alive, so clients keep it. Once the view is complete, the whole list is resent to each
- * watcher that got an incomplete list or may have missed a removal.
+ * This node's view of the registry can be incomplete, for example just after startup or during a network partition. An
+ * instance missing from such a view may still be alive, so clients keep it. Once the view is complete, the whole list
+ * is resent to each watcher that got an incomplete list or may have missed a removal.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';
@@ -33,7 +34,7 @@ const eventInstancesMax = 2_000;
  */
 const flushInstancesMax = 10_000;
 
-/** The part of the core that the watchers use. */
+/** The part of `RegistryCore` that the watchers use. */
 export interface WatchedView {
   viewState(): RegistryViewState;
   covers(known: readonly OwnerPosition[]): boolean;
@@ -69,17 +70,23 @@ interface Chunk {
 export class WatchSet {
   readonly #catalog: Catalog;
   readonly #view: WatchedView;
-  /** By service key. For watchers of a whole group, the service in the key is ''. */
+  /** Keyed by `serviceKey`. The key of a whole group has an empty service name. */
   readonly #watched = new Map<string, WatchedService>();
   /** Services with changes since the last flush. */
   readonly #changed = new Set<WatchedService>();
   /** Services whose journal isn't empty. */
   readonly #untrimmed = new Set<WatchedService>();
-  /** Watchers that have pending events and aren't blocked. */
+  /** Watchers that have pending events and aren't blocked. A watcher is blocked while its client can't take events. */
   readonly #dirty = new Set<Watcher>();
-  /** Watchers whose clients have seen log positions that this node hasn't reached. */
+  /**
+   * Watchers whose clients are ahead of this node. Such a client has seen positions in the registry's logs, for example
+   * at another name server, that this node hasn't reached yet.
+   */
   readonly #uncovered = new Set<Watcher>();
-  /** Names of the protected services, by group. */
+  /**
+   * Names of the protected services, by group. A service is protected when so many of its instances look unhealthy that
+   * clients should use all of them anyway (see core/protection.ts).
+   */
   readonly #protected = new Map<string, Set<string>>();
   readonly #sentVersions = new SentVersions();
   #wasComplete = false;
@@ -190,8 +197,9 @@ export class WatchSet {
   }
 
   /**
-   * Starts the list of each watcher that no longer has to wait. A watcher waits until this node has reached its
-   * client's log positions, or until `behindMs` has passed.
+   * Checks the watchers whose clients were ahead of this node. Such a watcher gets its first list once this node has
+   * reached the client's log positions. If that takes longer than `behindMs`, the watcher gets a list anyway, and a new
+   * list later (see `Watcher.catchUp`).
    */
   catchUp(nowMs: number): void {
     if (this.#uncovered.size === 0) return;
@@ -219,7 +227,7 @@ export class WatchSet {
     this.#changed.clear();
     this.#state = this.#view.viewState();
     let budget = flushInstancesMax;
-    // A watcher with more pending events is added to the end of the set again, and this loop visits it again.
+    // A watcher that still has events after its turn goes to the end of the set, so this loop visits it again.
     for (const watcher of this.#dirty) {
       if (budget <= 0) break;
       this.#dirty.delete(watcher);
@@ -306,7 +314,7 @@ export class WatchSet {
     watcher.isListStarted = true;
     const readCount = listing.length - rest;
     listing.length = rest;
-    // One incomplete part makes the whole list incomplete.
+    // If any part is sent while this node's view is incomplete or behind the client, the whole list is incomplete.
     if (!this.#state.isComplete || watcher.isBehind) watcher.needsCompleteList = true;
     if (rest === 0) watcher.listing = undefined;
     return readCount;
@@ -325,7 +333,7 @@ export class WatchSet {
 
   /**
    * Returns the next changes for a watcher. Watchers at the same journal position share one event. A watcher with a
-   * selector or with `isBehind` set gets its own.
+   * selector or with `isBehind` set gets a separate event.
    */
   #chunkFor(watcher: Watcher): Chunk {
     if (watcher.target.selector !== undefined || watcher.isBehind) return this.#chunk(watcher);
@@ -402,8 +410,9 @@ export class WatchSet {
   }
 
   /**
-   * Returns true if an invisible instance has ended. While the view is incomplete, this requires a tombstone at least
-   * as new as the last version sent to watchers.
+   * Returns true if an instance that is missing from this node's view is known to have ended. If the view is complete,
+   * every missing instance has ended. Otherwise there must be a tombstone (a record of the removal) at least as new as
+   * the last version sent to watchers.
    */
   #hasEnded(key: InstanceKey): boolean {
     if (!this.#state.isComplete) {

@@ -13,7 +13,10 @@ import { RpcStats } from './stats.js';
  */
 export type ConnectionKind = 'calls' | 'bulk';
 
-/** All outgoing connections of a process. `to` shares one connection per address and kind; `dial` opens a new one. */
+/**
+ * All outgoing connections of a process. The method `to()` shares one connection per address and kind. The method
+ * `dial()` always opens a new connection.
+ */
 export class Connections {
   readonly stats: RpcStats;
   readonly #runtime: Runtime;
@@ -31,8 +34,9 @@ export class Connections {
   }
 
   /**
-   * Returns the shared caller for an address and kind. It connects on the first call. After a lost connection or a
-   * GOAWAY, it reconnects with a random backoff. A call that could not be sent rejects with NOT_SENT.
+   * Returns the shared caller for an address and kind. It connects on the first call. It reconnects with a random
+   * backoff if the connection is lost or the server asks it to leave (GOAWAY). A call that could not be sent rejects
+   * with NOT_SENT.
    */
   to(address: Address, kind: ConnectionKind = 'calls'): Caller {
     const key = `${kind} ${formatAddress(address)}`;

@@ -5,7 +5,7 @@ import type { Peer, ServerStream } from './service.js';
 const creditMax = 0x7fff_ffff;
 
 /**
- * A stream being served.
+ * The server's end of a stream. Each pushed message uses one unit of credit, which the client grants.
  *
  * States: open → ended | closed.
  * - ended: the handler ended the stream, and END was sent.
@@ -18,7 +18,9 @@ export class InboundStream implements ServerStream<unknown> {
   readonly #dispatcher: Dispatcher;
   #credit: number;
   #isOpen = true;
-  /** True if `push` returned false. `onWritable` must be called when pushing is possible again. */
+  /**
+   * True if `push` returned false. In that case, `wake` calls the `onWritable` callback once pushing is possible again.
+   */
   #isWanting = false;
   #onWritable: (() => void) | undefined;
   #onClose: (() => void) | undefined;

@@ -13,9 +13,11 @@ export class PeerConnection implements Peer {
   clientId = '';
   kind = '';
   principal: Principal | undefined;
-  /** True if the log already says why the peer was refused. */
+  /**
+   * True if the reason for refusing this peer has been logged. Prevents a second warning when the connection closes.
+   */
   isReported = false;
-  /** True if a GOAWAY was sent. */
+  /** True if the server has sent a GOAWAY frame, which asks the peer to stop using this connection. */
   isAskedToLeave = false;
   /** `RpcServer` sets both `channel` and `heartbeat`. */
   channel: Channel | undefined;

@@ -1,9 +1,9 @@
 /** Counters of an RPC server or client since its start. */
 export class RpcStats {
   connectionsAccepted = 0;
-  /** Currently open, with a completed hello. */
+  /** Open connections that have completed the hello handshake. */
   connectionsOpen = 0;
-  /** Currently open, without a completed hello. */
+  /** Open connections that haven't completed the hello handshake yet. */
   connectionsPending = 0;
   /** Closed by this side, for example after a protocol violation or missing heartbeats. */
   connectionsAborted = 0;

@@ -2,7 +2,7 @@ import { WordRandom } from './word-random.js';
 
 /**
  * Reproducible random numbers: equal seeds give equal sequences on every machine. Not for secrets. The algorithm is
- * xoshiro128** (Blackman and Vigna, 2018), whose state is derived from the seed by a mixer like SplitMix.
+ * xoshiro128** (Blackman and Vigna, 2018). A SplitMix-style mixer derives the initial state from the seed.
  */
 export class SeededRandom extends WordRandom {
   #a: number;
@@ -12,7 +12,7 @@ export class SeededRandom extends WordRandom {
 
   constructor(seed: number) {
     super();
-    // Use both halves of a seed above 2^32.
+    // The seed may exceed 32 bits, so mix its high bits into its low bits.
     let state = (Math.trunc(seed) ^ Math.imul(Math.floor(seed / 0x1_0000_0000), 0x85eb_ca6b)) | 0;
     const next = (): number => {
       state = (state + 0x9e37_79b9) | 0;

@@ -43,7 +43,9 @@ export async function readFile(files: Files, path: string, bytesMax: number): Pr
   }
 }
 
-/** Makes a new folder durable, by syncing all its parents. Some of them may be new as well. */
+/**
+ * Makes a new folder durable, by syncing every folder above it. The direct parent isn't enough, as it may be new too.
+ */
 export async function syncParents(files: Files, folder: string): Promise<void> {
   for (let at = folder; at !== '/'; ) {
     at = parentOf(at);

@@ -1,10 +1,13 @@
 /**
- * Wraps a `ShardAssignment`, which knows only whether a scheduler can reach the broker. This class also probes
- * schedulers by connecting as a worker would, and adds two rules:
+ * Wraps another `ShardAssignment`. The wrapped assignment knows whether a scheduler can reach the broker, but not
+ * whether workers can reach that scheduler. So this class probes schedulers by connecting as a worker would, and adds
+ * two rules:
  *
- * - If the wrapped assignment is unavailable (its log may be damaged), take over any shard whose owner doesn't answer.
- * - If this scheduler's own advertised address stops answering, leave the shards to the others until it answers again.
- *   This rule applies only if the address has answered before, because behind NAT it may work only from other machines.
+ * - If the wrapped assignment is unavailable, take over any shard whose owner doesn't answer the probes. The assignment
+ *   can be unavailable if, for example, the log in which the broker stores it is damaged.
+ * - If this scheduler's own advertised address stops answering, leave the shards to other schedulers until the address
+ *   answers again. This rule applies only after a first successful probe: behind NAT, a scheduler may never reach its
+ *   own address, although other machines can.
  */
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
@@ -18,7 +21,7 @@ const failuresMax = 3;
 export interface Probes {
   /** Resolves with true if a server answers at this address. */
   answers(address: Address): Promise<boolean>;
-  /** This scheduler's advertised address. Undefined if it needs no probes. */
+  /** This scheduler's advertised address. Undefined if the scheduler doesn't need to probe itself. */
   readonly own: Address | undefined;
 }
 

@@ -6,8 +6,8 @@ import type { Clock } from '../runtime/clock.js';
 /** Maximum number of records that can be requested at the same time. */
 export const requestsMax = 100_000;
 /**
- * Largest gap between requested offsets that one sequential read (a pass) will scan across. After a larger gap, a new
- * pass starts at the next requested offset.
+ * A pass is one sequential read of the log. If the next requested record is more than this many offsets ahead, the pass
+ * ends, and a new pass starts at that record.
  */
 const gapMax = 4_096;
 
@@ -17,9 +17,10 @@ interface Waiting {
 }
 
 /**
- * Reads single records that the core no longer keeps: arguments, results and errors. All records that are requested in
- * one turn of the event loop are read in one pass, in the order of their offsets. Records that are requested during a
- * pass are read in the next pass. So a backlog of runs is read sequentially, with only one batch at a time in memory.
+ * Reads individual records from a shard's log, to get the arguments, results and errors that are no longer in memory.
+ * All records that are requested in one turn of the event loop are read in one pass, in the order of their offsets.
+ * Records that are requested during a pass are read in the next pass. So a backlog of runs is read sequentially, with
+ * only one batch at a time in memory.
  */
 export class RecordReader {
   readonly #log: TaskLog;
@@ -27,7 +28,7 @@ export class RecordReader {
   readonly #requests: Map<number, Waiting[]> = new Map<number, Waiting[]>();
   /** The passes in progress, each with the function that rejects its promise. */
   readonly #passes = new Map<LogSubscription, (error: TaskdError) => void>();
-  /** A pass for `#requests` is planned or in progress. */
+  /** True while a pass for `#requests` is scheduled or in progress. */
   #isBusy = false;
   #isClosed = false;
 
@@ -58,8 +59,8 @@ export class RecordReader {
   }
 
   /**
-   * Resolves with the record at each offset, like `at`. Negative offsets give undefined. Much faster than `at` for many
-   * records, and doesn't delay concurrent `at` calls.
+   * Resolves with the record at each offset, like `at()`. Negative offsets give undefined. For many records, this
+   * method is much faster than `at()`. It uses its own passes, so it doesn't delay concurrent `at()` calls.
    */
   async all(offsets: readonly number[]): Promise<(StoredRecord | undefined)[]> {
     const targets = new Float64Array(offsets.filter((offset) => offset >= 0)).sort();
@@ -97,12 +98,15 @@ export class RecordReader {
     });
   }
 
-  /** Reads the sorted `targets` in order and passes them to `each`. Stops at the first gap larger than `gapMax`. */
+  /**
+   * Reads the records at the sorted offsets in `targets`, and hands them to the callback `each`. Stops early if the
+   * next target is more than `gapMax` offsets ahead.
+   */
   #pass(targets: Float64Array, each: (offset: number, record: StoredRecord | undefined) => void): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();
       let next = 0;
-      /** Everything below `end` has been read. `isOver`: this pass can't continue. */
+      /** Called when all offsets below `end` have been read. `isOver` is true if this pass can't continue. */
       const passed = (end: number, records: readonly StoredRecord[], isOver: boolean): void => {
         for (; next < targets.length && targets[next]! < end; next++) {
           const index = targets[next]! - (end - records.length);

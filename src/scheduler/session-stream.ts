@@ -5,7 +5,10 @@ import type { taskd } from '../wire/generated/messages.js';
 type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
 
-/** Maximum size of the arguments in one push, well below the size limit of a frame's meta section. */
+/**
+ * Size limit for the dispatches in one push (one frame of the stream), including their runs' arguments. It is well
+ * below the size limit of a frame's meta section, which holds the encoded message.
+ */
 const pushBytesMax = 256 * 1_024;
 const pushCountMax = 4_096;
 /** Estimated size of a dispatch without its arguments and names. */
@@ -13,8 +16,8 @@ const dispatchBytes = 64;
 const pingsMax = 16;
 
 /**
- * Identifies the last batch read from the shard's log. Workers store it with their leases, so that they can tell if the
- * log is later restored from an older copy.
+ * Identifies the last batch read from the shard's log. Workers store this mark with their leases, so that they can tell
+ * if the log is later restored from an older copy.
  */
 export interface LastRead {
   offset: number;
@@ -27,13 +30,17 @@ interface WaitingPing {
 }
 
 /**
- * Sends the messages of one session to its worker. Messages are buffered until the end of the turn, or longer if the
- * stream has no credit or the socket buffer is full. Also holds the session's pings and claim until the core answers
- * them.
+ * Sends the messages of one session to its worker. Messages are buffered until the end of the event-loop turn. They
+ * wait longer if the stream has no flow-control credit or the socket buffer is full.
+ *
+ * This class also keeps the worker's ping and claim calls open until `ShardCore` answers them.
  */
 export class SessionStream {
   readonly id: number;
-  /** A secret that identifies the session when the worker's process uses a separate connection. */
+  /**
+   * A secret that identifies the session. The worker's watchdog thread has a separate connection, so its messages name
+   * the session by this key.
+   */
   readonly key: number;
   readonly #stream: Stream;
   readonly #lastRead: LastRead;

@@ -5,13 +5,14 @@ import type { Address } from '../runtime/net.js';
  * assignment is only advisory, to avoid contention. The shard's log determines the actual owner: see shard-driver.ts.
  */
 export interface ShardAssignment {
-  /** `changed` is called when shards were assigned to this process. */
+  /** The callback `changed` is called when shards are assigned to this process. */
   start(changed: () => void): void;
   /**
    * True if this process should own the shard. Undefined if that isn't known.
    *
-   * `sinceMs` is when this process learned of the current `owner`. An assignment counts only if it was confirmed after
-   * `sinceMs`, because the shard could have moved while this process was paused.
+   * `sinceMs` is when this process learned of the current `owner`. An assignment of the shard to this process counts
+   * only if it was confirmed after `sinceMs`. An earlier confirmation may be stale: the shard could have been
+   * reassigned to `owner` while this process was paused.
    */
   isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined;
   /** Withdraws this scheduler, so that its shards are reassigned. */
@@ -23,6 +24,9 @@ export interface AssignedScheduler {
   readonly nodeId: string;
   readonly jobsTopic: string;
   readonly jobsTopicId: number;
-  /** Returns the number of leases in the shard's log so far. Works on non-owners too, since they follow the log. */
+  /**
+   * Returns how many leases have been granted in the shard so far. Schedulers that don't own the shard know this too,
+   * because they also read its log.
+   */
   readonly leasesTotal: (shard: number) => number;
 }

@@ -1,11 +1,15 @@
 import { freeGatherBytes, type GatherBudget } from './gather-budget.js';
 
 const firstBytesMin = 256;
-/** A buffer grows by doubling up to this size. Beyond it, blocks of this size are added to avoid further copying. */
+/**
+ * A buffer grows by doubling up to this size. Larger frames get additional blocks of this size, which avoids copying at
+ * each step.
+ */
 export const gatherBlockBytes: number = 256 * 1024;
 
 /**
- * Buffers a frame that spans several chunks. The memory grows with the bytes that arrive.
+ * Collects ("gathers") a frame that arrives in several chunks from the socket. The memory grows with the bytes that
+ * arrive.
  *
  * If a `GatherBudget` is given, buffers are pooled. A buffer is never reused in the same event-loop turn, because
  * handlers may still hold views of it.
@@ -38,7 +42,10 @@ export class GatherBuffer {
     return this.#full[0] ?? this.#last!;
   }
 
-  /** Appends bytes of `chunk`. At most `lengthMax` bytes will be collected in all. Throws BUSY, see `GatherBudget`. */
+  /**
+   * Appends the bytes [from, to) of `chunk`. `lengthMax` is an upper bound on the total length that the caller will
+   * gather. Throws BUSY if the `GatherBudget` can't grant the memory.
+   */
   add(chunk: Buffer, from: number, to: number, lengthMax: number): void {
     for (let at = from; at < to; ) {
       if (this.#last === undefined || this.#lastHas === this.#last.length) this.#grow(to - at, lengthMax);
@@ -81,7 +88,7 @@ export class GatherBuffer {
     this.#owed = 0;
   }
 
-  /** Makes room for `count` more bytes if possible, and always for at least one. */
+  /** Makes room for more bytes. The new room may be smaller than `count`, but is at least one byte. */
   #grow(count: number, lengthMax: number): void {
     const old = this.#last;
     const length = this.#length + count;

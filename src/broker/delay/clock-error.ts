@@ -4,8 +4,10 @@ import type { Clock } from '../../runtime/clock.js';
 const jumpMs = 60_000;
 
 /**
- * Notices when the wall clock jumps ahead and is set back later. Due times computed while the clock was ahead need
- * correcting, or their records would be delivered late. A backward jump on its own is ignored, because the new time may
+ * Notices when the wall clock jumps ahead and is set back later. While the clock is ahead, delayed records get due
+ * times that are too late, so these times must be corrected afterwards.
+ *
+ * A backward jump counts only if it undoes a forward jump. Any other backward jump is ignored, because the new time may
  * be the wrong one.
  */
 export class ClockError {

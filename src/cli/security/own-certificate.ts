@@ -1,11 +1,11 @@
 /**
- * The operator's certificate, from two PEM files. They are read again every few seconds, because programs such as
- * certbot replace them. If a new certificate is unusable, a warning is logged once and the old certificate stays in
- * use.
+ * The TLS certificate and key that the operator supplies as PEM files (`--tls-cert`, `--tls-key`). The files are
+ * reloaded periodically, because programs such as certbot replace them. If a new certificate is unusable, a warning is
+ * logged once and the old certificate stays in use.
  *
- * Startup fails only if the files are unusable. A certificate outside its validity period causes just a warning,
- * because the clock may be wrong after a boot. Also, clients that trust the cluster's CA don't need this certificate,
- * and should not be locked out.
+ * Startup fails only if the files are unusable. If the certificate has expired or is not yet valid, the server starts
+ * with a warning, because the clock may be wrong after a boot. Refusing to start would also lock out clients that trust
+ * the cluster's own certificate authority and never see this certificate.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';

@@ -15,12 +15,15 @@ import { isEveryAddress } from './reachable.js';
 /** Interval between renewal checks. Kept short, because a clock correction can make a certificate expire suddenly. */
 const renewalLookMs = 5_000;
 const refreshMs = 2_000;
-/** How often the files of the operator's certificate are read. */
+/** Interval for reloading the certificate and key that the operator supplied (`--tls-cert`, `--tls-key`). */
 const reloadMs = 20_000;
 const dayMs = 86_400_000;
 /** Warn this long before a certificate expires. Certificates issued by taskd are normally renewed much earlier. */
 const warningMs = 14 * dayMs;
-/** Short-lived certificates are renewed closer to expiry, so warn only once this fraction of their lifetime remains. */
+/**
+ * An operator's certificate may be so short-lived that `warningMs` would cause a warning before its routine renewal. So
+ * the warning also waits until less than this fraction of the certificate's lifetime remains.
+ */
 const warningShare = 0.25;
 
 export class Protection {
@@ -50,18 +53,20 @@ export class Protection {
     return authorityHash(this.#cluster.identity.certificate);
   }
 
-  /** For this process's own connections to the cluster. */
+  /** The credentials that this process uses to connect to the cluster's servers. */
   get credentials(): Credentials {
     return this.#cluster.credentials;
   }
 
-  /** Stores a connection string for `taskctl` on this machine. Call it before the server accepts connections. */
+  /**
+   * Stores a connection string for `taskctl` on this machine. Call this method before the server accepts connections.
+   */
   async inviteLocalAdmin({ host, port }: Address): Promise<void> {
     if (!(this.#cluster instanceof ClusterKeeper)) return;
     await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port });
   }
 
-  /** Registers the handlers for join and token requests. Does nothing unless this server created the cluster. */
+  /** If this server created the cluster, registers the handlers that let other servers join and that manage tokens. */
   register(server: ServiceRegistry): void {
     if (this.#cluster instanceof ClusterKeeper) this.#cluster.register(server);
   }

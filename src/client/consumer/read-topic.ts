@@ -11,9 +11,9 @@ export interface ReadRange {
 }
 
 /**
- * Reads the current records of a topic, each partition in order, and awaits `visit` for each record. Resolves at the
- * end, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost, unless an operator
- * has accepted the loss.
+ * Reads the current records of a topic, each partition in order, and awaits `visit` for each record. Resolves after the
+ * last record, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost, unless an
+ * operator has accepted the loss.
  */
 export async function readTopic(
   network: BrokerNetwork,
@@ -26,7 +26,7 @@ export async function readTopic(
     stopAtEnd: true,
     concurrency: 1,
     ...range,
-    // Skip records that can never be read again.
+    // Skip records that are gone for good: their batch is malformed, or an operator has accepted their loss.
     onDataLoss: ({ error, isGivenUp }) => (error.code === ErrorCode.MALFORMED || isGivenUp ? 'skip' : 'stop'),
   });
   let isOver = false;

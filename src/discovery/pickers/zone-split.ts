@@ -3,24 +3,27 @@ export interface ZoneSplit {
   /** The chance that a call stays in the caller's zone. */
   readonly local: number;
   /**
-   * How the remaining calls are divided among the zones, indexed like `weights`. The shares add up to 1, or to 0 if all
-   * calls stay.
+   * How the remaining calls are divided among the zones, in the order of the `weights` passed to `zoneSplit`. The
+   * shares add up to 1, or to 0 if all calls stay.
    */
   readonly residual: readonly number[];
 }
 
 /**
  * Decides how to distribute calls over zones, by the formula of Envoy's zone-aware routing (`load_balancer_impl.cc`).
- * `own` is the caller's zone. L_z is zone z's share of all callers. U_z is its share of the candidates' total weight.
+ * `own` is the index of the caller's zone. L_z is zone z's share of all callers. U_z is zone z's share of the total
+ * weight of all candidates (the instances that can take the call).
  *
  * If U_own ≥ L_own, all calls stay in the caller's zone. Otherwise a call stays with probability U_own ÷ L_own. The
  * other calls go to zones with spare capacity, in proportion to max(0, U_z − L_z).
  *
  * If all callers do this, every candidate gets calls in proportion to its weight, and as few calls as possible leave
- * their zone. Example: with callers 40, 40, 20 and weights 25, 50, 25, the first zone keeps 62.5 % of its calls and
- * sends the others to the second and third zone in the ratio 10 : 5.
+ * their zone. For example, three zones have 40, 40 and 20 callers, and the weights 25, 50 and 25. The first zone keeps
+ * 25 ÷ 40 = 62.5 % of its calls. It sends the rest to the second and third zone in the ratio 10 : 5, which is their
+ * spare capacity (50 − 40 and 25 − 20).
  *
- * `callers` and `weights` are numbers by zone, in the same order and in any unit. A zone without callers has 0.
+ * `callers` and `weights` have one entry per zone, in the same order. Only the proportions matter, so any unit works.
+ * For a zone without callers, the entry in `callers` is 0.
  */
 export function zoneSplit(own: number, callers: readonly number[], weights: readonly number[]): ZoneSplit {
   const allCallers = sum(callers);

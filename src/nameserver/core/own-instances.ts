@@ -9,15 +9,18 @@ import { conflictGraceMs } from './merged-view.js';
 import type { Change } from './owner-log.js';
 import type { SupersededClaim } from './view-state.js';
 
-/** The instances that are registered at this node. This node's own log contains their changes. */
+/**
+ * The instances that clients have registered directly at this name server (this "node"). Their changes are written to
+ * this node's own log. ../README.md explains the rules named below, and the terms session, beat and tombstone.
+ */
 export class OwnInstances {
   readonly #time: LiveTime;
   readonly #instances: InstanceTable;
   readonly #logs: LogTable;
   readonly #sessions = new ClientSessions();
   /**
-   * Maps each local instance in conflict to the time when the conflict was noticed (rule `tombWait`). A conflict is a
-   * newer claim or tombstone from a different client process.
+   * The local instances that have a conflict, each with the time when it was noticed (rule `tombWait`). An instance has
+   * a conflict if a different client process has caused a newer claim or tombstone for it.
    */
   readonly #notifiedMs = new Map<KnownInstance, number>();
 
@@ -80,7 +83,9 @@ export class OwnInstances {
     if (session !== undefined) this.#noteFrame(session);
   }
 
-  /** Returns the claims that the session has lost, and how many instances it holds. */
+  /**
+   * Handles a client's heartbeat. Returns the session's superseded claims, and how many instances the session holds.
+   */
   beat(sessionId: number): { superseded: readonly SupersededClaim[]; held: number } {
     const session = this.#sessions.get(sessionId);
     if (session === undefined) return { superseded: [], held: 0 };
@@ -99,7 +104,7 @@ export class OwnInstances {
 
   /**
    * Marks silent sessions as suspect, and ends expired ones. Returns the ended sessions whose connections are still
-   * open. The caller must close these, so that their clients register again (rule `closeEnd`).
+   * open. The caller must close those connections, so that their clients register again (rule `closeEnd`).
    */
   sweep(): ClientSession[] {
     const { nowMs, resumedMs } = this.#time;
@@ -115,8 +120,8 @@ export class OwnInstances {
   }
 
   /**
-   * If a higher claim or a tombstone is known, ends this node's claim. The answer to the next beat reports this to the
-   * client (rule `superseded`).
+   * Ends this node's claim on the instance if a tombstone or a claim with a higher version supersedes it. The client
+   * learns of this in the answer to its next beat (rule `superseded`).
    */
   resolveConflict(instance: KnownInstance): void {
     const { session, tombstone } = instance;
@@ -131,19 +136,22 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // If a different name server won a tie, report `counter + 1`. The client reacts only to versions above its own.
+    // A claim at another name server can win with the same version. The client reacts only to versions above its own,
+    // so report `counter + 1` in that case.
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));
     const isSeen = !isEnded && (best.claim.version !== claimed || !best.log.hides(best));
-    // If the instance would disappear because of another process, its client first gets time to register with a higher
-    // version (rule `tombWait`).
+    // Ending our claim makes the instance disappear, unless a visible claim replaces it. If the instance would
+    // disappear because of another client process, first give our client time to register with a higher version (rule
+    // `tombWait`).
     if (!isSeen && by.incarnation !== version.incarnation && this.#hasTimeToReact(instance)) return;
     this.#end(instance, version, isEnded ? undefined : by);
   }
 
   /**
-   * True while the client still has time to register with a higher version. The grace period starts at the first call.
+   * True while the client still has time to register with a higher version. The grace period starts when this method is
+   * first called for the instance.
    */
   #hasTimeToReact(instance: KnownInstance): boolean {
     const toldMs = this.#notifiedMs.get(instance);

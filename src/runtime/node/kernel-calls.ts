@@ -9,14 +9,15 @@ type Koffi = typeof koffi;
 
 const pageBytes = 4_096;
 /**
- * The number of cachestat(2), which is the same on all architectures. The C library has no function for this call yet.
+ * The system call number of cachestat(2), which is the same on all architectures. The C library has no function for
+ * this call yet.
  */
 const cachestatNumber = 451;
 const RWF_NOWAIT = 8;
 const POSIX_FADV_RANDOM = 1;
-/** Without cachestat, one byte in every `sampleBytes` is checked. */
+/** Without cachestat, `residentBytes` probes the page cache by reading single bytes this far apart. */
 const sampleBytes = 32 * 1024;
-/** Size of the prefix to check when the requested range is not fully in the page cache. */
+/** If a range is not fully in the page cache, `residentBytes` tries again with a prefix of this size. */
 const beginningBytes = 128 * 1024;
 /** Maximum number of retries after EINTR. */
 const interruptsMax = 16;
@@ -86,7 +87,9 @@ export class KernelCalls {
     this.#fadvise(file, 0, 0, POSIX_FADV_RANDOM);
   }
 
-  /** Returns how many bytes from `position` on can be sent from the page cache, at most `length`. */
+  /**
+   * Returns how many bytes, starting at `position`, can be sent from the page cache. The result is at most `length`.
+   */
   residentBytes(file: number, position: number, length: number): number {
     if (!this.#hasCachestat) return this.#sampled(file, position, length);
     const all = this.#isCached(file, position, length);
@@ -96,7 +99,8 @@ export class KernelCalls {
       if (length <= beginningBytes || this.#isCached(file, position, beginningBytes) !== true) return 0;
       resident = beginningBytes;
     }
-    // cachestat also counts pages that are still being loaded. To detect that, read the last byte without waiting.
+    // cachestat also counts pages that are still being loaded. A non-blocking read of the last byte fails if its page
+    // is one of those.
     return this.#isReadable(file, position + resident - 1) === false ? 0 : resident;
   }
 

@@ -45,8 +45,9 @@ export class ReadBuffer {
   }
 
   /**
-   * Wraps a socket that a server has accepted and paused. Servers don't support `onread`, so the socket's internal
-   * handle is moved to a new socket that does. If Node.js has no such handle, the connection reads in the default way.
+   * Wraps a socket that a server has accepted and paused. `net.Server` has no `onread` option, so the socket's internal
+   * handle is moved to a new socket that is created with `onread`. If the socket exposes no handle, the connection
+   * doesn't use the shared buffer.
    */
   accepted(socket: AcceptedSocket): NodeConnection {
     const handle = socket._handle;

@@ -10,7 +10,7 @@ import { SimExit, SimIncarnation } from './sim-incarnation.js';
 import { SimNet } from './sim-net.js';
 import type { SimNetwork } from './sim-network.js';
 
-/** The parts of a world that all its processes share. */
+/** The parts of a simulated world that all its processes share. */
 export interface Surroundings {
   readonly loop: EventLoop;
   readonly network: SimNetwork;
@@ -34,8 +34,8 @@ type Main = (runtime: Runtime) => Promise<void> | void;
 const monotonicStartMsMax = 86_400_000;
 
 /**
- * A simulated process on its own host. The process can run several times; each run is an incarnation. The host's disk
- * and wall clock stay the same.
+ * A simulated process on its own host. Each start of the process creates a new incarnation. The host's disk and wall
+ * clock survive restarts.
  *
  * States: off → `start` → running → `kill` or `exit` → off. `pause` freezes a running process.
  */
@@ -89,7 +89,10 @@ export class SimProcess {
     return this.isAlive ? this.#world.loop.plannedFor(this.#incarnation!) : 0;
   }
 
-  /** Starts an incarnation, which runs `main` in a new event. If `main` rejects, the simulation fails. */
+  /**
+   * Starts an incarnation, which runs `main` in a later event of the simulated event loop. If `main` rejects, the
+   * simulation fails.
+   */
   start(main: Main): void {
     if (this.isAlive) throw new Error(`process ${this.name} is running already`);
     this.#main = main;
@@ -119,7 +122,7 @@ export class SimProcess {
     incarnation.holdings.clear();
   }
 
-  /** Kills the process after `count` more file or socket operations, perhaps in the middle of a turn. */
+  /** Kills the process after `count` more file or socket operations, perhaps in the middle of an event-loop turn. */
   killAfterOperations(count: number, options: KillOptions = {}): void {
     this.#incarnation?.afterOperations(count, () => this.kill(options));
   }

@@ -22,7 +22,7 @@ export class SessionTable {
 
   readonly #removed: (session: Session) => void;
 
-  /** `freed` is called with each session that is removed from the table, except by `clear`. */
+  /** The callback `freed` gets each session that `removeIfUnused` removes. `clear` doesn't call it. */
   constructor(state: ShardState, freed: (session: Session) => void) {
     this.#state = state;
     this.#removed = freed;
@@ -41,7 +41,7 @@ export class SessionTable {
     return this.#byIndex[index];
   }
 
-  /** Returns the newest session of a worker, unless it is closed. */
+  /** Returns a worker's newest session, or undefined if that session is closed. */
   current(appId: number, workerId: string): Session | undefined {
     return this.#current.get(`${appId}/${workerId}`);
   }
@@ -118,7 +118,7 @@ export class SessionTable {
     );
   }
 
-  /** If the session can get leases, adds it to the heaps of its queues. */
+  /** If the session can get leases, makes it a candidate for `pick` in each ready queue that it serves. */
   makeAvailable(session: Session, monoMs: number): void {
     if (!this.mayLease(session, monoMs)) return;
     session.queues.forEach((queue, i) => {
@@ -129,8 +129,8 @@ export class SessionTable {
   }
 
   /**
-   * Returns the session with the lowest key among those that can accept a run of this queue, or undefined if there is
-   * none.
+   * Chooses the session for the next run of this queue. Of the sessions that can accept the run, the one with the
+   * lowest `Session.key` wins. Returns undefined if no session can accept it.
    */
   pick(queue: ReadyQueue, monoMs: number): Session | undefined {
     return queue.sessions?.pick(
@@ -143,8 +143,9 @@ export class SessionTable {
 
   /**
    * Counts a lease against the session's limit, and raises the session's key (the lowest key gets the next run). The
-   * key first catches up to `app.pickedKey`. Without that step, a new or idle session would lag far behind and get all
-   * of the next runs.
+   * increase starts from at least `app.pickedKey`, the key that the app's last chosen session had when it was chosen.
+   * Otherwise a new or idle session would have a far lower key than the others, and would get every run until it caught
+   * up.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
     const { app } = queue;
@@ -154,7 +155,10 @@ export class SessionTable {
     session.useCredit(queue);
   }
 
-  /** Frees the credit of a lease, so that the worker can get another run. `hasEnded`: the lease's attempt has ended. */
+  /**
+   * Frees the credit of a lease, so that the worker can get another run. `hasEnded` is true if the lease's attempt has
+   * ended.
+   */
   freeCredit(session: Session, queue: ReadyQueue, hasEnded: boolean, monoMs: number): void {
     if (hasEnded) session.attemptEnded(queue, monoMs);
     else session.freeCredit(queue);
@@ -164,8 +168,9 @@ export class SessionTable {
 
   /**
    * Returns an idle session, to isolate a run that may be crashing its workers. If no session is idle, returns
-   * undefined and reserves the least busy one, which gets no new leases until it is idle. Reserving stops once half of
-   * the app's sessions are set aside for such runs, but one reservation is always allowed.
+   * undefined and reserves the least busy one, which gets no new leases until it is idle. No more sessions are reserved
+   * once half of the app's responsive sessions are set aside for such runs. If there is only one responsive session, it
+   * may still be reserved.
    */
   pickIdle(queue: ReadyQueue, monoMs: number): Session | undefined {
     let responsive = 0;
@@ -197,8 +202,8 @@ export class SessionTable {
   }
 
   /**
-   * Drops all sessions, and calls `each` for those that aren't closed. After that, no session holds their leases until
-   * the worker claims them on a new session.
+   * Drops all sessions, and passes the open ones to the callback `each`. The leases of all dropped sessions stay
+   * unclaimed until their workers claim them on new sessions.
    */
   clear(each: (session: Session) => void): void {
     const { runs, workers, queues } = this.#state;
@@ -226,7 +231,7 @@ export class SessionTable {
 }
 
 /**
- * Payloads of the timers in `Owner.wheel` are even for runs and odd for sessions. Session 0 stands for all leases that
- * no session holds.
+ * Returns the number that identifies a session's timer in `Owner.wheel`. These payloads are odd, because timers of runs
+ * use the even numbers. Index 0 is not a real session: its timer covers all leases that no session holds.
  */
 export const sessionPayload = (index: number): number => index * 2 + 1;

@@ -14,8 +14,8 @@ export interface SessionInfo {
   readonly incarnation: number;
   readonly processors: readonly string[];
   /**
-   * Maximum number of leases at the same time. If it is above `slots`, the worker already has its next runs when a slot
-   * becomes free.
+   * Maximum number of leases that the worker may hold at once. A capacity above `slots` lets the worker queue runs, so
+   * that it can start the next run as soon as a slot becomes free.
    */
   readonly capacity: number;
   /**
@@ -28,7 +28,10 @@ export interface SessionInfo {
    * processor.
    */
   readonly processorSlots?: readonly number[];
-  /** True if the worker announces each start, and asks permission to start single-attempt runs. See starts.ts. */
+  /**
+   * True if the worker tells the owner each time it starts an attempt ("announces" the start), and asks permission to
+   * start single-attempt runs. See starts.ts.
+   */
   readonly announces?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
   readonly weight: number;
@@ -42,7 +45,10 @@ export interface Claim {
   readonly incarnation: number;
   readonly running: readonly number[];
   readonly unreported: readonly number[];
-  /** The highest offset in an acknowledgement of the worker's reports, or undefined if none was acknowledged. */
+  /**
+   * The highest log offset that the worker has received in an acknowledgement of its reports. Undefined if no report
+   * was acknowledged.
+   */
   readonly acknowledgedOffset: number | undefined;
 }
 
@@ -56,7 +62,7 @@ export interface Stall {
   readonly unstarted: ReadonlySet<number>;
 }
 
-/** Dispatch numbers wrap around at this value. */
+/** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
 const numbersMax = 2 ** 24;
 
 /**
@@ -69,52 +75,53 @@ const numbersMax = 2 ** 24;
  *    └───────────┴─ detach ─▶ closed ──────────────────────────────┘
  * ```
  *
- * Only a ready session gets leases. One of its pings must have been answered recently, and the worker's event loop must
- * not be blocked.
+ * Only a ready session gets leases. In addition, one of its pings must have been answered recently, and the worker's
+ * event loop must not be blocked.
  */
 export class Session {
   readonly index: number;
   readonly info: SessionInfo;
-  /** Index of the worker's identity. */
+  /** Index of the worker's id and incarnation in `ShardState.workers`. */
   readonly worker: number;
   readonly queues: readonly ReadyQueue[];
-  /** For each of `queues`, 1 if the session is in the queue's heap. */
+  /** For each of `queues`, 1 if the session is in that queue's heap of sessions that can take a run. */
   readonly inHeap: Uint8Array;
   readonly leases: RunList = new RunList();
   isReady = false;
   isDraining = false;
   isClosed = false;
   isSuperseded = false;
-  /** True if the worker closed the connection itself, so that everything that it sent has arrived. */
+  /** True if the worker closed the connection itself. In that case, all of the worker's messages have arrived. */
   isClosedByWorker = false;
   /**
    * Set when the worker's event loop is blocked. From then on, the worker starts no more runs of this session. It opens
    * a new session as soon as its event loop runs again.
    */
   stall: Stall | undefined;
-  /** Number of announced starts that have arrived. */
+  /** Number of start announcements received from the worker. */
   startsTotal = 0;
   /**
-   * True if the session is reserved for a run suspected of crashing workers. It gets no new leases until it is idle.
+   * True if the session is reserved for a run suspected of crashing workers. The session gets no new leases until it is
+   * idle, so that the run can be tried alone.
    */
   isReserved = false;
-  /** True while the session executes a suspect run in isolation. */
+  /** True while the worker executes a run suspected of crashing workers. The session gets no other runs meanwhile. */
   isAlone = false;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
   /** When a ping was last answered. Monotonic clock. */
   lastPongMs: number = Number.NEGATIVE_INFINITY;
   /**
-   * When the session's leases were last renewed by an answered ping. They expire `leaseMs` later. If a lease was moved
-   * here from another session, that session's answered pings count too.
+   * When the session's leases were last renewed by an answered ping. They expire `leaseMs` later. When a lease moves
+   * here from another session, this field becomes the later of the two sessions' renewal times.
    */
   renewedMs: number = Number.NEGATIVE_INFINITY;
   readonly #credit: Credit;
-  /** The credit of processors that have their own slots, in the order of `queues`. */
+  /** Per-processor lease limits, in the order of `queues`. Only processors limited by `processorSlots` have one. */
   readonly #ownCredits: readonly (Credit | undefined)[];
   /**
-   * A ring buffer with the rows of the latest dispatches, by dispatch number. Empty if the worker doesn't announce
-   * starts.
+   * A ring buffer with the `RunTable` rows of the most recently dispatched runs, indexed by dispatch number. Empty if
+   * the worker doesn't announce starts.
    */
   readonly #dispatched: Uint32Array;
   #dispatchedTotal = 0;
@@ -148,7 +155,10 @@ export class Session {
     return queue === undefined || (this.#ownCredit(queue)?.hasRoom(monoMs) ?? true);
   }
 
-  /** Uses credit for a lease of a run from `queue`. The lease is new or was moved here from another session. */
+  /**
+   * Counts a lease against the limits of the worker and of `queue`'s processor. The lease is new or was moved here from
+   * another session.
+   */
   useCredit(queue: ReadyQueue): void {
     this.#credit.inUse++;
     const own = this.#ownCredit(queue);
@@ -168,7 +178,7 @@ export class Session {
     this.#ownCredit(queue)?.attemptEnded(monoMs);
   }
 
-  /** The worker couldn't start a run from `queue`, so its lease is being returned. */
+  /** The worker couldn't start a run from `queue`, and is returning the lease. Lowers the slot limit (see `Credit`). */
   leaseReturned(queue: ReadyQueue): void {
     this.#credit.leaseReturned();
     this.#ownCredit(queue)?.leaseReturned();
@@ -180,8 +190,8 @@ export class Session {
   }
 
   /**
-   * Returns the number of a new dispatch. The worker will use it to announce the start. Returns 0 if the worker doesn't
-   * announce starts.
+   * Assigns a number to a new dispatch and returns it. The worker sends this number back to announce the start. Returns
+   * 0 if the worker doesn't announce starts.
    */
   dispatched(runs: RunTable, row: number): number {
     if (this.#dispatched.length === 0) {
@@ -190,7 +200,8 @@ export class Session {
     }
     const number = this.#dispatchedTotal++ % numbersMax;
     const at = number & (this.#dispatched.length - 1);
-    // If this overwrites an older dispatch, mark that dispatch as started, because we can no longer track it.
+    // This entry may still hold an older dispatch. Once overwritten, that dispatch can't be matched to its
+    // announcement, so assume that its run has started.
     this.#markStarted(runs, this.#dispatched[at]!);
     this.#dispatched[at] = row;
     return number + 1;

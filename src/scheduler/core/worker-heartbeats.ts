@@ -3,14 +3,16 @@ import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 
 /**
- * Heartbeats of workers without a session. They keep the leases of running attempts from expiring. A worker that can't
- * reach the owner appends WorkerAlive records to the log. A worker whose event loop is blocked can't open a session
- * either, so its watchdog thread sends heartbeats to the owner.
+ * Tracks the heartbeats of workers that have no session, so that the leases of their running attempts don't expire.
+ *
+ * Heartbeats arrive in two ways. If a worker can't reach the shard's owner, it appends WorkerAlive records to the log
+ * (see `read`). If a worker can't open a session because its event loop is blocked, its watchdog thread sends
+ * heartbeats directly to the owner (see `heard`).
  */
 export class WorkerHeartbeats {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
-  /** Token of a lease → time at which the last WorkerAlive with this token was read. Monotonic clock. */
+  /** Maps a lease's token to the time of the last heartbeat for that lease. Monotonic clock. */
   readonly heardMs: Map<number, number> = new Map<number, number>();
 
   constructor(state: ShardState, sessions: SessionTable) {
