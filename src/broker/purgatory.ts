@@ -3,11 +3,12 @@
  *
  * A waiting fetch is removed when data arrives (`wake`), when its wait time is over or its call is cancelled
  * (`remove`), and when the broker stops (`drain`). The code that removes a fetch must answer it. The cost of a fetch
- * grows with the number of its partitions, so partition counts are limited too, in total and per connection.
+ * grows with the number of its partitions, so limiting the number of fetches is not enough. The number of partitions
+ * that they wait for is also limited, in total and per connection.
  */
 
 export interface Waiting {
-  /** Keys (see `partitionKey`) of the partitions that it waits for, without duplicates. */
+  /** Keys (see `partitionKey`) of the partitions that the fetch waits for, without duplicates. */
   readonly keys: readonly number[];
   /** The connection that sent the fetch. */
   readonly peerId: number;

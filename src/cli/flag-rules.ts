@@ -19,7 +19,7 @@ export function isGathering({ parseArg }: Option): boolean {
 
 /**
  * Reports a usage error for two mistakes that Commander would accept:
- * - A flag without a value, for example because a variable is unset. With `--key --header a=b`, the key would be
+ * - A flag without a value, for example because a shell variable is unset. With `--key --header a=b`, the key would be
  *   `--header`.
  * - A flag that is given twice. With `--state dead --state ready`, only the last value would count. `mayRepeat` returns
  *   true for flags that may be given twice.

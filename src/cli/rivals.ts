@@ -7,7 +7,8 @@
  *   not find all of them.
  *
  * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
- * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for it to leave the registry.
+ * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for the silent broker to leave the
+ * registry.
  *
  * If two rivals register within two minutes of each other, the one that started first keeps running.
  */
@@ -49,8 +50,8 @@ export class Rivals {
   }
 
   /**
-   * Call this before this server registers. Rejects with CONFLICT if the name servers list a rival, and it answers. If no
-   * name server answers, uses the last known list, or waits if there is none.
+   * Call this before this server registers. Rejects with CONFLICT if the name servers list a rival that answers. If no
+   * name server can be reached, checks the cached list of servers. Without a cached list, waits for a name server.
    */
   async refuse(registry: Registry, service: string): Promise<void> {
     const { clock, logger } = this.#runtime;
@@ -67,7 +68,7 @@ export class Rivals {
     }
   }
 
-  /** Like `refuse`, but waits for a name server, and ignores rivals that started after this server. */
+  /** Like `refuse`, but never uses the cached list, and ignores rivals that started after this server. */
   async refuseOlder(registry: Registry, service: string): Promise<void> {
     const { nodeId, incarnation } = this.#self;
     const isOlder = (other: ServerInfo): boolean =>
@@ -118,8 +119,8 @@ export class Rivals {
   }
 
   /**
-   * Rejects with CONFLICT if one of these name servers has the node id of this one. Call this before this name server
-   * sends them anything. Otherwise the duplicate id would make the older name server stop.
+   * Rejects with CONFLICT if a name server in `others` has the same node id as this server. Call this before sending
+   * them any peer frames. Otherwise the duplicate id would make the older name server stop.
    */
   async refuseNameServers(others: readonly Address[]): Promise<void> {
     const servers = await Promise.all(others.map((address) => this.#answering(address, nameServerDialMs)));

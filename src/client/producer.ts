@@ -258,14 +258,14 @@ export class Producer {
     this.#fail(queue.expire(nowMs, this.#idProblem));
     this.#buffer.expire(nowMs - this.#settings.deliveryTimeoutMs, () => noRoom(this.#settings.deliveryTimeoutMs));
     if (queue.isEmpty) return;
-    // Until a producer id and the leader are known, records can't be sent but may expire. The queue is woken as soon as
-    // both are known.
+    // Sending requires a producer id and the partition's leader. Until both are known, the timer only has to expire
+    // records. `#touchAll` wakes the queue when the id or the leader arrives.
     let dueMs = queue.expiryMs();
     if (queue.isIdentified || this.#identify(state)) {
       const leader = this.#topics.locate(topicId, partition);
       if (leader instanceof TaskdError) {
         this.#fail(queue.giveUp(leader, nowMs));
-        // Remove the queue: topic ids are never reused.
+        // If the topic is gone, its queue won't be needed again, because topic ids are never reused.
         if (queue.isEmpty && this.#topics.known(topicId) === undefined)
           this.#queues.delete(partitionKey(topicId, partition));
       } else if (leader !== undefined) {
@@ -356,7 +356,7 @@ export class Producer {
     }
   }
 
-  /** Schedules a check of the queue no later than `dueMs`. An existing earlier timer is kept, as it is harmless. */
+  /** Schedules a check of the queue no later than `dueMs`. Keeps an earlier timer, since an early check is harmless. */
   #arm(state: QueueState, nowMs: number, dueMs: number | undefined): void {
     if (dueMs === undefined || dueMs >= state.wakeMs) return;
     state.wakeMs = dueMs;

@@ -19,8 +19,8 @@ export class AskOrder {
   #lastList: readonly Instance[] | undefined;
 
   constructor(random: Random, clock: Clock) {
-    // Use round robin because it doesn't track calls in flight. Callers can then skip `report` for instances that they
-    // never contact.
+    // Callers don't call `report` for instances that they never contact. A picker that counts calls in flight would
+    // need those reports, so use round robin.
     this.#balancer = new Balancer(new RoundRobinPicker(random), clock);
   }
 

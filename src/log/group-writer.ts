@@ -13,12 +13,14 @@
  * Writes use O_DSYNC, so the data is on disk when the write returns. This needs one trip through the thread pool
  * instead of two (write and fdatasync), which saves 0.05 ms on a 0.3 ms write.
  *
- * With a flush interval, a group accepts batches until the interval ends. They are written without O_DSYNC as they
- * arrive, and one fdatasync at the end makes them durable (gathering ⇄ writing ──► syncing). Before that sync, the disk
- * may hold any part of the group. So the next group is written only after the sync.
+ * With a flush interval, a group accepts batches until the interval ends. The batches are written without O_DSYNC as
+ * they arrive, and one fdatasync at the end makes them durable (gathering ⇄ writing ──► syncing). A power loss before
+ * that sync can leave any part of the group on disk. The next group waits for the sync, so that at most one group is
+ * ever incomplete.
  *
- * If a group begins a new segment, the segment's file is created first, and its folder is synced. At that time all
- * earlier groups are on disk. So a crash can tear only the last group, and only in the last segment.
+ * A log is stored in files called segments. If a group begins a new segment, the writer waits until all earlier groups
+ * are on disk. Then it creates the file, syncs the folder and writes the group. So a crash can tear only the last
+ * group, and only in the last segment.
  *
  * A failed write or sync is final, because the kernel reports such an error only once and may then drop the data from
  * memory. A full disk is not final: the same bytes are written again later. Until then, new appends are refused.
@@ -37,9 +39,9 @@ import { type GroupPart, WriteGroup } from './write-group.js';
  * they don't change the file size.
  */
 const preallocatedBytes = 256 * 1024;
-/** For larger groups, writing zeros ahead costs more than it saves. */
+/** Preallocate only for groups up to this size. For larger groups, it costs more than it saves. */
 const smallGroupBytes = 32 * 1024;
-/** Write zeros ahead only when the last sync was at most this long ago. */
+/** Preallocate only if the last sync was at most this long ago. */
 const preallocateWithinMs = 1_000;
 /** Remove the zeros at the end of the file after this long without a write. */
 const idleMs = 10_000;
@@ -88,10 +90,13 @@ export class GroupWriter {
   /** Ends the wait for more batches. */
   #wake: (() => void) | undefined;
   #lastSyncMs = -preallocateWithinMs;
-  /** The log's new end during a truncation. Groups beyond it will be discarded, so they don't wait for disk space. */
+  /**
+   * The log's new end during a truncation. Groups beyond this offset will be discarded, so they don't wait for disk
+   * space.
+   */
   #truncationEnd = Number.POSITIVE_INFINITY;
 
-  /** `segments` is the log's own list, with at least one segment. The writer appends to it when it rolls. */
+  /** `segments` is the log's own list, with at least one segment. The writer adds each new segment to it. */
   constructor(
     clock: Clock,
     files: Files,
@@ -186,7 +191,7 @@ export class GroupWriter {
 
   /**
    * Drops the groups that begin at or above `end`, if their writing hasn't begun. Resolves when the groups below `end`
-   * are on disk, or the writer has failed. The caller must not append before that.
+   * are on disk, or the writer has failed. The caller must not append until the promise resolves.
    */
   async truncateAt(end: number): Promise<void> {
     this.#truncationEnd = end;
@@ -262,8 +267,8 @@ export class GroupWriter {
   }
 
   /**
-   * Resolves at the end of the event-loop turn in which the next batch is appended or `flush` is called, but at `dueMs`
-   * at the latest.
+   * Resolves at the end of the event-loop turn in which the next batch is appended or `flush` is called. If neither
+   * happens, resolves at `dueMs`.
    */
   async #nextAppend(dueMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
@@ -339,7 +344,7 @@ export class GroupWriter {
     return this.#clock.monotonicMs() - this.#lastSyncMs < preallocateWithinMs;
   }
 
-  /** Creates the file of a new last segment. Everything before it is on disk already. */
+  /** Creates the file of a new last segment. All earlier segments are already on disk. */
   async #createFile(segment: Segment): Promise<FileHandle> {
     const before = this.#segments[this.#segments.indexOf(segment) - 1];
     if (before?.handle !== undefined) {
@@ -365,8 +370,8 @@ export class GroupWriter {
   }
 
   /**
-   * Creates the file. An existing file is left over from an attempt that hit a full disk. It holds no synced data, so
-   * it is truncated.
+   * Creates the file. If the file already exists, an earlier try created it and then hit a full disk. Such a file holds
+   * no synced data, so it is truncated.
    */
   async #openNew(path: string): Promise<FileHandle> {
     try {

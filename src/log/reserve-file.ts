@@ -63,7 +63,7 @@ export class ReserveFile {
     return this.#growing;
   }
 
-  /** Deletes the file, even while it grows. Resolves with true if that freed space. */
+  /** Interrupts a running `grow` and deletes the file. Resolves with true if space was freed. */
   release(): Promise<boolean> {
     this.#releasing ??= this.#release().finally(() => {
       this.#releasing = undefined;

@@ -4,8 +4,8 @@ import { TokenBucket } from '../transport/token-bucket.js';
 const frameBurst = 20_000;
 const framesPerSecond = 4_000;
 /**
- * Maximum number of tracked senders. Node ids can change over time, so at this limit, senders that have been silent for
- * `forgottenMs` are evicted.
+ * Maximum number of tracked senders. Node ids can change, so old ids accumulate. When the limit is reached, senders
+ * that have been silent for `forgottenMs` are evicted.
  */
 const sendersMax = 64;
 const forgottenMs = 600_000;
@@ -37,9 +37,10 @@ export class PeerGate {
   }
 
   /**
-   * Compares the frame's connection with the sender's newest one. Connection numbers must increase over time.
-   * - `old`: the sender has since reconnected. Drop the frame, since it may be stale (rule `oldLink`). Beats and
-   *   digests carry no sequence numbers, so there is no other way to tell.
+   * Compares the frame's connection with the sender's newest one. The caller must give each new connection a higher
+   * `connection` number.
+   * - `old`: the sender has since reconnected. Drop the frame, because it may be stale (rule `oldLink` in README.md).
+   *   Beat and digest frames have no sequence numbers, so only their connection shows that they are old.
    * - `new`: this is the first frame after a reconnect.
    */
   orderOf(sender: string, connection: number): 'old' | 'same' | 'new' {

@@ -12,7 +12,7 @@ export interface WatchTarget {
   readonly service: string;
   /** Undefined for all instances. */
   readonly selector: Selector | undefined;
-  /** The latest log positions that the client has seen, possibly from a different name server. */
+  /** How far the client has seen each name server's change log, possibly through a watch at another node. */
   readonly known: readonly OwnerPosition[];
 }
 
@@ -22,14 +22,19 @@ export interface WatchTarget {
  */
 export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
 
-/** If the client has seen newer data than this node, the first list is delayed by up to this long (rule `vector`). */
+/**
+ * If the client has seen newer data than this node, the first list is delayed by up to this long (rule `vector` in
+ * README.md).
+ */
 export const behindMs = 500;
-/** `isBehind` is cleared after this long, provided that this node's view is complete (rule `behindEnd`). */
+/** `isBehind` is cleared after this long, provided that this node knows all live instances (rule `behindEnd`). */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
 
 /**
- * One watcher. It contains only the names of instances and a position in the journal, not the instances themselves.
+ * The server-side state of one watch. It holds only the names of instances and a position in the `ChangeJournal`, not
+ * the instances themselves. The *view* is what this node knows about the registry. The view is *complete* if it
+ * includes all live instances.
  *
  *   WAITING ──this node has reached the client's log positions, or 500 ms──▶ LISTING ──whole list sent──▶ LIVE
  *   LIVE, LISTING ──too many pending changes, or the view became complete──▶ LISTING
@@ -38,8 +43,8 @@ export class Watcher {
   readonly target: WatchTarget;
   readonly push: PushEvent;
   /**
-   * Names of the listed instances that haven't been sent yet. The last name is sent first. Undefined if no list is
-   * being sent.
+   * Names of the listed instances that haven't been sent yet. They are sent from the end of the array. Undefined if no
+   * list is being sent.
    */
   listing: string[] | undefined;
   isListStarted = false;
@@ -48,11 +53,11 @@ export class Watcher {
   position = 0;
   /** True if the client can't receive events now. No events are pushed until `resume` is called. */
   isBlocked = false;
-  /** True if the state of the view must be sent, even if no instance has changed. */
+  /** True if the view's state (such as whether it is complete) must be sent, even if no instance has changed. */
   isStateDue = false;
   /**
-   * True if the client needs a complete list later, because the last list was incomplete or a missing instance may
-   * still be alive.
+   * True if the client needs a new list once the view is complete. Set when an incomplete list is sent. Also set when
+   * an instance disappears from the view but may still be alive, because no removal is sent in that case.
    */
   needsCompleteList = false;
   /** The names of the instances that were sent to the client. Only used with a selector. */

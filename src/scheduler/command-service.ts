@@ -22,7 +22,7 @@ const requestIdLengthMax = 64;
 
 type CommandCall = ServerCall<taskd.CommandResponse.$Properties>;
 
-/** A command, encoded as a record for its shard. `job` is set if the command changes a job. */
+/** A command, encoded as a record for its shard. If the command changes a job, `job` is that job's name. */
 interface Prepared {
   readonly shard: number;
   readonly record: NewRecord;

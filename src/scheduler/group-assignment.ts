@@ -6,20 +6,23 @@ import type { BrokerNetwork } from '../client/topic-producer.js';
 import type { taskd } from '../wire/generated/messages.js';
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
-/** A paused scheduler loses its shards after this time. One that was killed loses them immediately. */
+/**
+ * A scheduler whose process is paused loses its shards after this long. A killed scheduler loses them immediately,
+ * because its connection closes.
+ */
 const sessionTimeoutMs = 1_250;
-/** The assignment is unknown after this long without an answer from the group's coordinator. */
+/** `isMine` returns undefined after this long without an answer from the group's coordinator. */
 const unknownMs = 5_000;
 /** Half-life of the moving average that measures a shard's load. */
 const halfLifeMs = 5 * 60_000;
 
 /**
- * Assigns shards through a consumer group, whose partitions are the shards. The group's assignor compares the number of
- * leases that the members have granted recently. If a scheduler dies or is paused, the coordinator of the group gives
- * its shards to the others.
+ * Assigns shards through a consumer group, whose partitions are the shards. The group's assignor balances the
+ * schedulers by the number of leases that they have granted recently. If a scheduler dies or is paused, the coordinator
+ * of the group gives its shards to the others.
  *
- * When the coordinator revokes a shard, the scheduler confirms right away, but keeps serving the shard until the new
- * owner acquires it. This minimises downtime for workers.
+ * When the coordinator revokes a shard, the scheduler immediately reports the shard as released. However, it keeps
+ * serving the shard until the new owner has acquired it. This minimises downtime for workers.
  */
 export class GroupAssignment implements ShardAssignment {
   readonly #network: BrokerNetwork;

@@ -57,7 +57,7 @@ class PageReader {
     this.#subscription = log.read(request.offset, {
       batch: (batch) => this.#batch(batch),
       caughtUp: () => this.#caughtUp(),
-      // Retention has just deleted these lines. The next page begins after them.
+      // OFFSET_OUT_OF_RANGE means that retention has deleted the next records. The next page begins after them.
       lost: (logStart, error) => {
         if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE) {
           this.#next = Math.max(this.#next, logStart);

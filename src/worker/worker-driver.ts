@@ -1,13 +1,14 @@
 /**
- * Runs a worker: receives runs from the app's scheduler, starts a run when the lease core allows it, and sends the
- * reports.
+ * Runs a worker: receives runs from the app's scheduler, starts a run when `LeaseCore` allows it, and sends the
+ * reports. A run with only one attempt is *guarded*: it may start only after the owner has recorded its start.
  *
  * States: `IDLE ── start ──► WORKING ── drain ──► DRAINING ── all reported ──► STOPPED`. `stop` leads to STOPPED from
  * any state.
  *
- * Messages that arrive in a turn go to the core first. At the end of the turn, the driver sends returned leases and
- * finished reports. Then it starts runs, and sends the reports of runs that have already ended. After `pumpMs`, it
- * yields to the event loop. Otherwise processors with long computations would delay pings, reports and timeouts.
+ * Incoming messages go straight to the core. At the end of the event-loop turn, the driver gives back the leases that
+ * it won't use, and sends the waiting reports. Then it starts runs, and sends the reports of those that ended
+ * immediately. If starting runs takes longer than `pumpMs`, the driver yields to the event loop. Otherwise processors
+ * with long computations would delay pings, reports and timeouts.
  */
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
@@ -31,20 +32,20 @@ import { WorkerEmitter } from './worker-emitter.js';
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
-/** If processors return a result or a promise faster than this, several starts are announced together. */
+/** If processors return a result or a promise faster than this, `#announce` gets several attempts at a time. */
 const quickMs = 0.1;
 /** Maximum number of reports in one frame, or in one direct append to the log. */
 const reportsCountMax = 1_024;
 /** Maximum size of the reports in one frame. */
 const reportsBytesMax = 512 * 1_024;
 /**
- * How long a draining worker waits for each kind of server reply: permission to start its remaining single-attempt
- * ("guarded") runs, and acknowledgement of its last reports.
+ * How long a draining worker waits for each kind of server reply: permission to start its remaining guarded runs, and
+ * acknowledgement of its last reports.
  */
 const serverGraceMs = 5_000;
 /**
- * If a processor calls `drain` on its own worker and is still running after this long, assume that it is waiting for
- * `drain` to resolve.
+ * If a processor calls `drain` on its own worker and is still running after this long, assume that the processor is
+ * waiting for `drain` to resolve.
  */
 const callerGraceMs = 500;
 
@@ -56,7 +57,7 @@ export interface WorkerDriverOptions {
   readonly prefetch: number;
   /**
    * While `mayStart` returns false, dispatched runs stay queued and may be reassigned to other workers. Call `wake`
-   * when its result changes.
+   * when the result of `mayStart` changes.
    */
   readonly mayStart?: () => boolean;
 }
@@ -138,7 +139,8 @@ export class WorkerDriver {
       },
       changed: () => this.#planPump(),
       ended: () => {
-        // Don't return these leases on the next session, because the owner may dispatch them again on that session.
+        // Forget the leases that were waiting to be returned. The owner may dispatch them again on the next session, so
+        // they must not be returned there.
         this.#returnedRuns = [];
         this.#returnedTokens = [];
         for (const attempt of this.#begun.splice(0)) this.#core.drop(attempt);
@@ -199,7 +201,7 @@ export class WorkerDriver {
     if (!(caller instanceof Attempt) || caller.folder?.byToken.get(caller.token) !== caller) return this.#drained;
     const isRest = (): boolean => this.#core.runningCount === 0 || (this.#core.runningCount === 1 && isRunning(caller));
     await this.#until(isRest);
-    // Give the calling processor time to finish. Most don't await `drain`, and end within `callerGraceMs`.
+    // Give the calling processor time to finish. Most processors don't await `drain`, and end within `callerGraceMs`.
     await this.#until(() => false, callerGraceMs);
   }
 
@@ -244,8 +246,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Aborts the signals of running attempts, and disconnects without waiting for them. These attempts count as lost, not
-   * as failed.
+   * Aborts the signals of running attempts, and disconnects without waiting for the attempts to end. They count as
+   * lost, not as failed.
    */
   async stop(): Promise<void> {
     if (this.#state === 'stopped') return;
@@ -381,10 +383,12 @@ export class WorkerDriver {
   #announce(attempts: readonly Attempt[], signals: LoopSignals): boolean {
     const { connection, location } = this.#session;
     if (!signals.announce(attempts)) return false;
-    // Schedulers of the first release don't number their dispatches.
+    // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
+    // they get no announcement.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // Use `sendNow`, because `send` would schedule this connection's next write before the processors run. If a
-    // processor submitted a new run, that submission would then have to wait behind the reports.
+    // Use `sendNow`, because `send` would schedule this connection's next write before the processors run. That write
+    // also carries the reports. If a processor submitted a new run, the submission would be written only after the
+    // reports.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }
@@ -443,7 +447,7 @@ export class WorkerDriver {
       }));
       this.#link.append(location, records, folder.mark).then(
         (offset) => {
-          // If the data folder has changed, don't acknowledge these tokens. They now refer to different leases.
+          // If the broker's data was replaced meanwhile, these tokens refer to other leases. Don't acknowledge them.
           if (this.#core.folder !== folder) this.#core.appendFailed(overdue);
           else
             this.#acknowledged(

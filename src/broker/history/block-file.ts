@@ -1,5 +1,5 @@
 /**
- * An immutable file that holds a few thousand ended runs. Runs are removed by replacing the whole file.
+ * A block is an immutable file that holds a few thousand ended runs. Runs are removed by replacing the whole file.
  *
  * ```
  * entries     the values of the records in taskd.history, one after another
@@ -17,11 +17,11 @@ import { type BlockIndex, decodeIndex, encodeIndex } from './block-index.js';
 
 const magic = 0x544b_4831;
 const tailBytes = 12;
-/** Size of the first read from the end of the file. Most heads fit, so no second read is needed. */
+/** Size of the first read from the end of the file. This read usually covers the whole head. */
 const headBytesUsual = 16 * 1024;
 const namePattern = /^(\d{16})-(\d{16})-(\d+)\.runs$/;
 
-/** The position of each shard's latest run in the history. */
+/** Each shard's latest run in the history. `cause` is the offset of the record that ended the run. */
 export type Ends = readonly (readonly [shard: number, cause: number, run: number])[];
 
 export interface BlockHead extends BlockRange {
@@ -94,7 +94,7 @@ async function readAt(handle: FileHandle, position: number, length: number): Pro
 
 /** An open handle for reading the entries of a block. */
 export interface EntryReader {
-  /** Returns the bytes between two positions of the index. */
+  /** Reads a byte range of the file's entries. The block's index gives the position of each entry. */
   read(from: number, to: number): Promise<Buffer>;
   close(): void;
 }

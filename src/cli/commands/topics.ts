@@ -166,7 +166,10 @@ const parseRetention = orDefault((text) =>
 const parseFlush = orDefault((text) => (parsePeriod(text) === 0 ? 0 : within(text, 1, '0ms', flushIntervalMsMax)));
 const parseDelays = orDefault(parseDurations);
 
-/** Parses a period from `minMs` to `maxMs`. `other` lists the flag's special values for the error message. */
+/**
+ * Parses a duration and checks that it is between `minMs` and `maxMs`. `other` lists the flag's special values for the
+ * error message.
+ */
 function within(text: string, minMs: number, other: string, maxMs = Number.POSITIVE_INFINITY): number {
   const ms = parsePeriod(text);
   if (ms >= minMs && ms <= maxMs) return ms;

@@ -88,7 +88,7 @@ export class Consumer {
 
   /**
    * Returns the records one by one, for `for await`. A record counts as processed when the loop asks for the next one.
-   * Leaving the loop closes the consumer, and the last record will be delivered again.
+   * Leaving the loop closes the consumer without committing the current record. That record will be delivered again.
    */
   async *records(): AsyncGenerator<ConsumerRecord, void, undefined> {
     const waiting: { handling: Handling; done: () => void }[] = [];
@@ -134,9 +134,10 @@ export class Consumer {
   }
 
   /**
-   * Commits everything that is processed so far, or exactly `offsets`: for each partition, the offset of the next
-   * record to consume. The commit is on disk when this resolves. Meant for `autoCommit: false`. Rejects with INVALID
-   * without a group, or for a partition that is not assigned to this consumer.
+   * Commits everything that is processed so far. If `offsets` is given, commits only those offsets; each is the offset
+   * of the next record to consume in its partition. The commit is on disk when this resolves. Meant for
+   * `autoCommit: false`. Rejects with INVALID if the consumer has no group, or if a given partition is not assigned to
+   * this consumer.
    */
   async commit(offsets?: readonly PartitionOffset[]): Promise<void> {
     if (this.#settings.group === '')
@@ -192,8 +193,8 @@ export class Consumer {
    * Stops reading, waits up to `closeTimeoutMs` for running handlers, commits, and leaves the group, so that its other
    * members can take over immediately. Never rejects. It may be called at any time, and more than once.
    *
-   * A handler may await `close` without deadlocking. The promise then resolves early, and the handler's record is
-   * committed after the handler returns.
+   * A handler may await `close` without deadlocking. The promise then resolves without waiting for that handler. The
+   * handler's record is committed after the handler returns.
    */
   async close(): Promise<void> {
     const caller = callingHandler();

@@ -3,13 +3,14 @@ import { type Candidate, type Picker, usable } from '../picker.js';
 import { MemberHeap } from './member-heap.js';
 import { Roster } from './roster.js';
 
-/** Above this virtual time, `#rebase` shifts `#keys` back toward 0 to preserve floating-point precision. */
+/** When `#virtualTime` exceeds this, `#rebase` shifts `#keys` back toward 0 to preserve floating-point precision. */
 const virtualTimeMax = 2 ** 30;
 
 /**
- * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Tied candidates take
- * turns in proportion to their weights, which is the usual case under light load. `#keys` holds the virtual time of
- * each candidate's next turn (see `LeastDispatched`). O(log n) for a pick and for an answer, O(n log n) for a new list.
+ * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Ties are common under
+ * light load. Tied candidates take turns in proportion to their weights: `#keys` holds each candidate's next turn on a
+ * virtual clock, and the earliest turn wins. The winner's next turn is then 1 / weight later (see `LeastDispatched`).
+ * `pick` and `done` cost O(log n). A new list of candidates costs O(n log n).
  */
 export class LeastActivePicker implements Picker {
   readonly #random: Random;
@@ -70,7 +71,7 @@ export class LeastActivePicker implements Picker {
       this.#candidates[row] = candidate;
       // The heap compares members by `#loads`. Change a member's load only right before `put` or `remove`.
       this.#loads[row] = this.#active[row]! / candidate.weight;
-      // `ready` is in the order of the list.
+      // `ready` is a subset of `candidates`, in the same order.
       if (ready[next] === candidate) {
         next++;
         this.#order.put(row);

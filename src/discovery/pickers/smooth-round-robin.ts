@@ -3,8 +3,8 @@
  */
 const turnsMax = 2 ** 16;
 /**
- * A member may start at most this many picks behind or ahead of its fair share. After the start, the algorithm keeps
- * each member within about one pick of its share.
+ * Limit for the constructor's `lags`: a member starts at most this many picks behind or ahead of its fair share. From
+ * then on, the algorithm keeps each member within about one pick of its share.
  */
 const lagMax = 2;
 
@@ -19,9 +19,9 @@ const lagMax = 2;
  * weights 5, 1, 1 give a a b a c a a.
  *
  * In nginx, a pick costs O(n). Here it costs O(number of different weights). All members with the same weight form a
- * class. Their `current` values rise by the same amount, and never differ by more than the sum of the weights. So the
- * member that was just picked has the lowest `current` in its class. This makes each class a queue, and only the heads
- * of the queues are compared.
+ * class. Their `current` values rise by the same amount, and never differ by more than the sum of the weights. A pick
+ * subtracts that sum, so the member that was just picked has the lowest `current` in its class. This makes each class a
+ * queue, and only the heads of the queues are compared.
  *
  * Members are the numbers from 0 to n - 1.
  */
@@ -32,8 +32,8 @@ export class SmoothRoundRobin {
   readonly #currents: Float64Array;
   #turns = 0;
   /**
-   * Indexed by class: the weight, a circular queue of the members, the head's index in that queue, the member at the
-   * head, and that member's `current` value.
+   * The next five arrays are indexed by class. They hold the class's weight, a circular queue of the members, the
+   * head's index in that queue, the member at the head, and that member's `current` value.
    */
   readonly #classWeights: Float64Array;
   readonly #queues: readonly Int32Array[];
@@ -42,9 +42,9 @@ export class SmoothRoundRobin {
   readonly #headCurrents: Float64Array;
 
   /**
-   * Weights must be above 0. `lags`: for each member, the number of picks by which it is behind its share at the start,
-   * limited to `lagMax`. Pass the result of `lags()` from an earlier order, so that the members continue where they
-   * were. If omitted, all members begin equal.
+   * Weights must be above 0. `lags` says how many picks each member starts behind its share, up to `lagMax`. Pass the
+   * result of `lags()` from the previous `SmoothRoundRobin`, so that the members continue where they were. If omitted,
+   * all members begin equal.
    */
   constructor(weights: readonly number[], lags?: readonly number[]) {
     let total = 0;
@@ -93,7 +93,7 @@ export class SmoothRoundRobin {
 
   /**
    * Returns the number of picks by which each member is behind its share. Negative if the member is ahead. This is the
-   * member's current divided by the sum of the weights.
+   * member's `current` value divided by the sum of the weights.
    */
   lags(): number[] {
     return this.#weights.map((weight, member) => (this.#turns * weight + this.#currents[member]!) / this.#total);

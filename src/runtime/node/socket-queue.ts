@@ -1,5 +1,6 @@
 /**
- * Sends bytes and file regions on a socket, in the order in which they were added.
+ * Sends bytes and file regions on a socket, in the order in which they were added. A piece is either a byte array or a
+ * file region. All sockets share a `sendfile` budget for each turn of the event loop (see `RegionSender`).
  *
  * ```
  * idle ── first piece is bytes ──► written to the socket; continue with the next piece

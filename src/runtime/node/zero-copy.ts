@@ -6,15 +6,18 @@ import { KernelCalls } from './kernel-calls.js';
 import { NodeFileHandle } from './node-files.js';
 import { NodeNet } from './node-net.js';
 
-/** The Node.js executable. It is large enough for the test, and it is in the page cache because it is running. */
+/**
+ * `tryZeroCopy` sends a part of the Node.js executable. This file is large enough, and it is in the page cache because
+ * it is running.
+ */
 const testedFile = process.execPath;
 const testedFrom = 4_099;
 const testedBytes = 512 * 1024 + 7;
 const testMsMax = 2_000;
 
 /**
- * Loads the calls for `sendfile`, and tests them by sending a part of a file over a loopback connection. Rejects with
- * the reason if `sendfile` doesn't work here.
+ * Loads the native bindings for `sendfile`, and tests them by sending a part of a file over a loopback connection.
+ * Rejects with the reason if `sendfile` doesn't work here.
  */
 export async function tryZeroCopy(logger: Logger): Promise<KernelCalls> {
   const kernel = await KernelCalls.load();

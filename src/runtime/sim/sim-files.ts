@@ -134,7 +134,7 @@ export class SimFiles implements Files, Holding {
     else if (this.#random.below(2) === 0) this.#disk.evict();
   }
 
-  /** Calls `effect` after a random latency. A little later, the promise settles with its result or error. */
+  /** Calls `effect` after a random latency. A little later, the promise settles with the effect's result or error. */
   submit<T>(effect: () => T, typicalMs: number = this.#speed.typicalMs, partly?: () => void): Promise<T> {
     // A dead process gets a promise that never settles. Create a new one each time. A shared promise would keep all its
     // waiters in memory after the simulation ends.

@@ -5,16 +5,16 @@ import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { AlarmChange, AlarmKind } from './alarm-rules.js';
 
-/** Maximum number of changes stored per outbox. Further changes are only counted. */
+/** Maximum length of `Outbox.waiting`. Further changes only increase the `count` of the last entry. */
 const waitingMax = 1_000;
 
 export interface LastingAlarm {
   readonly alarm: taskd.Alarm;
-  /** When its latest record was written. */
+  /** When the alarm's latest record was written. */
   readonly writtenMs: number;
 }
 
-/** An undelivered notice that an alarm started or ended. */
+/** A change is the beginning or the end of an alarm. It waits in an outbox until it is sent to the receiver. */
 export interface WaitingChange {
   readonly offset: number;
   readonly atMs: number;
@@ -22,11 +22,11 @@ export interface WaitingChange {
   readonly change: AlarmChange;
 }
 
-/** One receiver's unsent notices for one alarm kind, oldest first. They are sent as a single message. */
+/** One receiver's unsent changes for one alarm kind, oldest first. They are sent as a single message. */
 export interface Outbox {
   readonly receiver: string;
   readonly kind: AlarmKind;
-  /** True for changes that ended an alarm. */
+  /** True if this outbox holds ends of alarms, false if it holds beginnings. */
   readonly isOver: boolean;
   waiting: WaitingChange[];
 }
@@ -53,7 +53,7 @@ export class AlarmTable implements Shard<void> {
   readonly #changed: () => void;
   readonly #lost: () => void;
 
-  /** `changed` is called after new records were replayed, and `lost` if the log can't be read any further. */
+  /** `changed` is called after new records were replayed. `lost` is called if the log can't be read any further. */
   constructor(changed: () => void, lost: () => void) {
     this.#changed = changed;
     this.#lost = lost;
@@ -81,7 +81,11 @@ export class AlarmTable implements Shard<void> {
     return own.sort((a, b) => Number(a.isOver) - Number(b.isOver));
   }
 
-  /** The outbox's first changes, up to one that would overtake an earlier change of the same alarm. */
+  /**
+   * Returns the changes at the front of the outbox that may be sent now. An alarm's beginning and end wait in different
+   * outboxes, but must be sent in order. So the result stops before the first change whose alarm has an older change in
+   * the other outbox.
+   */
   sendable(outbox: Outbox): WaitingChange[] {
     const idOf = ({ change: { alarm } }: WaitingChange): string => `${alarm.shard} ${alarm.key}`;
     const earliest = new Map(
@@ -164,8 +168,9 @@ export class AlarmTable implements Shard<void> {
   }
 
   /**
-   * Keeps a flapping alarm from building a backlog. If "began, over" are unsent and the alarm begins again, only the
-   * first "began" remains; likewise for "over, began, over". Returns true if the new change must be dropped.
+   * Keeps a flapping alarm from building a backlog. Three unsent changes of the same alarm are reduced to the first
+   * one: "began, ended, began" becomes "began", and "ended, began, ended" becomes "ended". Returns true if the new
+   * change must be dropped.
    */
   #cancelsFlap(outbox: Outbox, alarm: taskd.Alarm): boolean {
     const isSame = ({ change }: WaitingChange): boolean =>

@@ -41,7 +41,7 @@ export class Job {
   timer = 0;
   fires = 0;
   skipped = 0;
-  /** Planned time of the latest fire that created no run, or 0 if the job has fired since then. */
+  /** Planned time of the latest fire, if that fire was skipped or had missed fires merged into it. Otherwise 0. */
   missedMs = 0;
   refusal = '';
   refusedVersion: number | undefined;
@@ -52,15 +52,15 @@ export class Job {
   /** Runs that are due but are waiting their turn. */
   readonly parked: RunList = new RunList();
   /**
-   * Number of runs that are leased or wait for their first try. Used by the overlap rule (`overlaps` in
-   * job-machine.ts).
+   * Number of the job's leased runs, plus its runs that are waiting for their first attempt. Used by the overlap rule
+   * (`overlaps` in job-machine.ts).
    */
   occupancy = 0;
   readonly proposals: Proposal[] = [];
   isDeleted = false;
   /** Number of runs that refer to this job. */
   references = 0;
-  /** True while a decision about this job is in flight, until its record is read back from the log. */
+  /** True from when the owner makes a decision about this job until the decision is read back from the log. */
   isPending = false;
   /** Why this process can't compute the next fire, or empty. */
   problem = '';
@@ -82,7 +82,7 @@ export class JobTable {
   readonly #byIndex: (Job | undefined)[] = [undefined];
   readonly #byGeneration: Map<number, Job> = new Map<number, Job>();
   readonly #free: number[] = [];
-  /** Jobs with proposals that wait for a verdict. */
+  /** Jobs with proposals that the owner has yet to accept or refuse. */
   readonly proposed: Set<Job> = new Set<Job>();
   /** Jobs whose `missedMs` is set. */
   readonly missed: Set<Job> = new Set<Job>();
@@ -115,7 +115,7 @@ export class JobTable {
     return job;
   }
 
-  /** Call this when the first JobPut of the job was accepted. `generation`: its offset. */
+  /** Call this when the first JobPut of the job was accepted. `generation` is the offset of that JobPut. */
   create(job: Job, generation: number): void {
     job.generation = generation;
     this.#byGeneration.set(generation, job);
@@ -148,8 +148,8 @@ export class JobTable {
   }
 
   /**
-   * Returns a page of an app's jobs, sorted by name: the first `max` jobs whose names come after `after`. Sorts only
-   * the jobs that may be on the page. Sorting 100,000 jobs would block the scheduler for 0.2 s.
+   * Returns a page of an app's jobs, sorted by name: at most `max` jobs with `name > after`. Sorts only the jobs that
+   * may be on the page, because sorting 100,000 jobs would block the scheduler for 0.2 s.
    */
   list(appId: number, after: string, max: number): Job[] {
     let page: Job[] = [];

@@ -4,9 +4,9 @@ import type { Session } from './session.js';
 const closedMin = 16;
 
 /**
- * The sessions that can accept runs of a queue, in a binary heap. The session with the lowest key is at the top: it has
- * received the fewest runs relative to its weight. Each lease raises the key of its session. The heap caches the keys,
- * and refreshes a stale key only when its session reaches the top.
+ * The sessions that can accept runs from one ready queue, in a binary heap. The session with the lowest key is at the
+ * top: it has received the fewest runs relative to its weight. Each lease raises the key of its session. The heap
+ * caches the keys, and refreshes a stale key only when its session reaches the top.
  */
 export class SessionHeap {
   #sessions: Session[] = [];
@@ -47,7 +47,7 @@ export class SessionHeap {
 
   /**
    * Returns the lowest-key session that satisfies `mayLease`. Sessions rejected along the way are removed from the heap
-   * and passed to `left`.
+   * and passed to the `left` callback.
    */
   pick(mayLease: (session: Session) => boolean, left: (session: Session) => void): Session | undefined {
     while (this.#sessions.length > 0) {

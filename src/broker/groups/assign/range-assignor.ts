@@ -1,9 +1,10 @@
 import type { Assignor, AssignQuestion } from './assignor.js';
 
 /**
- * Splits each topic into one range per member, in the order of the members' names. Topics with the same number of
- * partitions and the same members are split in the same way. So partition n of all these topics goes to the same
- * member, which is needed to join streams by key. When a member joins or leaves, more partitions move than necessary.
+ * Gives each member one contiguous range of each topic's partitions, in the order of the members' names. Topics with
+ * the same number of partitions and the same members are split in the same way. So partition n of all these topics goes
+ * to the same member, which is needed to join streams by key. When a member joins or leaves, more partitions move than
+ * necessary.
  */
 export class RangeAssignor implements Assignor {
   readonly name = 'range';
