@@ -1,5 +1,6 @@
 /**
- * Limits for run logs. Workers enforce the per-line and per-attempt limits; schedulers enforce the topic's limits.
+ * Limits for run logs: the lines that processors log, which are stored in the topic taskd.run-logs. Workers enforce the
+ * per-line and per-attempt limits; schedulers enforce the topic's limits.
  *
  * Logging never blocks a run. When a limit is reached, lines are dropped, and an extra line reports how many.
  */
@@ -35,13 +36,13 @@ export const logRetentionMs: number = 30 * dayMs;
 export const logRetentionBytes: number = 512 * MIB;
 /** Maximum bytes of a scheduler's log writes in flight. Above this, workers get BUSY, and drop the lines. */
 export const logStoringBytesMax: number = 8 * MIB;
-/** A page of lines ends once it reaches this size. */
+/** Clients read a run's log in pages. A page ends once it reaches this size. */
 export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */
 export const logSearchBytesMax: number = 16 * MIB;
 /**
- * When a scan reaches lines stamped later than the run's end, it continues for this many bytes. Those timestamps may be
- * wrong if the broker's clock was ahead.
+ * When a scan reaches lines stamped later than the run's end, it continues for this many bytes. The broker's clock may
+ * have been ahead when it stamped those lines, so more lines of the run may follow them.
  */
 export const logPastEndBytes: number = 1 * MIB;
 /** Maximum time to treat a run's log as incomplete after the worker has said that more lines will follow. */

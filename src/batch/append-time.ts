@@ -1,4 +1,4 @@
-/** If the clock was set back by at most this much, the last timestamp is reused until the clock catches up. */
+/** If the clock was set back by at most this much, new batches reuse the last timestamp until the clock catches up. */
 export const setBackMsMax = 10_000;
 
 /**

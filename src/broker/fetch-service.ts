@@ -5,8 +5,8 @@
  * Recent data is sent from memory. Such answers are small, so copying them costs less than the system calls for sending
  * a file. For data that is only on disk, the answer refers to regions of files, which the connection sends. The number
  * of fetches that open files at the same time is limited, so that consumers with a large lag can't occupy the whole
- * thread pool. If a fetch has `checked` set, the broker reads and checks the batches itself, instead of sending regions
- * of files.
+ * thread pool. A client can set the flag `checked` to have the broker verify each batch. The broker then reads the
+ * batches into memory, instead of sending regions of files.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionKey } from '../base/partition-key.js';
@@ -50,11 +50,9 @@ const peerQueuedBytesMax = 256 * 1024 * 1024;
  * be larger.
  */
 const checkedBytesMax: number = 1024 * 1024;
-/**
- * Total memory for answers to `checked` fetches, counted from the start of the read until they are sent.
- */
+/** Total memory for answers to `checked` fetches. An answer counts from the start of its disk read until it is sent. */
 const ownedBytesMax: number = 64 * 1024 * 1024;
-/** The same limit for a single peer. Once it is reached, further fetches that need a read fail with BUSY. */
+/** Like `ownedBytesMax`, per peer. At this limit, the peer's `checked` fetches get BUSY if they need a disk read. */
 const peerOwnedBytesMax: number = 1024 * 1024;
 /** Limit on the bytes in send queues that point into a log's in-memory buffers. See `LentBytes`. */
 const lentBytesMax = 32 * 1024 * 1024;
@@ -302,8 +300,8 @@ export class FetchService {
   }
 
   /**
-   * Serves queued fetches until the limit on reads is reached again. A fetch that was cancelled, or that no longer
-   * needs a file, does not count as a read.
+   * Serves queued fetches until `coldReadsMax` reads are in flight again. Not every fetch starts a read: it may have
+   * been cancelled, or may no longer need to open a file.
    */
   #answerQueued(): void {
     while (this.#coldReads < coldReadsMax) {
@@ -399,7 +397,10 @@ class Answer {
     return bytes;
   }
 
-  /** Only the first partition with data may exceed the limit, because a batch is never split. */
+  /**
+   * Adds a partition's part, but leaves out its data if that exceeds the limit. The first partition with data is
+   * exempt: batches are never split, so a batch larger than the limit could otherwise never be fetched.
+   */
   add(found: Found): void {
     const fits = found.bytes <= this.left || this.left === this.#bytesMax;
     if (fits) {

@@ -6,7 +6,7 @@ import type { Partitions } from './partitions.js';
 /** Pause between two rounds. Records may outlive their retention by this long. */
 const roundMs = 10_000;
 
-/** Periodically enforces retention on all partitions, and completes interrupted trims. */
+/** Periodically enforces retention on all partitions, and finishes interrupted deletions of old records. */
 export class Maintenance {
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -6,8 +6,9 @@ import type { Partition } from './partition.js';
 const roundMsMin = 3_600_000;
 
 /**
- * Re-reads full segments at a limited rate to find bit rot before a reader needs the lost records. Gaps are logged
- * and appear in the partition's description. Readers get DATA_LOSS with the bounds of the gap.
+ * Re-reads full segments at a limited rate to find bit rot before a reader needs the lost records. Each range of lost
+ * records (a gap) is logged and appears in the partition's description. Readers get DATA_LOSS with the bounds of the
+ * gap.
  */
 export class Scrub {
   readonly #clock: Clock;

@@ -1,6 +1,6 @@
 /**
- * Checks the names of new apps, jobs and processors. Existing names may break these rules, because older versions of
- * taskd allowed them. They are used unchanged.
+ * Checks the names of new apps, jobs and processors. Older versions of taskd had looser rules, so a name that already
+ * exists is accepted unchanged.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { newNameProblem } from '../base/name-rules.js';
@@ -21,7 +21,7 @@ export function newName(what: string, typed: string): string {
   return name;
 }
 
-/** Returns the name of an app. If there is no app with this name, checks it with `newName`. */
+/** Returns the app name to use: `typed` if that app exists, otherwise the result of `newName`. */
 export async function appName(client: ControlClient, typed: string): Promise<string> {
   if (newNameProblem(typed) === '') return typed;
   const apps = await client.apps.list();
@@ -36,7 +36,7 @@ export function checkZone(zone: string | undefined): void {
   if (zone !== undefined && zone !== '') planCron('@daily', zone, 'cron');
 }
 
-/** Returns the name of a processor. If no worker of the app has this processor, checks the name with `newName`. */
+/** Returns the processor name to use: `typed` if a worker of the app has it, otherwise the result of `newName`. */
 export async function processorName(client: ControlClient, app: string, typed: string): Promise<string> {
   if (newNameProblem(typed) === '') return typed;
   const apps = await client.apps.list();
@@ -57,8 +57,8 @@ export async function jobNames(client: ControlClient, app: string, name: string)
 /**
  * Looks up a job by its exact app and name, then by their NFC forms. Returns undefined if neither exists.
  *
- * FORBIDDEN is treated as not found. The command's main request then fails instead, and its error tells the user which
- * permission the command needs.
+ * FORBIDDEN is treated as not found. A command without permission thus fails at its main request, not at this lookup.
+ * That error names the permission that the command really needs.
  */
 export async function findJob(client: ControlClient, app: string, name: string): Promise<Job | undefined> {
   const composed = [app.normalize('NFC'), name.normalize('NFC')] as const;

@@ -3,8 +3,8 @@ import { InvalidArgumentError } from 'commander';
 
 /**
  * Converts look-alike characters to ASCII: full-width characters of East Asian keyboards, typographic quotes and
- * dashes, and no-break spaces. Removes invisible characters, which come from web pages. Also removes white space and a
- * pair of quotes around the text, because `docker --env-file` doesn't remove them.
+ * dashes, and no-break spaces. Removes invisible characters, which come from web pages. Also trims the text and strips
+ * a pair of surrounding quotes, because `docker --env-file` leaves spaces and quotes in its values.
  *
  * Use this only for values that consist of ASCII, for example numbers and times. It would change names and paths.
  */

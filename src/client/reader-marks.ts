@@ -3,8 +3,8 @@ import type { Caller } from '../rpc/caller.js';
 import { confirmMarks, type LogMark } from './log-mark.js';
 
 /**
- * Tracks how far a reader has read a partition, so it can verify that a restarted broker still has the same log.
- * Positions are stored as *marks*: the offset and append time of a record.
+ * Tracks how far a reader has read a partition, so the reader can verify that a restarted broker still has the same
+ * log. Positions are stored as *marks*: the offset and append time of a record.
  */
 export class ReaderMarks {
   /** The record before the reader's position. */
@@ -13,7 +13,7 @@ export class ReaderMarks {
   readonly #partition: number;
   /** Like `last`, but ignores control batches, which are never delivered. */
   #lastDelivered: LogMark | undefined;
-  /** The broker's start id from the latest fetch response. */
+  /** The random id that the broker picks each time it starts. Taken from the latest fetch response. */
   #startId = 0;
 
   constructor(topicId: number, partition: number) {
@@ -21,7 +21,10 @@ export class ReaderMarks {
     this.#partition = partition;
   }
 
-  /** Called at the start of a fetch response. Returns false if the reader must discard it and call `confirm` first. */
+  /**
+   * Called at the start of a fetch response. Returns false if the broker has restarted since `last` was set or
+   * confirmed. The reader must then discard the response, and call `confirm` before it fetches again.
+   */
   accepts(startId: number): boolean {
     this.#startId = startId;
     return this.last === undefined || this.last.startId === startId;

@@ -7,9 +7,9 @@ import { type TextKey, text } from './texts.js';
 type Cell = string | number | null;
 
 /**
- * Guards against CSV formula injection by matching each place where a formula could start. That includes the text after
- * a semicolon, tab or line break. A spreadsheet configured for a different separator ignores our quotes and may start a
- * new cell at those characters.
+ * Guards against CSV formula injection by matching each place where a formula could start. A formula can start at the
+ * beginning of a cell, but also after a semicolon, tab or line break. That is because a spreadsheet that expects a
+ * separator other than the comma ignores our quotes, and may start a new cell at those characters.
  */
 const formulas = /(^|[;\t\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 

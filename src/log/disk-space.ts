@@ -6,12 +6,12 @@
  * ```
  *
  * While space is low, users' records are refused, and taskd's own records are still written. If the disk gets
- * completely full, taskd deletes the file `reserve` to make room for its own records. It creates the file again once
- * doing so would still leave enough free space.
+ * completely full, taskd deletes the file `reserve` to make room for its own records. It recreates the file once the
+ * disk has room for the file plus 9/8 of the minimum.
  *
- * The file `reserve-journal` is only for the state journal. btrfs and ZFS never overwrite a block in place, so on a full
- * disk the journal needs space even for a change of a few bytes. The file is deleted before such a write, and created
- * again after it.
+ * The file `reserve-journal` is only for the state journal (see state-journal.ts). btrfs and ZFS never overwrite a
+ * block in place, so on a full disk the journal needs space even for a change of a few bytes. `reserve-journal` is
+ * deleted before such a write, and created again after it.
  *
  * The reserves are real files, because other programs could use up space that was merely left free.
  *

@@ -5,7 +5,7 @@
  *  0 u32 crc             CRC-32 of bytes 4 to the end
  *  4 u32 magic           "TKI1"
  *  8 u32 entries
- * 12 u32 salt            of the replica
+ * 12 u32 salt            of the replica (see replica-state.ts)
  * 16 u64 segmentBase
  * 24 u64 end             one past the segment's last record
  * 32 u64 firstTimestamp  of the first batch
@@ -16,8 +16,8 @@
  * 64 entries, ascending: u32 offset - segmentBase, u32 position, u64 append timestamp
  * ```
  *
- * The index only saves time, so it is never synced. When it is loaded, it is compared with the segment. If it is
- * missing or doesn't match, it is rebuilt from the segment.
+ * The index only saves time, so it is never synced. A loaded index is compared with its segment. A missing or
+ * mismatched index is rebuilt from the segment.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';

@@ -1,7 +1,7 @@
 /**
  * Static entries are instances, such as databases, that are listed in a name server's configuration instead of
- * registering themselves. If a process registers an instance with the same name, clients see the registered instance
- * until it ends.
+ * registering themselves. If a process registers an instance with the same service and id, that instance hides the
+ * static entry for as long as it is registered.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { serviceKey } from './core/instance-key.js';
@@ -14,7 +14,7 @@ export class StaticEntries {
   readonly #claims = new Map<string, Map<string, InstanceClaim>>();
   readonly #size: number;
 
-  /** Throws INVALID if two entries have the same name, and QUOTA if there are too many. */
+  /** Throws INVALID if two entries have the same service and id, and QUOTA if there are too many. */
   constructor(claims: readonly InstanceClaim[]) {
     if (claims.length > staticEntriesMax) {
       throw new TaskdError(

@@ -1,7 +1,7 @@
 import type { Clock } from './clock.js';
 
 const hourMs = 3_600_000;
-/** A jump is detected when the wall clock gets ahead of the monotonic clock by more than this. */
+/** The wall clock has jumped if it gains more than this on the monotonic clock between two calls of `isOlder`. */
 const jumpMs = 60_000;
 /** How long deletion is suspended after the wall clock jumps forward. */
 export const heldAfterJumpMs: number = 24 * hourMs;
@@ -16,7 +16,7 @@ export const heldAfterStartMs: number = hourMs;
 export class AgeClock {
   readonly #clock: Clock;
   readonly #jumped: (aheadMs: number) => void;
-  /** Wall clock minus monotonic clock, at the last call. */
+  /** Wall clock minus monotonic clock, at the last call of `isOlder`. */
   #offsetMs: number;
   /** Monotonic time of the start or of the last jump. */
   #sinceMs: number;

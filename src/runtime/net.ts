@@ -13,11 +13,11 @@ export interface ConnectionEvents {
    */
   data(chunk: Uint8Array): void;
   /**
-   * The peer has sent its FIN: it sends nothing more, but may still read. A full close looks the same until a later
-   * write fails.
+   * The peer has sent its FIN: it sends nothing more, but may still read. If the peer has fully closed its socket, this
+   * side finds out only when a later write fails.
    */
   end(): void;
-  /** Bytes were sent, so `queuedBytes` is smaller now. Always called when it reaches 0, and possibly earlier. */
+  /** Bytes were sent, so `queuedBytes` is smaller now. Always called when the queue empties, and possibly earlier. */
   drained(): void;
   /**
    * The connection is closed. No callback follows. `error` is set if the peer or the network broke the connection. It
@@ -42,9 +42,10 @@ export interface Connection {
   /** Call this once, in the same event-loop turn in which you get the connection from `dial` or `listen`. */
   start(events: ConnectionEvents): void;
   /**
-   * Queues `pieces` for sending. The caller must not change their bytes any more. The connection releases each region
-   * after sending it. After `end`, `reset` or `closed`, `write` only releases the regions. If a file can't be read or
-   * is shorter than its region, the connection is reset, because the peer expects the missing bytes.
+   * Queues `pieces` for sending. The caller must not change their bytes any more. A piece can also be a region of a
+   * file, which the connection releases after sending it. After `end`, `reset` or `closed`, `write` only releases the
+   * regions. If a file can't be read or is shorter than its region, the connection is reset, because the peer expects
+   * the missing bytes.
    */
   write(pieces: readonly Piece[]): void;
   /** Sends everything queued, then FIN. Reading continues. */
@@ -52,7 +53,8 @@ export interface Connection {
   /** Resets the connection (RST) and drops everything queued. `closed` follows. */
   reset(): void;
   /**
-   * Stops reading until `resume`. `data` and `end` are not called before that. A reset by the peer may be noticed late.
+   * Stops reading until `resume`. Meanwhile the callbacks `data` and `end` are not called, and a reset by the peer may
+   * be noticed late.
    */
   pause(): void;
   resume(): void;
@@ -79,8 +81,8 @@ export interface TlsIdentity {
 /** The certificates and keys that a server uses to prove its identity. */
 export interface ServerIdentity extends TlsIdentity {
   /**
-   * An optional certificate supplied by the operator. Clients that trust the cluster's authority are still served the
-   * cluster's certificate, so setting `own` doesn't affect them. If omitted, all clients get the same certificate.
+   * An optional second certificate, supplied by the operator. Clients that trust the cluster's authority still get the
+   * cluster's certificate, and all other clients get this one. Without it, every client gets the cluster's certificate.
    */
   readonly own?: TlsIdentity | undefined;
 }
@@ -96,8 +98,8 @@ export interface TlsTrust {
    */
   readonly authority: string | undefined;
   /**
-   * The key hash of the cluster's authority, learned from the most recent server hello. Certificates signed by this
-   * authority are also accepted.
+   * The key hash of the cluster's authority, as a server sent it in the most recent RPC handshake (the hello).
+   * Certificates signed by this authority are also accepted.
    */
   clusterAuthority?: string;
 }

@@ -17,7 +17,7 @@ interface Field {
   readonly size: number;
   /** The enclosing unit, such as "hour" for minutes. Used in error messages. */
   readonly within: string;
-  /** Names of the values, beginning with `min`. */
+  /** Names of the values, such as JAN. The first name stands for the value `min`. */
   readonly names: readonly string[];
   readonly allows: string;
 }
@@ -100,7 +100,8 @@ export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRu
 
   const isDayOfMonth = dayOfMonthTest(expression, days);
   const isDayOfWeek = dayOfWeekTest(expression, dialect === 'quartz' ? quartzDayOfWeek : cronDayOfWeek, weekdays);
-  // crontab(5): if one of the two fields begins with a star, a day must match both; otherwise it may match either.
+  // As in crontab(5): if day-of-month or day-of-week begins with a star, a date must match both fields. Otherwise
+  // matching one of them is enough.
   const isEither = !/^[*/?]/.test(days) && !/^[*/?]/.test(weekdays);
   const rules: CronRules = {
     seconds: valuesOf(expression, second, seconds),
@@ -125,7 +126,7 @@ export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRu
   return rules;
 }
 
-/** Returns the values of a list of numbers, ranges and steps. */
+/** Expands a field into its values. For example, `1,10-20/5` gives 1, 10, 15 and 20. */
 function valuesOf(expression: string, field: Field, text: string): number[] {
   return text.split(',').flatMap((item) => {
     const match = /^(?:\*|(\d+|[A-Z]{3})(?:-(\d+|[A-Z]{3}))?)?(?:\/(\d+))?$/i.exec(item);
@@ -235,7 +236,10 @@ function refuseWhatQuartzMisreads(expression: string, days: string, months: stri
   }
 }
 
-/** Rejects ambiguous weekday numbers in Quartz-style expressions. 1 is Monday in cron, but Sunday in Quartz. */
+/**
+ * For expressions in the dialect `cron` that look like Quartz, because they have a `?` or a year. Rejects weekday
+ * numbers that mean different days in the two dialects: 1 is Monday in cron, but Sunday in Quartz.
+ */
 function refuseAmbiguous(expression: string, text: string, isDayOfWeek: DayTest): void {
   let isQuartzDay: DayTest;
   try {

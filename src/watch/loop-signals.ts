@@ -1,10 +1,14 @@
 /**
- * Memory shared between an event loop and its watchdog thread. Each session has its own buffer.
+ * Memory shared between a worker's event loop and its watchdog thread. Each session has its own buffer.
  *
- * When the event loop is blocked, the thread shuts the session: no run may start on it any more. It also tells the
- * scheduler which runs haven't started. To avoid a race, the event loop first increments the count of processor calls,
- * and then checks whether the session is shut. The thread first shuts the session, and then reads the count. So either
- * the event loop sees that the session is shut, or the thread sees that the run has started.
+ * The worker starts runs in groups. It first *announces* the starts to the scheduler, and then calls the processors one
+ * by one. If a processor blocks the event loop, the runs after it are announced but have not started.
+ *
+ * When the event loop is blocked, the thread shuts the session: no run may start on it any more. The thread also tells
+ * the scheduler which announced runs haven't started. Shutting can race with the start of a run, so the order matters.
+ * The event loop first increments the count of processor calls, and then checks whether the session is shut. The thread
+ * first shuts the session, and then reads the count. So either the event loop sees that the session is shut, or the
+ * thread sees that the run has started.
  */
 
 /** Maximum number of run starts that a worker announces to the scheduler in one message. */
@@ -72,7 +76,7 @@ export class LoopSignals {
     return !this.isShut;
   }
 
-  /** Call this after the last of the announced processors has returned. */
+  /** Call this once all announced processors have been called. Don't wait for their promises. */
   called(): void {
     Atomics.store(this.#words, Word.IS_CALLING, 0);
   }

@@ -1,12 +1,13 @@
 /**
- * The format of frames. After the preface, a connection carries only frames. All integers are big-endian.
+ * The format of frames. A connection begins with a short preface, and then carries only frames. All integers are
+ * big-endian.
  *
  *      0        4    5     6        8             12        16
  *      | length | kind|flags| method | correlation | metaLen | meta … | payload … | [crc32] |
  *
- * `length` is the number of bytes after this field. `meta` is one Protobuf message. Its type depends on the method and
- * the kind: see methods.ts. `payload` is raw bytes. With the flag CRC, the frame ends with a CRC-32 of everything
- * between `length` and the CRC.
+ * `length` is the number of bytes after the length field. `meta` is one Protobuf message. Its type depends on the
+ * method and the kind: see methods.ts. `payload` is raw bytes. With the flag CRC, the frame ends with a CRC-32 of
+ * everything between `length` and the CRC.
  */
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -43,8 +44,8 @@ export const lengthMin: number = headerBytes - 4;
 export const crcBytes = 4;
 
 /**
- * A correlation identifies a call. It consists of a slot and a generation, which changes each time the slot is reused.
- * So a late answer can't match a newer call.
+ * A correlation identifies a call. It consists of a slot (the call's index in the caller's table of open calls) and a
+ * generation. The generation changes each time the slot is reused. So a late answer can't match a newer call.
  */
 export function correlationOf(slot: number, generation: number): number {
   return ((slot << 16) | generation) >>> 0;

@@ -55,8 +55,8 @@ export class AttemptRunner {
   }
 
   /**
-   * Aborts the attempt's signal, so that the processor stops. If it doesn't stop in time, reports the attempt anyway,
-   * because a processor in this thread can't be killed.
+   * Aborts the attempt's signal, so that the processor stops. A processor in this thread can't be killed. So if the
+   * processor is still running after `stopGraceMs`, the attempt is reported anyway.
    */
   stop(attempt: Attempt, cause: StopCause): void {
     if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;

@@ -16,8 +16,8 @@
  *   CLOSED ── opened ──► OPEN ── claimed ──► CLAIMED ── closed ──► CLOSED
  * ```
  * Each of these rules prevents a run from starting twice, or a report from being lost:
- * - A session is valid until 6 s after the worker *sent* its last answered ping. The owner lets a lease expire no
- *   earlier than 10 s after it answered this ping. So no run starts with an expired lease.
+ * - The worker starts runs only while its session is *valid*: for 6 s after it *sent* the last ping that was answered.
+ *   The owner keeps the leases for at least 10 s after answering that ping. So no run starts with an expired lease.
  * - The worker returns a dispatch without starting it if the session is no longer valid, or if the dispatch has the
  *   epoch of an earlier owner.
  * - A repeated dispatch is recognised by its lease's token and ignored. A lease that is running or unreported is never
@@ -25,12 +25,12 @@
  * - When a new session begins, leases that haven't started are forgotten. They start only if the owner dispatches them
  *   again.
  * - A report is kept until the owner has acknowledged that it is on disk. Until then, it is sent again on each new
- *   session. If it isn't acknowledged within a second, the worker appends it to the log itself.
- * - The lease of a run with a single attempt is guarded: the worker calls the processor only after the owner has
- *   confirmed that the start is on disk. The lease occupies a slot while it waits.
+ *   session. After a second without an acknowledgement, the worker appends the report to the log itself.
+ * - If a run may be tried only once, its lease is *guarded*: the worker calls the processor only after the owner has
+ *   confirmed that the start is on disk. Meanwhile the lease occupies one of the worker's concurrency slots.
  * - When a report is acknowledged, the worker forgets the lease. The acknowledgement contains the report's offset in
  *   the log. The worker sends the highest such offset with its next claim, and the owner reads the log up to this
- *   offset before it handles the claim. So the owner knows that these attempts have ended.
+ *   offset before it handles the claim. So the owner knows that the forgotten leases were reported, not lost.
  * - If the broker restarts with a different data folder, the worker lets its attempts finish, and keeps their reports
  *   until the original folder is back. Meanwhile it accepts leases from the new folder. See `follow`.
  */
@@ -64,7 +64,7 @@ export class HeldLease {
   readonly isGuarded: boolean;
   /** The processor's queue, if the processor has its own slot limit. Undefined if only the worker's limit applies. */
   readonly slotQueue: SlotQueue | undefined;
-  /** The data folder that this lease is from. */
+  /** The set of leases to which this one belongs. There is one set for each data folder that the broker has used. */
   folder: FolderLeases<HeldLease> | undefined;
   /** The last known log position when the lease arrived. Used to detect a log restored from an older copy. */
   mark: LogMark | undefined;
@@ -332,8 +332,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * Call this when the owner confirms the start of a guarded lease. Returns true if the attempt can start now.
-   * Otherwise the worker will ask for the confirmation again.
+   * Call this when the owner confirms the start of a guarded lease. Returns true if the attempt can start now. If the
+   * session can't start runs, returns false, and the worker will ask for the confirmation again.
    */
   begun(lease: L, nowMs: number): boolean {
     if (lease.phase !== LeasePhase.BEGINNING || !this.#isClaimed || !this.isValid(nowMs)) return false;
@@ -420,8 +420,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * Returns the lease tokens to include in a log heartbeat, or undefined if no heartbeat is due. The next heartbeat is
-   * due `logHeartbeatMs` later.
+   * While the owner doesn't answer pings, the worker appends heartbeats to the log, one every `logHeartbeatMs`. Returns
+   * the lease tokens for such a heartbeat, or undefined if none is due.
    */
   takeLogHeartbeat(nowMs: number): number[] | undefined {
     if (nowMs - this.#ownerHeardMs < logHeartbeatMs || nowMs - this.#logHeartbeatSentMs < logHeartbeatMs)

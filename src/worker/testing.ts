@@ -36,7 +36,8 @@ export type AttemptOutcome<R> =
       readonly outcome: 'failed';
       readonly error: unknown;
       /**
-       * False if the processor threw `NonRetryable`, so that the run becomes a dead letter without further attempts.
+       * False if the processor threw `NonRetryable`. A real run would then become a dead letter without further
+       * attempts.
        */
       readonly isRetryable: boolean;
       /**

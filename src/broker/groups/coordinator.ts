@@ -5,18 +5,18 @@
  * can't be read any further, the coordinator ends in the state "lost".
  *
  * Every decision is first written as a record, and takes effect when the record is read back. Before that, no member
- * gets a partition and no commit is answered. Waiting commits are written before any other record. After a batch is
- * replayed:
- * 1. End the streams of removed members.
- * 2. Push the new assignments.
+ * gets a partition and no commit is answered. Offset commits are queued, and the queue is flushed before any other
+ * record is written. After a batch is replayed:
+ * 1. End the streams of removed members. (Each member keeps a stream open to the coordinator.)
+ * 2. Send the new assignments on the members' streams.
  * 3. Tell the callers of `write` whether their records were applied (the *verdicts*).
- * 4. At the end of the turn, rebalance groups whose members or topics have changed.
+ * 4. At the end of the event-loop turn, rebalance groups whose members or topics have changed.
  *
  * A heartbeat causes a record only if it reports that the member has released partitions. So nothing is written for a
  * group that doesn't change.
  *
- * Timeouts only decide when members are removed. After a start, all member timeouts are reset. They are also reset
- * after a late tick, because this process was paused and could not receive heartbeats.
+ * Timeouts are used only to remove members. All timeouts restart when the coordinator becomes active. They also restart
+ * when `tick` is called late, which means that this process was paused and could not receive heartbeats.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { groupBeatMs } from '../../base/limits.js';
@@ -79,7 +79,7 @@ export class GroupCoordinator {
   readonly #topics: GroupTopics;
   readonly #log: GroupLog;
   readonly #sessions = new Map<Member, MemberSession>();
-  /** By group: number of joins and resets whose record is being written. Each may add a member, or create the group. */
+  /** Joins and offset resets being written, counted per group. Both can create the group; a join can add a member. */
   readonly #joining = new Map<string, number>();
   readonly #planner: TargetPlanner;
   readonly #removing = new Set<string>();
@@ -159,10 +159,7 @@ export class GroupCoordinator {
     return this.#log.write(records);
   }
 
-  /**
-   * Returns an error for the new group `group` if there are `most` groups already. Groups that are being created count
-   * too.
-   */
+  /** Returns an error if creating `group` would exceed the limit `most`. Groups still being created count too. */
   limitError(group: string, most: number): TaskdError | undefined {
     const count = this.shard.groups.size + this.#joining.size + this.commits.newGroups;
     return count >= most ? tooManyGroups(group) : undefined;
@@ -223,7 +220,7 @@ export class GroupCoordinator {
     await this.write([memberOut({ group, memberId, reason: Reason.MEMBER_OUT_REASON_LEFT })]);
   }
 
-  /** Resolves when the partition is assigned to the member. Its former owner may still have to release it. */
+  /** Resolves when the member is the partition's target. Another member may still have to release the partition. */
   async move({ group: name, memberId, topic: topicName, partition }: taskd.MovePartitionRequest): Promise<void> {
     if (this.refusal !== undefined) throw this.refusal;
     const group = this.shard.groups.get(name);
@@ -259,7 +256,7 @@ export class GroupCoordinator {
   }
 
   /**
-   * Must be called regularly. Forgets groups that are no longer used. Makes a new plan for groups that are balanced by
+   * Must be called regularly. Forgets groups that are no longer used. Rebalances groups whose assignor balances by
    * load.
    */
   sweep(): void {
@@ -334,8 +331,8 @@ export class GroupCoordinator {
     const session = this.#sessionOf(member, nowMs);
     const held = new Set(request.memberEpoch === 0 ? [] : partitionKeysOf(request.owned));
     if (session.isReleaseOverdue(nowMs) && [...member.revoking.keys()].some((key) => held.has(key))) {
-      // The member missed its release timeout, so we stopped confirming its heartbeats, which made it rejoin. Removing
-      // it now is safe, because a rejoining member starts no work until it gets an assignment.
+      // The member did not release its revoked partitions in time. We then stopped confirming its heartbeats, so it is
+      // rejoining. Removing it now is safe, because a rejoining member starts no work until it gets an assignment.
       stream.end(unknownMember(request.group, request.memberId));
       this.#removeMember(session, Reason.MEMBER_OUT_REASON_RELEASE_TIMEOUT);
       return;
@@ -356,8 +353,10 @@ export class GroupCoordinator {
 
   #closed(session: MemberSession, stream: MemberStream, leavesOnClose: boolean): void {
     if (!session.disconnect(stream)) return;
-    // Some members keep their full session timeout, because they will probably connect again: members with an instance
-    // id, which may be restarting; members that this server asked to disconnect; and all members of a new coordinator.
+    // A member that will probably reconnect keeps its full session timeout. That is so in three cases:
+    // - The member has an instance id, so it may be restarting.
+    // - This server asked the member to disconnect.
+    // - This coordinator became active within the last session timeout.
     const nowMs = this.#runtime.clock.monotonicMs();
     const { instanceId, sessionTimeoutMs } = session.member;
     if (instanceId !== '' || stream.peer.isSentAway || nowMs - this.#activeSinceMs <= sessionTimeoutMs) return;
@@ -470,7 +469,7 @@ export class GroupCoordinator {
     this.#state = 'lost';
   }
 
-  /** Logs a failure of a write that no caller waits for. If the write is still needed, a later tick tries again. */
+  /** For writes that no caller awaits: logs any failure. If the write is still needed, a later tick tries again. */
   #logFailure(write: Promise<readonly GroupVerdict[]>, done: () => void = () => {}): void {
     write.then(done, (error: unknown) => {
       done();

@@ -3,11 +3,11 @@
  * split into records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
  *
  * The snapshot would miss any write that is still in flight. So it is taken only after those writes have ended. New
- * writes are held back meanwhile, and appended directly after the pieces. If there is another record between the pieces
- * anyway, replay rejects them. In that case, nothing is deleted, and the pieces are written again later.
+ * writes are held back meanwhile, and appended directly after the pieces. If another record still ends up between two
+ * pieces, replay rejects the snapshot. In that case, nothing is deleted, and the pieces are written again later.
  *
- * Replay restores the groups from the pieces only if the log begins with them. Otherwise it ignores them, because it
- * has the same state from the records before them.
+ * Replay restores the groups from the pieces only if the log begins with them. Otherwise replay skips the pieces,
+ * because the earlier records have already produced the same state.
  */
 import type { Logger } from '../../base/logger.js';
 import { BatchClass } from '../../batch/header.js';
@@ -25,7 +25,7 @@ export interface GroupPartition {
 }
 
 export interface GroupLogOptions {
-  /** Minimum growth of the log, in bytes, before all groups are rewritten. Default 16 MiB. */
+  /** Minimum growth of the log, in bytes, between two snapshots. Default 16 MiB. */
   readonly rewriteBytes?: number;
 }
 
@@ -70,7 +70,7 @@ export class GroupLog {
     return new Promise((resolve, reject) => this.#held.push({ records, resolve, reject }));
   }
 
-  /** Writes all groups again if the log has grown enough. Must be called regularly by an active coordinator. */
+  /** Writes a snapshot if the log has grown enough. Must be called regularly by an active coordinator. */
   tidy(): void {
     const { bytes, pieceBytes } = this.#shard;
     if (this.#isRewriting || bytes < Math.max(this.#rewriteBytes, rewriteShare * pieceBytes)) return;

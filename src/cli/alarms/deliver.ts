@@ -28,7 +28,7 @@ export async function deliver(receiver: Receiver, message: AlarmMessage): Promis
   }
 }
 
-/** Doesn't follow redirects, because the receiver's server could then send the message anywhere. */
+/** Doesn't follow redirects, because they would let the receiver make taskd post the message to any address. */
 function post({ url, headers, body }: HttpMessage): Promise<{ status: number; text: string }> {
   const send = url.protocol === 'https:' ? httpsRequest : httpRequest;
   const signal = AbortSignal.timeout(timeoutMs);

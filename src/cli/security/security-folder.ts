@@ -1,15 +1,17 @@
 /**
- * The folder `security` in the data folder of a server that other hosts can reach. Only the user who runs taskd can
- * read it.
+ * The subfolder `security` of the data folder. A server needs it to accept connections from other hosts. Only the user
+ * who runs taskd can read the folder.
  *
- * | file            | content                                                                          |
- * | --------------- | -------------------------------------------------------------------------------- |
- * | `server.pem`    | this server's certificate, the authority's certificate, the server's private key |
- * | `token-key.pem` | the key that signs tokens; at a server that joined, the public key that checks them |
+ * The first server creates the cluster and its certificate authority. All other servers *join* that cluster.
+ *
+ * | file            | content                                                                                   |
+ * | --------------- | ----------------------------------------------------------------------------------------- |
+ * | `server.pem`    | this server's certificate, the authority's certificate, the server's private key          |
+ * | `token-key.pem` | the key that signs tokens; at a server that joined, the public key that checks them       |
  * | `authority.pem` | certificate and private key of the authority; only at the server that created the cluster |
- * | `tokens.json`   | the issued tokens without their secrets; only at the server that created the cluster |
- * | `revoked`       | ids of revoked tokens; only at a server that joined                              |
- * | `admin`         | connection string for administrators on this machine, read by `taskctl`          |
+ * | `tokens.json`   | the issued tokens without their secrets; only at the server that created the cluster      |
+ * | `revoked`       | ids of revoked tokens; only at a server that joined                                       |
+ * | `admin`         | connection string for administrators on this machine, read by `taskctl`                   |
  */
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -56,7 +58,10 @@ export class SecurityFolder {
     return replace(this.#path, name, text);
   }
 
-  /** Removes the file if it exists. Ignores ENOTDIR, because the data folder check reports an invalid path later. */
+  /**
+   * Removes the file if it exists. ENOTDIR means that the data folder's path is invalid. That error is ignored here,
+   * because a later step of the start checks the data folder and reports the problem.
+   */
   async remove(name: SecretName): Promise<void> {
     try {
       await rm(join(this.#path, name), { force: true });

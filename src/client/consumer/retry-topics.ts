@@ -46,9 +46,9 @@ export class RetryTopics {
   }
 
   /**
-   * Copies the record to the retry topic for its next attempt, or to the dead-letter topic after the last one. The copy
-   * is on disk when this resolves; only then may the original's offset be committed. Rejects with a `TaskdError`. The
-   * call may be retried, but a retry after OUTCOME_UNKNOWN may store a second copy.
+   * Copies the record to the retry topic for its next attempt, or to the dead-letter topic if no attempt remains. The
+   * copy is on disk when this resolves; only then may the original's offset be committed. Rejects with a `TaskdError`.
+   * The call may be retried, but a retry after OUTCOME_UNKNOWN may store a second copy.
    */
   async moveUp(record: ConsumerRecord, error: string, verdict: Verdict): Promise<Moved> {
     const { clock } = this.#network.runtime;
@@ -72,8 +72,8 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // The copy was rejected. Either the failure header pushed it over the size or header limit, or the handler modified
-    // the record. To keep the partition moving, store a dead letter, without the value if necessary.
+    // The copy was rejected. Either adding `failureHeader` made it too large or gave it too many headers, or the
+    // handler modified the record. To keep the partition moving, store a dead letter, without the value if necessary.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };
@@ -96,8 +96,8 @@ export class RetryTopics {
   }
 
   /**
-   * Returns the number of partitions of the topic `name`. A missing topic is created with as many partitions as
-   * `origin`, or with one partition if that would exceed the quota.
+   * Returns the number of partitions of the topic `name`. If that topic is missing, creates it with as many partitions
+   * as the source topic `origin`. If the quota doesn't allow that many, creates it with one partition.
    */
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;

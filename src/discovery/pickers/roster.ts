@@ -1,6 +1,6 @@
 import type { Candidate } from '../picker.js';
 
-/** How a picker updates its arrays when the list changes. */
+/** How a picker updates its arrays when the list of candidates changes. */
 export interface RosterListener {
   /** The row now belongs to this candidate. It may have belonged to another candidate before. */
   joined(row: number, candidate: Candidate): void;
@@ -10,7 +10,7 @@ export interface RosterListener {
 /**
  * Assigns a small number, the *row*, to each candidate while it is listed, so that pickers can keep per-candidate data
  * in arrays. A row is reused after its candidate leaves, so the number of rows never exceeds the length of the longest
- * list. A new list costs O(n).
+ * list. `update` takes O(n) time.
  */
 export class Roster {
   readonly #rows = new Map<string, number>();

@@ -1,18 +1,18 @@
 import type { Random } from '../../runtime/random.js';
 
-/** How long a starting node waits for its peers to report its earlier incarnations. */
+/** How long a starting node (a name server) waits for its peers to report which incarnations it has used before. */
 export const askMs = 500;
 export const askAgainMs = 100;
 /** Higher incarnations are refused. Real incarnations are start times in milliseconds, which are far lower. */
 export const incarnationMax: number = 2 ** 48;
 /**
- * Incarnations above this limit are ignored when a peer reports them. A node must exceed any incarnation reported for
- * it, so the limit leaves headroom below `incarnationMax`.
+ * Incarnations above this limit are ignored when a peer reports them. A node must choose an incarnation higher than any
+ * that peers report for it. This limit ensures that it can do so without exceeding `incarnationMax`.
  */
 export const hearsayMax: number = 2 ** 47;
 /**
  * Maximum random increment for a new incarnation. The randomness makes it unlikely that two processes choose the same
- * incarnation (rule `incRandom`).
+ * incarnation (rule `incRandom` in ../README.md).
  */
 const riseMax = 1_024;
 /**
@@ -24,8 +24,8 @@ const raiseWindowMs = 60_000;
 
 /**
  * This node's incarnation: a number that increases with each start. It is above the stored incarnation, above the
- * highest one that a peer knows, and above the wall clock in milliseconds (rules `incAsk`, `wallInc`). It is used only
- * after `stored` was called.
+ * highest one that a peer knows, and above the wall clock in milliseconds (rules `incAsk`, `wallInc`). A new
+ * incarnation is used only once it is on disk, which the caller reports by calling `stored()`.
  *
  *   ASKING ──all peers answered, or 500 ms──▶ STORING ──stored──▶ CURRENT
  *                                                ▲───a peer knows a higher one───┘
@@ -41,7 +41,10 @@ export class Incarnation {
   #current = 0;
   #raisedMs: number[] = [];
 
-  /** `stored`: the incarnation that was last stored on disk, or 0 if there is none. `liveMs`: see live-time.ts. */
+  /**
+   * `stored`: the incarnation that was last stored on disk, or 0 if there is none. `liveMs`: the current time, on a
+   * clock that stands still while this process is paused (see live-time.ts).
+   */
   constructor(peers: number, stored: number, random: Random, liveMs: number) {
     this.#peers = peers;
     this.#random = random;

@@ -6,9 +6,10 @@ export type PeerMessage = taskd.PeerFrame.$Properties;
 /**
  * What the driver must do. It must perform effects in the order in which the core returns them.
  *
- * - `changed`: an instance appeared, changed or disappeared for clients. Tell the watchers of its service.
- * - `send`: send the frame to the peer with this node id, or to all peers. If a link is down, drop the frame, because
- *   the peer will ask for the changes that it missed. If the frame was for a single peer, also call `unsent`.
+ * - `changed`: as clients see it, an instance appeared, changed or disappeared. Tell the watchers of its service.
+ * - `send`: send the frame to the peer named in `to`, or to all peers. If a link is down, drop the frame, because the
+ *   peer will ask for the changes that it missed. If the dropped frame was for a single peer, also call the core's
+ *   `unsent`.
  * - `store`: make the incarnation durable, and then call `incarnationStored`. The core doesn't use the incarnation
  *   before this call.
  * - `end`: close the session's connection, so that its client registers again.
@@ -16,7 +17,7 @@ export type PeerMessage = taskd.PeerFrame.$Properties;
  *   watchers.
  * - `protection`: a service became protected, or is no longer protected (see protection.ts). Tell the watchers of this
  *   service.
- * - `wake`: call `flush` at this time, in monotonic ms. A newer `wake` replaces the previous one.
+ * - `wake`: call the core's `flush` at `atMs` on the monotonic clock. A newer `wake` replaces the previous one.
  * - `stop`: another live process has this node's id. Stop this process, and log the reason.
  */
 export type RegistryEffect =

@@ -5,19 +5,19 @@ import type { InstanceKey } from './instance-key.js';
 export interface VisibleInstance {
   readonly claim: InstanceClaim;
   readonly health: Health;
-  /** Node id of the name server that holds its session. */
+  /** Node id of the name server that holds the session over which the instance was registered. */
   readonly owner: string;
 }
 
 /**
- * A registration that was superseded by a newer registration or a removal. To register again, the client needs a higher
- * version than `seen`.
+ * A registration that was superseded by a newer registration or a removal. To register again, the client needs a
+ * version higher than the one in the field `seen`.
  */
 export interface SupersededClaim extends InstanceKey {
   readonly seen: InstanceVersion;
 }
 
-/** A position in one owner's log. */
+/** A position in one owner's log. Here an *owner* is a name server, which logs the changes of its own instances. */
 export interface OwnerPosition {
   readonly owner: string;
   readonly incarnation: number;
@@ -29,6 +29,7 @@ export interface RegistryViewState {
   readonly revision: readonly OwnerPosition[];
   /** Maximum age of the answer's data, or 0 if it is up to date. */
   readonly staleMs: number;
+  /** True shortly after the whole cluster has started, when some clients may not have registered yet. */
   readonly isCold: boolean;
   /** True if this node knows all live instances. If false, an instance missing from an answer may still be alive. */
   readonly isComplete: boolean;

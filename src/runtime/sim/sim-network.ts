@@ -5,8 +5,8 @@ import { type Carrier, type Segment, SimConnection } from './sim-connection.js';
 import type { SimListener } from './sim-net.js';
 
 /**
- * Segments usually take about `typicalMs`. With probability `slowChance`, they take up to `slowMs`, which simulates a
- * retransmission.
+ * TCP segments usually take about `typicalMs` to arrive. With probability `slowChance`, they take up to `slowMs`, which
+ * simulates a retransmission.
  */
 export interface NetworkSpeed {
   readonly typicalMs: number;
@@ -16,7 +16,8 @@ export interface NetworkSpeed {
 
 /**
  * TCP retransmits lost segments at growing intervals. To simulate this, a connection stays silent for a random time
- * after its link is unblocked. The upper bound is the length of the outage, clamped between these two values.
+ * after its link is unblocked. The longest possible silence equals the length of the outage, but is at least
+ * `retransmitMs` and at most `retransmitMsMax`.
  */
 const retransmitMs = 200;
 const retransmitMsMax = 60_000;
@@ -31,8 +32,8 @@ interface Slow {
 }
 
 /**
- * The network between all simulated processes. All of them can be reached at loopback addresses, although each has its
- * own host. Segments of one connection stay in order.
+ * The network between all simulated processes. Each process has its own simulated host, but they all reach each other
+ * at loopback addresses. Segments of one connection stay in order.
  */
 export class SimNetwork implements Carrier {
   readonly #loop: EventLoop;

@@ -3,7 +3,8 @@
  * run may be leased. Other runs that are due are parked: they wait in the list `Job.parked` and have the flag PARKED.
  *
  * A run that must wait for its next try releases the turn, so that it doesn't block the job. It requests the turn again
- * when that try is due. In logs written under `replayRulesFirst`, the run keeps the turn while it waits.
+ * when that try is due. In logs written under the oldest replay rules (`replayRulesFirst`), the run keeps the turn
+ * while it waits.
  *
  * The log doesn't say when a run became due, because the owner's clock decides this. So a process that only replays the
  * log may give the turn to a different run than the owner did. `take` corrects this when a RunLeased shows which run
@@ -42,8 +43,8 @@ export class JobTurns {
   }
 
   /**
-   * Gives the turn to `row` when its RunLeased is replayed. Returns the row of the waiting run that loses the turn as a
-   * result, or 0. That run must request the turn again.
+   * Gives the turn to `row` when its RunLeased is replayed. If another run had the turn and is waiting, returns that
+   * run's row; otherwise 0. The returned run must request the turn again.
    */
   take(row: number): number {
     const { runs, jobs } = this.#state;
@@ -56,7 +57,10 @@ export class JobTurns {
     return previous !== 0 && runs.isWaiting(previous) ? previous : 0;
   }
 
-  /** Updates `Job.occupancy` after a lease was returned unstarted. */
+  /**
+   * Updates `Job.occupancy` after a lease was returned unstarted. The run still counts there only if it is waiting for
+   * its first try.
+   */
   returned(row: number): void {
     const { runs } = this.#state;
     this.#occupy(row, runs.attempts.get(row) + runs.lost.get(row) === 0);
