@@ -1,11 +1,13 @@
 /**
- * Finds out which user handler has made a call. A handler may call `close()` or `drain()` on the object that runs it.
- * These functions wait for the running handlers, but they must not wait for the handler that called them, or they would
- * deadlock.
+ * Finds out whether the current code was called by a user's handler, and by which one. `close()` and `drain()` need
+ * this, because they wait for all running handlers. If a handler awaits `close()`, and `close()` waits for that
+ * handler, they deadlock.
  *
- * `callingHandler` relies on async stack traces, which list the functions that await the current one. It makes a
- * function with a numbered name, such as "taskd handler 3", await each running handler. It then looks for such a name
- * in the stack trace. `AsyncLocalStorage` would be simpler, but would more than double a worker's overhead per run.
+ * `callingHandler` relies on async stack traces, which list the functions that await the current one. For each running
+ * handler, it creates a function that awaits the handler and has a numbered name, such as "taskd handler 3". Then it
+ * takes a stack trace. If the trace contains such a name, the number identifies the calling handler.
+ *
+ * `AsyncLocalStorage` would be simpler, but would more than double a worker's overhead per run.
  */
 
 /**
@@ -30,8 +32,8 @@ class Wait {
   handler = noHandler;
   #kind = noKind;
   /**
-   * Resolves after `returned` or `threw` was called. Undefined if no handler is awaited, or if `awaitByName` already
-   * awaits this promise.
+   * Resolves after the handler's result was passed to its `HandlerKind`. Undefined while this `Wait` is unused.
+   * `awaitByName` also clears this field when it starts to await the promise.
    */
   reported: Promise<void> | undefined;
 
@@ -76,7 +78,9 @@ let calling: object | undefined;
 const functionName = 'taskd handler';
 const numberInStack: RegExp = new RegExp(`${functionName} (\\d+)`);
 
-/** Calls a handler and reports its result to `kind`. During the call, `callingHandler` returns this handler. */
+/**
+ * Calls a handler and reports its result to `kind`. Code that the handler calls can identify it with `callingHandler`.
+ */
 export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>): void {
   const before = calling;
   calling = handler;

@@ -9,8 +9,9 @@ import { withoutTokens } from './secrets.js';
 export type OptionNames<O> = { readonly [K in keyof Required<O>]: true };
 
 /**
- * Throws INVALID if `given` isn't an object, or if it has an unknown option. The message begins with `what`, for
- * example `runs.submit`. `remedies` maps likely wrong names to advice, for example `id` to `write ids: [id]`.
+ * Throws INVALID if the argument `given` isn't an object, or if it has an unknown option. The argument `what` is the
+ * prefix of the error message, for example `runs.submit`. `remedies` has advice for common wrong names, for example
+ * `{ id: 'write ids: [id]' }`.
  */
 export function checkOptions(
   given: unknown,
@@ -27,7 +28,7 @@ export function checkOptions(
   }
 }
 
-/** Formats a value for an error message. Strings are quoted, to distinguish "5" from 5. Tokens are left out. */
+/** Formats a value for an error message. Strings are quoted, to distinguish "5" from 5. Access tokens are redacted. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') {
     const text = withoutTokens(value);
@@ -46,8 +47,8 @@ function hint(name: string, names: Readonly<Record<string, true>>, remedies: Rea
 }
 
 /**
- * Returns the name that was probably meant, or undefined. A candidate matches if, ignoring case, it is within two typos
- * of `name`, or if either name abbreviates the other.
+ * Returns the candidate in `names` that the user probably meant, or undefined. A candidate matches if it is within two
+ * typos of `name`, or if one of the two abbreviates the other. Case is ignored.
  */
 export function nearestName(name: string, names: readonly string[]): string | undefined {
   const wanted = name.toLowerCase();

@@ -5,11 +5,12 @@ import { shown } from './options.js';
 export interface TopicConfig {
   /** Delete a segment when its newest record is older than this. 0: keep records forever. Default: 7 days. */
   readonly retentionMs?: number;
-  /** Delete the oldest segments of a partition while it is larger than this. 0, the default: no limit. */
+  /** While a partition is larger than this, delete its oldest segments. 0, the default: no limit. */
   readonly retentionBytes?: number;
   /**
-   * 0, the default: the broker answers a produce request once its records are on disk. Otherwise it answers
-   * immediately, and writes the records to disk within this time. A power loss may then lose the newest records.
+   * 0, the default: the broker answers a produce request once the records are on disk. Above 0: the broker answers
+   * without waiting for the sync, and syncs the records within this time. A power loss may then lose the newest
+   * records.
    */
   readonly flushIntervalMs?: number;
   /**

@@ -18,8 +18,8 @@ import { IdRanges } from './id-ranges.js';
 import { isBrokersName } from './topic-name.js';
 
 /**
- * The topic whose only partition holds the cluster's metadata. Its id is fixed, because the ids of all other topics are
- * stored in it.
+ * The topic whose only partition holds the cluster's metadata. The ids of all other topics are stored in this topic.
+ * Its own id is fixed, so that the broker can open it before it has read any metadata.
  */
 export const clusterTopic: TopicInfo = {
   topicId: 0,
@@ -44,15 +44,15 @@ export const clusterPartitionsMax = 4_096;
 /** Limit on the number of topics. Topics whose names begin with `__` don't count. */
 export const topicsMax = 10_000;
 /**
- * Number of partitions allowed beyond `clusterPartitionsMax`, but only for internal topics, retry topics and
- * dead-letter topics (see `hasReserve`).
+ * Number of extra partitions allowed beyond `clusterPartitionsMax`. Only internal topics, retry topics and dead-letter
+ * topics may use them (see `hasReserve`).
  */
 export const reservedPartitions = 1_024;
 /** Number of topics allowed beyond `topicsMax`, for the same kinds of topics. */
 export const reservedTopics = 1_000;
 /** The highest topic id. Ids are never reused. */
 export const topicIdMax = 0xffff_ffff;
-/** Producer ids that a broker reserves with one record. */
+/** Number of producer ids that a broker reserves with one record. */
 export const producerIdBlock = 1_000;
 
 export interface TopicInfo {

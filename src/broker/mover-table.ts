@@ -2,8 +2,11 @@
  * Detects duplicate batches from the movers that write into one partition. Pure: its only input is batch headers.
  *
  * A mover copies records from one partition, its source, to other partitions. It uses source offsets as sequence
- * numbers, so the numbers have gaps: a batch with sequences 10 to 20 might hold just two records. To detect a
- * duplicate, one number per mover is enough: L, the last sequence of its latest batch in this partition.
+ * numbers. Each destination gets only some of the records, so some numbers are skipped: a batch with sequences 10 to 20
+ * might hold just two records.
+ *
+ * To detect a duplicate, it is enough to store one number per mover: L, the last sequence that this partition has from
+ * the mover. In the table, "first" and "last" are the first and last sequence of a new batch.
  *
  * | a batch from first to last | verdict                                                                       |
  * |----------------------------|-------------------------------------------------------------------------------|
@@ -11,13 +14,17 @@
  * | first > L, or no L yet     | append                                                                        |
  * | otherwise                  | overlap: once L is committed, the mover must send a new batch from L + 1      |
  *
- * The state of a mover never expires: its source may be idle for years before the mover resumes at an old position.
+ * The state of a mover never expires. Its source may be idle for years, and the mover may then resume at an old
+ * position and send some records again.
  */
 import { assert } from '../base/errors.js';
 import { moverProducerIdMin } from '../base/limits.js';
 import { partitionKey } from '../base/partition-key.js';
 
-/** The highest cursor number. A source may have several cursors, which write independently of one another. */
+/**
+ * The highest cursor number. A mover may read its source at several positions (cursors). Each cursor writes
+ * independently, with a producer id of its own.
+ */
 const cursorsMax = 15;
 
 /**
@@ -48,7 +55,7 @@ const append: MoverVerdict = { kind: 'append' };
 
 export class MoverTable {
   readonly #committed = new Map<number, MoverState>();
-  /** State after all appended batches, only for movers with uncommitted batches. */
+  /** For each mover that has uncommitted batches: its state including those batches. */
   readonly #overlay = new Map<number, MoverState>();
 
   check(producerId: number, baseSequence: number, lastSequence: number): MoverVerdict {
@@ -70,7 +77,7 @@ export class MoverTable {
     if (this.#overlay.get(producerId)?.endOffset === state.endOffset) this.#overlay.delete(producerId);
   }
 
-  /** Forgets everything uncommitted. The caller then adds the remaining batches again with `appended`. */
+  /** Forgets all uncommitted batches. The caller must then call `appended()` for those that are still in the log. */
   dropUncommitted(): void {
     this.#overlay.clear();
   }

@@ -11,13 +11,13 @@
  *
  * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. The end offset is
  *   valid once the no-op is committed.
- * - *full*: the disk has no space for the no-op. Records committed before this start can be read. Appends are refused
- *   with STORAGE_FULL until there is space.
+ * - *full*: the disk has no space for the no-op. Records committed before the broker started can be read. Appends are
+ *   refused with STORAGE_FULL until there is space.
  * - *active*: appends and reads.
  * - *failed*: committed records can be read. Every append fails with an error that describes the problem. If the log
  *   was already damaged when it was opened, its undamaged records can be read, and reads of a gap fail with DATA_LOSS.
- *   A damaged log of an internal topic can't be read at all, because a process that replays it would mistake the
- *   surviving records for the whole log.
+ *   Internal topics are the exception: their damaged logs are not served at all. A process that replayed such a log
+ *   would mistake the surviving records for the whole log.
  *
  * Order of effects after a sync: update the committed state of the producers, answer waiting requests in log order,
  * call the readers in this process, wake waiting fetches.
@@ -51,9 +51,9 @@ export interface Appended {
   /** True when nothing new was appended. */
   readonly duplicate: boolean;
   /**
-   * Set if a batch from a mover (see mover-table.ts) was refused as a partial duplicate. The value is the mover's last
-   * sequence in this partition. Once `endOffset` is committed, the mover gets SEQUENCE_OVERLAP, and sends a new batch
-   * that begins after this sequence.
+   * Set if a batch from a mover was refused because the partition already has some of its records (see mover-table.ts).
+   * This field is the last sequence that the partition has from that mover. Once `endOffset` is committed, the mover
+   * gets the error SEQUENCE_OVERLAP. It then sends a new batch that begins after this sequence.
    */
   readonly overlap?: number;
 }
@@ -85,8 +85,8 @@ export class Partition {
   #rolledAt = -1;
   #isActive = false;
   /**
-   * True while the partition can't become active because the disk was full at startup. Records committed before this
-   * start can be read.
+   * True while the partition can't become active because the disk was full at startup. Records committed before the
+   * broker started can be read.
    */
   #isFullAtStart = false;
   #signalFull: () => void = () => {};
@@ -164,7 +164,7 @@ export class Partition {
     return (this.#isActive || this.#isFullAtStart) && !this.#isStopped;
   }
 
-  /** True when fetches are served. This includes a damaged log that can still be read, unless the topic is internal. */
+  /** True when fetches are served. The intact records of a damaged log are served too, except in internal topics. */
   get isReadable(): boolean {
     if (this.#isStopped) return false;
     if (this.#isActive || this.#isFullAtStart) return true;
@@ -205,9 +205,9 @@ export class Partition {
   }
 
   /**
-   * Appends batches that `readProduced` has returned, except for those that the partition already has. They are durable
-   * once the high watermark has reached `endOffset`. Throws OUTCOME_UNKNOWN if only some of the batches were appended.
-   * Any other error means that none were.
+   * Appends batches that `readProduced` has checked, and skips duplicates. The batches are durable once the high
+   * watermark has reached the returned `endOffset`. Throws OUTCOME_UNKNOWN if only some of the batches were appended.
+   * Any other error means that nothing was appended.
    */
   append(batches: readonly ProducedBatch[]): Appended {
     this.assertWritable();
@@ -230,9 +230,11 @@ export class Partition {
   }
 
   /**
-   * Calls the waiter once everything below its `endOffset` is committed. If the topic has a flush interval, this starts
-   * a sync immediately. If the disk is full, a waiter with `failsWhenFull` fails with OUTCOME_UNKNOWN (retry AFTER),
-   * perhaps during this call. Its batches are kept, and are committed once there is space.
+   * Calls the waiter once everything below its `endOffset` is committed. If the topic has a flush interval, this method
+   * starts a sync without waiting for the interval.
+   *
+   * If the disk is full, a waiter with `failsWhenFull` fails with OUTCOME_UNKNOWN and `Retry.AFTER`. This may happen
+   * before the method returns. The waiter's batches are still kept, and are committed once there is space.
    */
   whenCommitted(waiter: CommitWaiter): void {
     if (this.#failsOnFullDisk(waiter)) return;
@@ -274,8 +276,9 @@ export class Partition {
     this.#log.maintain();
     const { start, isLastOld } = await this.#log.keeper.expired();
     if (isLastOld && this.#log.logEnd > this.#rolledAt + 1) {
-      // All records have expired, but the last segment can't be deleted. Begin a new segment with a no-op, so that the
-      // old one can be deleted. If the log contains only such a no-op, do nothing.
+      // All records have expired, but a log's last segment is never deleted. Begin a new segment with a no-op, so that
+      // the old one can be deleted. The no-op will expire too. The check of `#rolledAt` avoids another roll just for
+      // that record.
       this.#rolledAt = this.#log.logEnd;
       this.#log.keeper.rollNext();
       await this.#appendControl(ControlRecord.NO_OP);
@@ -304,7 +307,7 @@ export class Partition {
     this.#isStopped = true;
   }
 
-  /** Reads the full segments again to find bit rot. Resolves with the newly found gaps. */
+  /** Reads the completed segments again to find bit rot. Resolves with the newly found gaps. */
   async scrub(pace: (bytes: number) => Promise<void>): Promise<readonly Gap[]> {
     if (this.#isStopped) return [];
     const known = new Set(this.#log.gaps.map(({ from }) => from));

@@ -15,8 +15,8 @@ export interface JobFileEntry {
   readonly name: string;
   readonly job: JobDefinition;
   /**
-   * True for a job that was created by the first release of taskd. Such a job uses the legacy cron dialect, `format-1`,
-   * until its cron expression is changed.
+   * True if the entry says `dialect: format-1`. This is the cron dialect of jobs that the first release of taskd
+   * created. A job loses this dialect when its cron expression changes, or earlier (see docs/cron.md).
    */
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */
@@ -85,8 +85,8 @@ interface JobSettings {
 }
 
 /**
- * Reads the jobs in a file, or in standard input if `path` is `-`. Throws an `InvalidArgumentError` with the line
- * number.
+ * Reads the jobs in a file, or in standard input if `path` is `-`. If an entry is invalid, throws an
+ * `InvalidArgumentError` with the line number.
  */
 export function readJobFile(path: string): JobFileEntry[] {
   return parseJobFile(readTextFile(path, bytesMax), path === '-' ? 'standard input' : path);

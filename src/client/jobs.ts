@@ -15,7 +15,7 @@ import type { AnyTasks, ProcessorName, TaskMap } from './tasks.js';
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
-/** Minimum `App.rules` version required for `jobs.run` and the `quartz` dialect. */
+/** The version of the replay rules (`App.rules`) that a shard needs for `jobs.run` and for the `quartz` dialect. */
 const jobRunRules = 2;
 
 interface ListOptions {
@@ -66,8 +66,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Changes the given settings and keeps all others, even if other clients change the job at the same time. Rejects
-   * with NOT_FOUND if there is no such job, with CONFLICT if the job is not at `expectedVersion`, and for the same
-   * reasons as `put`.
+   * with NOT_FOUND if there is no such job, and with CONFLICT if the job is not at `expectedVersion`. The errors of
+   * `put` apply too.
    */
   async update<P extends ProcessorName<T>>(appName: string, name: string, change: JobChangeFor<T, P>): Promise<Job> {
     const { definition, paused, expectedVersion } = jobChange(change as JobChange);

@@ -118,7 +118,7 @@ export function State({ of: { state } }: { of: Run }): VNode {
   return <span class={`state ${colours[state] ?? ''}`}>{text(state)}</span>;
 }
 
-/** Shows the duration of the latest attempt, or the time elapsed so far if the run hasn't ended. */
+/** Shows the time from the start of the latest attempt to the end of the run, or until now if the run hasn't ended. */
 export function Took({ of: { started, ended } }: { of: Run }): VNode {
   if (started === null) return <span class="quiet">–</span>;
   const ms = (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started);

@@ -3,17 +3,20 @@
  * *write group* is a set of batches that are written and synced together.
  *
  * 1. Sync the folder, because its directory entries might not be durable yet.
- * 2. If taskd was stopped cleanly, the journal describes the end of the log. If the last segment matches that
- *    description, the log is intact. Otherwise read the batches, starting with the last one below the recovery point.
- *    (The journal has the position of that batch. If the position is wrong, start at the beginning of the segment.)
- *    Check that both CRCs are correct, that offsets are consecutive, that terms never decrease, and that timestamps
- *    never decrease in a segment.
- * 3. A batch that fails these checks is either torn or damaged. It is torn if it belongs to the last write group,
- *    because a crash may leave any part of that group on disk. A torn batch was never acknowledged, so remove it and
- *    everything after it. A batch is damaged if it lies below the recovery point, or if a later segment or a later
- *    write group exists. Each of these proves that the batch had been synced. So synced data is lost: keep every byte,
- *    and make the log read-only. The intact batches after the damage can still be read. Skip damage that an operator
- *    has accepted (file `gaps`).
+ * 2. Find the end of the log. After a clean stop, the state journal describes the end. If the last segment matches that
+ *    description, the log is intact, and recovery is done. Otherwise scan the batches, starting with the last one below
+ *    the recovery point. The journal has the position of that batch. If the position is wrong, start at the beginning
+ *    of the segment. Check each batch:
+ *    - The CRCs of its header and body are correct.
+ *    - Its offsets directly follow those of the previous batch.
+ *    - Its term is not lower than that of the previous batch. Within a segment, the same goes for its timestamp.
+ * 3. A batch that fails these checks is either damaged or torn.
+ *    - It is *damaged* if it lies below the recovery point, or if a later segment or write group exists. Each of these
+ *      proves that the batch had been synced, so synced data is lost. Keep every byte, and make the log read-only. The
+ *      intact batches after the damage can still be read. If an operator has already accepted the loss, the file `gaps`
+ *      lists the lost offsets, and the scan skips them.
+ *    - Otherwise it is *torn*. It belongs to the last write group, and a crash may leave any part of that group on
+ *      disk. A torn batch was never acknowledged, so remove it and everything after it.
  * 4. Recovered batches above the recovery point might be only in the page cache. Write the same bytes again to the same
  *    place and sync them, before the log serves them.
  *
@@ -38,7 +41,7 @@ import { findTruncationPoint, truncateFiles } from './truncation.js';
 const copyBytes = 1 << 20;
 
 export interface Recovered {
-  /** In order. The last one is open for writing, unless there is a problem. */
+  /** Sorted by offset. The last segment is open for writing, unless `problem` is set. */
   readonly segments: Segment[];
   /** One past the last good record. */
   readonly end: number;
@@ -153,7 +156,7 @@ class Recovery {
     this.#gaps.add({ from: logStart, to: first.base, segmentBase: logStart, position: 0, resume: undefined });
   }
 
-  /** Finishes a truncation that a crash interrupted. The files may contain anything above `end`. */
+  /** Finishes a truncation that a crash interrupted. Whatever the files hold from offset `end` on can't be trusted. */
   async #finishTruncation(end: number): Promise<void> {
     const point = await findTruncationPoint(this.#files, this.#segments, end);
     if (point === undefined)
@@ -182,7 +185,7 @@ class Recovery {
     return true;
   }
 
-  /** Steps 2 to 4 of the comment at the top. Begins in the segment with the last batch below the recovery point. */
+  /** Steps 2 to 4 of the comment at the top of this file. */
   async #scan(): Promise<void> {
     const { recoveryPoint, term } = this.#state;
     const segments = this.#segments;

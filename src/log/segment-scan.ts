@@ -21,10 +21,12 @@ export interface ScanEnd extends ScanPoint {
 }
 
 /**
- * Reads the batches from `from` up to byte `limit` and passes each to `visit`. Stops at the first batch that is
- * incomplete, fails a CRC check, or is out of order. To be in order, offsets must be consecutive, and terms and
- * timestamps must not decrease. Keeps at most 1 MiB or one batch in memory. With `headersOnly`, only the bodies of
- * control batches are checked.
+ * Reads a segment's batches, starting at `from.position` and ending at byte `limit`, and passes each to `visit`. Stops
+ * at the first batch that is incomplete, fails a CRC check, or is out of order. To be in order, offsets must be
+ * consecutive, and terms and timestamps must not decrease.
+ *
+ * Keeps at most 1 MiB in memory, or one batch if that is larger. If `headersOnly` is true, the bodies of ordinary
+ * batches are skipped. The bodies of control batches are always checked.
  */
 export async function scanSegment(
   handle: FileHandle,
@@ -35,7 +37,8 @@ export async function scanSegment(
 ): Promise<ScanEnd> {
   let { position, offset, term } = from;
   let timestampMs = position === 0 ? 0 : from.timestampMs;
-  // All windows share this buffer, so the bytes passed to `visit` are valid only during the call.
+  // The file is read one window at a time, always into this buffer. So the bytes passed to `visit` are valid only until
+  // it returns.
   let buffer: Uint8Array = new Uint8Array(0);
   let window: Uint8Array = buffer;
   let windowFrom = position;

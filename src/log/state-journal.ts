@@ -1,6 +1,7 @@
 /**
- * The state journal stores the state of all replicas of a data folder. It has two append-only files, `state.0` and
- * `state.1`. Each file holds one *generation* of the state. A new generation always overwrites the older of the two.
+ * The state journal stores the state of all replicas in a data folder, such as their terms and recovery points. A
+ * *replica* is this broker's copy of a partition. The journal has two append-only files, `state.0` and `state.1`. Each
+ * file holds one *generation* of the state. A new generation always overwrites the older of the two.
  *
  * ```
  * opening ── rewrite the newest generation, write a new one, sync each ──► open
@@ -14,9 +15,9 @@
  * soon as its snapshot is completely on disk. Until then, the other file holds the newest valid generation and is not
  * changed.
  *
- * When taskd starts, the generation that it reads might be only in the page cache. So it first writes the same bytes
- * again to the same place and syncs them. Then it writes a new generation to the other file and syncs that. Without the
- * first step, the new generation could overwrite the only one that is on disk.
+ * When taskd starts, the newest generation might be only in the page cache. So taskd first writes that generation again
+ * to the same place and syncs it. Only then does it write and sync a new generation in the other file. Without the
+ * first step, the other file might hold the only generation that is on disk, and taskd would overwrite it.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -71,7 +72,7 @@ export async function readJournalFiles(
 /**
  * Returns the error for a missing or empty journal file. A crash can't cause this, because both files are synced before
  * the folder is first used. Continuing with the remaining file is unsafe, because it may hold the older generation.
- * That would roll back leader terms and lose recently created replicas.
+ * Using that generation would roll back leader terms and lose recently created replicas.
  */
 function journalFileLost(folder: string, file: number, how: 'missing' | 'empty'): TaskdError {
   const other = journalNames[1 - file]!;
@@ -82,7 +83,7 @@ function journalFileLost(folder: string, file: number, how: 'missing' | 'empty')
 export class StateJournal {
   /** Called on a full disk. Resolves with true if it freed some space. The write is then tried again immediately. */
   makeRoom: () => Promise<boolean> = () => Promise.resolve(false);
-  /** Called once a write that needed `makeRoom` is on disk. */
+  /** Called after the sync of a write that first found the disk full. */
   onRoomUsed: () => void = () => {};
   /** If true, a write on a full disk waits for space instead of failing. */
   isPatient = false;
@@ -135,7 +136,8 @@ export class StateJournal {
       handles.push(await files.open(`${folder}/${name}`, 'create'));
     }
     const journal = new StateJournal(clock, diskId, handles, [0, 0], [], 0, 0);
-    // Allocate the other file now: the next start writes it, perhaps on a full disk.
+    // The first generation goes to `state.0`. Allocate `state.1` now too, because the next start writes to it, and the
+    // disk may be full by then.
     await handles[1]!.write([new Uint8Array(generationBytesMin)], 0);
     await handles[1]!.dataSync();
     journal.#sizes[1] = generationBytesMin;
@@ -145,8 +147,8 @@ export class StateJournal {
   }
 
   /**
-   * Reads the journal and begins a new generation, which is durable when it resolves. Rejects with STORAGE_FAILED when
-   * the journal is damaged, before anything is changed.
+   * Reads the journal and begins a new generation. Resolves when the new generation is durable. If the journal is
+   * damaged, rejects with STORAGE_FAILED and changes nothing.
    */
   static async open(clock: Clock, files: Files, folder: string, diskId: Uint8Array): Promise<StateJournal> {
     const handles: FileHandle[] = [];
@@ -224,8 +226,8 @@ export class StateJournal {
         'taskd stops here; repair the disk and start it again',
         error,
       );
-      // `isPatient` is false during shutdown. Don't report a full disk then, because the next start recovers as it
-      // would from a crash.
+      // During shutdown, `isPatient` is false, so a full disk makes the write fail. Don't pass that to `onFailed`: the
+      // next start simply recovers as it would from a crash.
       if (this.isPatient || shortageOf(error) === undefined) this.onFailed(this.#failed);
       throw this.#failed;
     }
@@ -290,8 +292,8 @@ export class StateJournal {
   }
 
   /**
-   * Writes `chunks`. If the disk is full, retries with only the first chunk and returns true. Retrying is safe because
-   * no sync has been attempted yet.
+   * Writes `chunks`. The first chunk is the data. An optional second chunk holds zeros that preallocate space. If the
+   * disk is full, retries without the zeros and returns true. Retrying is safe because no sync has been attempted yet.
    */
   async #writeWhenRoom(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<boolean> {
     for (let isFull = false; ; isFull = true) {

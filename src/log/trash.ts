@@ -1,7 +1,7 @@
 /**
  * The trash of a data folder. A deleted topic's folder is moved to `trash/<topicId>-<deletion time in ms>`. It is kept
- * for a day, in case the wrong topic was deleted. It is removed earlier if disk space is low. Files and folders with
- * other names are never removed.
+ * for a day, in case the wrong topic was deleted. It is removed earlier if disk space is low. Anything in `trash/`
+ * whose name doesn't have this form is left alone.
  */
 import { setBackMsMax } from '../batch/append-time.js';
 import type { AgeClock } from '../runtime/age-clock.js';
@@ -15,7 +15,7 @@ export class Trash {
   readonly #runtime: Runtime;
   readonly #folder: string;
   readonly #ages: AgeClock;
-  /** Folders removed since the start. */
+  /** Number of folders removed since this process started. */
   removed = 0;
 
   /** `folder` is the data folder. */
@@ -37,7 +37,7 @@ export class Trash {
     await files.syncFolder(this.#folder);
   }
 
-  /** Moves the folder `from` to the trash, under a new name that contains the current time. */
+  /** Renames the folder at the path `from` to `trash/<topicId>-<current time in ms>`. */
   async #name(from: string, topicId: number): Promise<void> {
     const { files, clock } = this.#runtime;
     let atMs = clock.wallMs();
@@ -45,7 +45,7 @@ export class Trash {
     await files.rename(from, `${this.#folder}/trash/${topicId}-${atMs}`);
   }
 
-  /** Removes the folders of topics that were deleted at least a day ago. With `all`, removes them regardless of age. */
+  /** Removes the folders of topics that were deleted at least a day ago. If `all` is true, their age doesn't matter. */
   async empty(all: boolean): Promise<void> {
     const { files, clock, logger } = this.#runtime;
     const folder = `${this.#folder}/trash`;

@@ -1,13 +1,15 @@
 /**
- * The folder of a name server. It contains only the server's incarnation (see `incarnation-file.ts`) and the overrides.
- * After a restart, the name server gets everything else from clients and from other name servers.
+ * The data folder of a name server. It contains only the server's incarnation (see `incarnation-file.ts`) and the
+ * overrides that operators have set. After a restart, the name server gets everything else from clients and from other
+ * name servers.
  *
  * Format of the file `overrides`: the CRC-32 of all following bytes (u32), the magic number "TKO1" (u32), and a message
  * `Overrides`. Each change replaces the whole file.
  *
  * A damaged file is renamed to `NAME.damaged`, and the name server starts without it. This is safe because the other
- * name servers have the overrides. They also know the old incarnation, so the new one will be higher. A name server
- * starts even if the disk is full.
+ * name servers have the overrides. They also tell this server its old incarnation, so it can choose a higher one.
+ *
+ * If the folder exists, a name server starts even on a full disk.
  */
 import { readU32, writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -28,7 +30,7 @@ const overridesHeadBytes = 8;
 const fullRetryMs = 5_000;
 
 export class NodeFolder {
-  /** The overrides that were in the file at the start, or none if the file was damaged. */
+  /** The overrides that were in the file when the folder was opened. Empty if the file was damaged. */
   readonly overrides: readonly Override[];
   readonly #files: Files;
   readonly #path: string;
@@ -51,9 +53,10 @@ export class NodeFolder {
   }
 
   /**
-   * Creates the folder if it doesn't exist, locks it and reads it. Rejects with CONFLICT if another name server uses
-   * the folder, with STORAGE_FULL if the disk is too full to create it, and with STORAGE_FAILED if it can't be read or
-   * written.
+   * Creates the folder if it doesn't exist, locks it and reads it. Rejects with:
+   * - CONFLICT if another name server uses the folder
+   * - STORAGE_FULL if the disk is too full to create the folder
+   * - STORAGE_FAILED if the folder can't be read or written
    */
   static async open({ files, logger }: Runtime, path: string): Promise<NodeFolder> {
     let lock: FolderLock | undefined;

@@ -38,7 +38,7 @@ const spareCredits = 1_000;
 /** Rate limit for a peer's invalid requests. */
 const faultBurst = 200;
 const faultsPerSecond = 7;
-/** Number of requests between clock readings. */
+/** To save time, the clock is read only once per this many requests, and again for each new chunk of input. */
 const requestsPerLook = 32;
 const busyRetryMs = 100;
 const tooMuchUnread =
@@ -51,7 +51,7 @@ export class Dispatcher extends Handler {
   readonly #runtime: Runtime;
   readonly #routes: Routes;
   readonly #stats: RpcStats;
-  /** Only on servers that check tokens. */
+  /** Undefined unless this server checks tokens. */
   readonly #audit: AuditLog | undefined;
   readonly #out = new OutboundFrame();
   readonly #slots: (InboundCall | InboundStream | undefined)[] = [];
@@ -244,7 +244,8 @@ export class Dispatcher extends Handler {
       return;
     }
     const before = this.#slots[slot];
-    // Treat the reuse of a slot as an implicit CANCEL, since the client must have abandoned the previous call.
+    // A correlation contains a slot number, which the client uses for one call at a time. If the slot is still
+    // occupied, the client has abandoned the previous call. Treat that as a CANCEL.
     if (before !== undefined) {
       this.#countCancel();
       this.#giveUp(before);
@@ -420,8 +421,8 @@ export class Dispatcher extends Handler {
       this.#write(Kind.RES, method.id, correlation, method.answer, message, payload);
       return;
     }
-    // If too many answers are queued, send BUSY instead. If the method isn't idempotent, the caller must learn the
-    // outcome, so the answer is sent anyway.
+    // If too many answers are queued, replace this one with BUSY, so that the caller repeats the call later. That is
+    // safe only for idempotent methods. Other methods always get their real answer.
     if (this.#unreadBytes > unreadAnswerBytesMax && method.idempotent) {
       this.#busy(method, correlation, tooMuchUnread);
       return;

@@ -1,7 +1,8 @@
 /**
  * How to open a file:
  * - `read`: an existing file, for reading.
- * - `background`: like `read`, for reads that are not urgent. They yield to syncs; see `read-pace.ts`.
+ * - `background`: like `read`, for reads that are not urgent. These reads are slowed down while they would delay syncs;
+ *   see `read-pace.ts`.
  * - `write`: an existing file, for reading and writing.
  * - `create`: a new file, for reading and writing. Fails if the file exists.
  * - `through`: like `write`, but a write returns only when its bytes are on disk (O_DSYNC).
@@ -13,8 +14,8 @@ export interface FileHandle {
   /** True for mode `through`. */
   readonly isThrough: boolean;
   /**
-   * Reads into `into`, starting at `position`, and returns the number of bytes read. A short read happens only at the
-   * end of the file.
+   * Fills the buffer with the file's bytes, starting at `position`, and returns the number of bytes read. A short read
+   * happens only at the end of the file.
    */
   read(into: Uint8Array, position: number): Promise<number>;
   /**
@@ -45,7 +46,7 @@ export interface BackgroundReadStats {
   readonly waiting: number;
   /** Total time that reads have waited before they began. */
   readonly waitedMs: number;
-  /** Current limit for all reads together. 0 means no limit, because there were no recent syncs. */
+  /** Current rate limit for all background reads together. 0 means no limit: there were no recent syncs to protect. */
   readonly bytesPerSecondMax: number;
 }
 

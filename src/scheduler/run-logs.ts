@@ -2,8 +2,8 @@
  * Stores the log lines of runs in the topic taskd.run-logs, and finds the lines of one run there.
  *
  * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
- * before the run's start to a minute after its end. Its cost therefore depends on how much all runs logged to the
- * partition in that period.
+ * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
+ * the partition in that period.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import {
@@ -43,7 +43,7 @@ export class RunLogs {
   #topic: Promise<TopicInfo> | undefined;
   #storingBytes = 0;
   #readers = 0;
-  /** Run id → deadline for lines that the worker has announced but not yet sent. */
+  /** Runs whose worker has announced more lines. Maps each run id to the time until which these lines are expected. */
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();
@@ -153,13 +153,14 @@ export class RunLogs {
     request: taskd.ReadRunLogsRequest,
     call: ServerCall<unknown>,
   ): Promise<taskd.ReadRunLogsResponse.$Properties> {
-    // Check this before awaiting the appends in flight, so that the read sees every line received so far.
+    // Check for completeness first, and then wait for the appends in flight. In the opposite order, the last lines
+    // could arrive in between, and the answer would be marked complete without them.
     const isComplete = this.#isComplete(driver, run.run);
     const { topicId, partitions } = await this.#needTopic();
     const partition = partitionOf(run.run, partitions);
     const log = this.#deps.taskLog(topicId, partition);
     await this.#appends.get(partition);
-    // `startedMs` is the start of the latest attempt.
+    // `startedMs` is the start of the latest attempt. If there were earlier attempts, scan from the run's creation.
     const sinceMs = run.attempt + run.lost > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
     const first = await log.offsetAt(Math.max(0, sinceMs - lateMs));
     // Clamp the client's offset to the end of the log.

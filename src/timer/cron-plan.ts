@@ -31,8 +31,8 @@ const plans = new Map<string, CronPlan>();
  *
  * When the zone's clocks change:
  * - If second, minute and hour are numbers or lists of numbers, the expression specifies fixed times of day. Each of
- *   them fires once a day. If clocks go forward and skip some of these times, there is one fire for all of them, at the
- *   first instant after the gap. If clocks go back and repeat a time, it fires only the first time.
+ *   these times fires once a day. If the clocks go forward, the skipped times share one fire, right after the jump. If
+ *   the clocks go back and a time occurs twice, only its first occurrence fires.
  * - Any other expression (with `*`, a range or a step in one of these three fields) fires at every instant whose wall
  *   time matches. So `0/15 * * * *` fires in both copies of a repeated hour, and not in a skipped hour.
  */
@@ -60,8 +60,8 @@ function compile(expression: string, dialect: CronDialect): CronFields {
 }
 
 /**
- * Returns a warning if the current rules would reject a `format-1` expression or zone, or interpret it differently.
- * Otherwise returns an empty string.
+ * Compares how `format-1` and the current rules read an expression and its zone. Returns a warning if the current rules
+ * reject them or give them another meaning. Otherwise returns an empty string.
  */
 export function formatOneWarning(expression: string, zone: string): string {
   const warnings = [cronWarning(expression), zoneWarning(zone)].filter((warning) => warning !== '');
@@ -119,8 +119,9 @@ class EveryMatchPlan implements CronPlan {
       if (wall === undefined) return undefined;
       const sec = wall - segment.offsetSec;
       if (sec < segment.endSec) return sec > lastSec ? undefined : sec * 1_000;
-      // A segment is a period with a constant UTC offset. The match is past the end of this segment, so search again in
-      // the next one, where the clocks may have gone back. If that gives the same match, skip ahead to just before it.
+      // A segment is a period with a constant UTC offset. The match is past the end of this segment, so search again
+      // from the start of the next one. If the clocks go back there, an earlier wall time may match. If two searches in
+      // a row find the same wall time, skip the segments in between and continue shortly before that time.
       after = segment.endSec - 1;
       if (wall === before) after = Math.max(after, wall - offsetSecMax);
       before = wall;
@@ -141,13 +142,14 @@ class TimesOfDayPlan implements CronPlan {
   next(afterMs: number): number | undefined {
     const after = toSec(afterMs);
     if (after >= lastSec) return undefined;
-    // Start from the wall time at `after`. Earlier wall times can't fire later than `after`.
+    // Start at the wall time of the instant `after`. All earlier wall times have already fired by then.
     let wall = this.#fields.next(after + this.#zone.segmentAt(after).offsetSec);
     while (wall !== undefined) {
       const sec = this.#instantOf(wall);
       if (sec > lastSec) return undefined;
       if (sec > after) return sec * 1_000;
-      // The clocks went back, and `after` is in the repeated hour. This wall time has already fired before the change.
+      // The clocks went back, and the search began in the second copy of the repeated hour. This wall time has already
+      // fired in the first copy.
       wall = this.#fields.next(wall);
     }
     return undefined;

@@ -14,7 +14,8 @@
  *   | 4        | byte 4                    | 49.7 days    | 34.8 years      |
  *   | overflow | a higher byte             | one list for all these timers  |
  *
- * The value of this byte in the due time is the timer's slot. Example for the tick 0x00_01_F0:
+ * The timer's slot is the value that this byte has in the due time. A timer that is already due goes to a separate
+ * *late list*. Example for the tick 0x00_01_F0:
  *
  *   | due time   | highest byte that differs | added to         | what happens next                               |
  *   |------------|---------------------------|------------------|-------------------------------------------------|
@@ -25,8 +26,9 @@
  *
  * It follows that:
  * - Adding and cancelling are O(1), and a timer moves at most four times.
- * - All timers of level k are due before all timers of level k + 1. So the first busy slot of the first busy level is
- *   due next. A bitmap of 256 bits per level finds this slot without visiting the empty ones.
+ * - All timers of level k are due before all timers of level k + 1. So the next timer is in the lowest level that has
+ *   timers, in its first *busy* (non-empty) slot. A bitmap of 256 bits per level finds this slot without visiting the
+ *   empty ones.
  * - Timers of the same millisecond are always in the same list, so they fire in the order in which they were added.
  *
  * Memory: five typed arrays with 28 bytes per timer. They double when they are full, and never shrink.
@@ -38,7 +40,7 @@ const levels = 5;
 const overflowList = levels * slotsPerLevel;
 const lateList = overflowList + 1;
 const firingList = overflowList + 2;
-/** In the arrays of links, the list heads come first, then the timers. */
+/** Index of the first timer in `#next` and `#previous`. The lower indexes hold the list heads. */
 const firstTimer = overflowList + 3;
 
 const two32 = 2 ** 32;
@@ -47,7 +49,10 @@ const horizonMs = 2 ** 40;
 
 const indexBits = 26;
 const indexRange = 2 ** indexBits;
-/** Maximum number of armed timers. A handle holds a timer's index and generation, as one safe integer. */
+/**
+ * Maximum number of armed timers. The limit exists because a handle packs two numbers into one safe integer: the
+ * timer's index in the arrays, and the generation of that index (see `#generation`).
+ */
 export const armedTimersMax: number = indexRange - firstTimer;
 const generationMax = 2 ** (53 - indexBits) - 1;
 
@@ -107,8 +112,8 @@ export class TimingWheel {
   }
 
   /**
-   * Arms a timer and returns its handle, a safe integer above 0. O(1). If the due time has passed, the timer fires at
-   * the next `advance`, even when added from within `fire`.
+   * Arms a timer and returns its handle, a safe integer above 0. O(1). If the due time has passed, the timer fires in
+   * the next call of `advance`. This also applies to a timer that a callback adds while `advance` runs.
    */
   add(dueMs: number, payload: number): number {
     const due = Math.ceil(dueMs);
@@ -149,8 +154,8 @@ export class TimingWheel {
   }
 
   /**
-   * Returns when to call `advance` next, or undefined if no timer is armed. The result is never later than the earliest
-   * due time. It is exactly this time if the next timer is in level 0.
+   * Returns when to call `advance` next, or undefined if no timer is armed. If the next timer is in level 0, the result
+   * is its exact due time. Otherwise the result may be earlier, but never later.
    */
   nextDueMs(): number | undefined {
     if (this.#size === 0) return undefined;
@@ -165,9 +170,9 @@ export class TimingWheel {
    * Moves the wheel's time to `nowMs` and calls `fire` for each timer that is due by then. Timers that were already due
    * when they were added come first, in insertion order. The rest follow by due time, with ties in insertion order.
    *
-   * `fire` may add and cancel timers. A new timer fires in the same call only if
-   * `firing timer's due time < its due time <= nowMs`. Otherwise it fires in a later call, so every call terminates. If
-   * `fire` throws, the timer that threw does not fire again, and the others stay armed.
+   * The callback `fire` may add and cancel timers. A new timer fires in the same call of `advance` only if it is due
+   * after the timer that is firing, and no later than `nowMs`. Other new timers wait for a later call, so `advance`
+   * always terminates. If the callback throws, the current timer does not fire again, and the others stay armed.
    *
    * Time may go back. If it goes back by at most a second, the wheel waits until time has caught up. If it goes back
    * further, the wheel turns back too, which is O(size).
@@ -200,7 +205,10 @@ export class TimingWheel {
     for (let index = this.#next[slot]!; index !== slot; index = this.#next[slot]!) this.#fire(index, fire);
   }
 
-  /** Fires the timers that were already due when they were added. Timers that `fire` adds wait for the next call. */
+  /**
+   * Fires the timers that were already due when they were added. If the callback adds more such timers, they wait for
+   * the next call.
+   */
   #fireLate(now: number, fire: (payload: number, dueMs: number) => void): void {
     if (this.#isEmpty(lateList) && this.#isEmpty(firingList)) return;
     this.#moveAll(lateList, firingList);
@@ -228,7 +236,10 @@ export class TimingWheel {
     fire(payload, due);
   }
 
-  /** The tick has reached this list, so its timers are inserted again. Each moves down by at least one level. */
+  /**
+   * Moves each timer of a slot, or of the overflow list, to its new level. Called when the tick reaches that list. The
+   * timers of a slot move down by at least one level.
+   */
   #spread(list: number): void {
     this.#moveAll(list, firingList);
     for (let index = this.#next[firingList]!; index !== firingList; index = this.#next[firingList]!) {
@@ -318,7 +329,8 @@ export class TimingWheel {
     const byte = slot & 255;
     if (level === 4) return ((this.#tickHigh >> 8) * 256 + byte) * two32;
     const shift = level << 3;
-    // Keep the bytes above the slot's level and clear those below. (In JavaScript, a shift by 32 does nothing.)
+    // Keep the tick's bytes above the slot's level and clear those below. Level 3 is a special case, because it would
+    // need a shift by 32, which does nothing in JavaScript.
     const above = level === 3 ? 0 : (this.#tickLow >>> (shift + 8)) << (shift + 8);
     return this.#tickHigh * two32 + ((above | (byte << shift)) >>> 0);
   }

@@ -1,6 +1,6 @@
 /**
- * The thread in which `LoopWatch` runs. The parent thread posts a `WatchedLoop` to add an event loop, and its id to
- * remove it.
+ * The thread in which `LoopWatch` runs. To add an event loop, the parent thread posts a `WatchedLoop`. To remove a
+ * loop, it posts the loop's id.
  */
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import { listenToParent } from '../runtime/node/side-script.js';

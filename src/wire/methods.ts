@@ -1,6 +1,6 @@
 /**
- * The table of all methods. The client, the server, the decoder and the metrics all use these rows. The id of a method
- * is `service << 8 | number`. Ids are never reused.
+ * The table of all RPC methods. The client, the server, the decoder and the metrics all use these rows. The id of a
+ * method is `service << 8 | number`. The comments between the rows give the service numbers. Ids are never reused.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
@@ -105,7 +105,8 @@ export const createTopic: MethodOf<typeof taskd.CreateTopicRequest, typeof taskd
   'broker.createTopic',
   taskd.CreateTopicRequest,
   taskd.CreateTopicResponse,
-  // `observer` lets consumers create their groups' retry topics. For any other topic, the broker requires `admin`.
+  // Only the role `observer` is required here, so that consumers can create their groups' retry topics. For any other
+  // topic, the broker's handler requires `admin`.
   { role: 'observer' },
 );
 export const describeTopics: MethodOf<typeof taskd.DescribeTopicsRequest, typeof taskd.DescribeTopicsResponse> = method(

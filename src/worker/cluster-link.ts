@@ -25,7 +25,7 @@ export class ClusterLink implements OwnerLink {
   readonly #network: ClusterNetwork;
   readonly #schedulers: Schedulers;
   readonly #nameServers: readonly Address[];
-  /** The schedulers that were registered when the app was last located. */
+  /** The schedulers that the registry listed at the last call of `locate`. */
   #known: readonly Address[] = [];
 
   /** See `WorkerOptions` for `discoveryCache`. */

@@ -14,7 +14,7 @@ export interface SessionConnection extends Caller {
    * exits right afterwards.
    */
   sendNow<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): void;
-  /** Sends the messages of this turn now, not at the end of the turn. */
+  /** Sends the queued messages now, instead of at the end of the event-loop turn. */
   flush(): void;
   /** Sends the queued messages, and then closes the connection. */
   close(): void;
@@ -30,7 +30,7 @@ export interface AppLocation {
   readonly owner: Address;
 }
 
-/** The worker's connection to the owner of its app's shard and to the log. */
+/** How a worker reaches its app's shard: both the scheduler that owns the shard, and the shard's log. */
 export interface OwnerLink {
   /**
    * Finds the app's shard and the scheduler that owns it. Creates the app if it doesn't exist. Rejects if no server can
@@ -39,14 +39,14 @@ export interface OwnerLink {
   locate(silent?: Address): Promise<AppLocation>;
   dial(owner: Address): Promise<SessionConnection>;
   /**
-   * Appends records of class WORKER to the shard. Rejects if the log no longer contains the record at `mark`. Resolves
-   * with the offset of the last record when all are durable.
+   * Appends records of class WORKER to the shard's log. Once they are all durable, resolves with the offset of the last
+   * one. Rejects if the log no longer contains the record at `mark`, for example after a restore from backup.
    */
   append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number>;
   /**
-   * Has a watchdog thread keep the session alive whenever this thread's event loop is blocked. If the shard changes
-   * owner during that time, the watchdog tells the new owner that the worker is alive. Returns a function that stops
-   * watching.
+   * Asks a watchdog thread to keep the session alive whenever this thread's event loop is blocked. If the shard changes
+   * owner while the loop is blocked, the watchdog tells the new owner that the worker is alive. Returns a function that
+   * stops watching.
    */
   watch(
     location: AppLocation,

@@ -1,8 +1,10 @@
 /**
- * Checks delayed records from clients before they are stored in a level. A stored record can no longer be refused.
+ * Checks delayed records from clients before they are stored in a delay level. A level is an internal topic in which
+ * records wait (see base/delay-level.ts). This is the last chance to refuse a record.
  *
- * A batch may contain records for several target topics. The batch is refused if one of these topics never existed. It
- * is accepted if a topic was deleted: the records for that topic go to `dlq.delay` when they are due.
+ * A record's *target* is the topic to which it is delivered when it is due. A batch may contain records for several
+ * targets. If one of these topics never existed, the whole batch is refused. A deleted target is accepted: its records
+ * go to `dlq.delay` when they are due.
  */
 import { delayMsMax, lastDelayLevel } from '../../base/delay-level.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -21,7 +23,7 @@ export interface GateHost {
   hasRoom(partition: number): boolean;
 }
 
-/** The last level keeps its records in memory, so clients may send it only records that are due soon. */
+/** The last level keeps its records in memory. So clients may send it only records that are due within this time. */
 const lastLevelMsMax: number = 2_000 + clockSlackMs;
 
 /**
@@ -47,7 +49,8 @@ export function admitDelayed(
     const { type, origin, deliverAtMs, targetTopicId, targetPartition, timestampDelta, headers } = record;
     if (type !== 0 || origin !== 0) throw invalid('a delayed record must have no type and no origin');
     if (deliverAtMs === 0) throw invalid('a record for a delay level must have a due time');
-    // Each move to another level encodes the record again, and the result must be readable.
+    // Each move to another level encodes the record again. Refuse a record whose timestamp or size would then be too
+    // large to read back.
     if (!Number.isSafeInteger(baseTimestamp + timestampDelta))
       throw invalid('the timestamp of a record is above 2^53 ms');
     if (headers.length > 0 && recordLength(record) > recordBytesMax) throw tooLarge();
@@ -73,8 +76,8 @@ export function admitDelayed(
 }
 
 /**
- * Throws INVALID if `dueMs` is beyond the longest allowed delay. A cancellation is kept until `dueMs`, so without this
- * check it could occupy memory indefinitely.
+ * Checks a request to cancel a delayed record. Throws INVALID if the record's due time `dueMs` is beyond the longest
+ * allowed delay. A cancellation is kept until `dueMs`, so without this check it could occupy memory indefinitely.
  */
 export function admitCancel(dueMs: number, nowMs: number): void {
   const leftMs = dueMs - nowMs;

@@ -1,6 +1,7 @@
 /**
- * The state of a member that is only in the coordinator's memory, not in the log: its stream, the time of its last
- * message, and the partitions that it says it holds. The coordinator uses it to decide when to remove the member.
+ * What the coordinator knows about a member of a consumer group, beyond what is in the log: the member's stream, the
+ * time of its last message, and the partitions that it reports as held. This state is only in memory. The coordinator
+ * uses it to decide when to remove the member.
  *
  * States:
  * - waiting: known from the log, but has no stream here
@@ -8,7 +9,8 @@
  * - out pending: the record that removes the member is being written
  * - gone: removed
  *
- * If a rejoin races with the removal, the order of the two records in the log decides whether the member stays.
+ * A member may join again while it is being removed. Both the join and the removal write a record. Their order in the
+ * log decides whether the member stays.
  */
 import { partitionKey } from '../../base/partition-key.js';
 import type { ServerStream } from '../../rpc/service.js';
@@ -25,9 +27,12 @@ export class MemberSession {
   readonly member: Member;
   /** True while the record that removes the member is being written. */
   isOutPending = false;
-  /** True while a record with the partitions that the member released is being written. */
+  /** True while the coordinator writes a record that says which partitions the member has released. */
   isReleasePending = false;
-  /** The epoch in the member's latest heartbeat or join. */
+  /**
+   * The member epoch in the latest heartbeat or join. This is the version of the assignment that the member had
+   * applied.
+   */
   heldEpoch = 0;
   /** Partitions that the member held at `heldEpoch`. */
   held: ReadonlySet<number> = new Set<number>();
@@ -36,16 +41,16 @@ export class MemberSession {
   readonly #heartbeatMs: number;
   #stream: MemberStream | undefined;
   #dueMs: number;
-  /** When each partition that the member must release was revoked, oldest first. */
+  /** The partitions that the member must release, each with the time when it was revoked. Oldest first. */
   readonly #revokedMs = new Map<number, number>();
   #releaseDueMs = Number.POSITIVE_INFINITY;
   /**
-   * When the member's lease was last extended. The lease lets the member start new work for one session timeout. Each
-   * extension is confirmed to the member with a push.
+   * When the member's lease was last extended. Here, a lease is the member's right to start new work for one session
+   * timeout; it has nothing to do with the leases of runs. The member learns of extensions from messages on its stream.
    */
   #grantedMs: number;
   #isDisconnected = false;
-  /** The highest number of an accepted heartbeat. */
+  /** Members number their heartbeats. This is the highest number accepted so far. */
   #heard = 0;
   #echoedMs = Number.NEGATIVE_INFINITY;
 
@@ -84,8 +89,8 @@ export class MemberSession {
 
   /** Notes that the member is alive. */
   seen(nowMs: number): void {
-    // Keep the stream's connection from timing out. It may be silent, because a member whose event loop is blocked
-    // sends its heartbeats over a separate connection.
+    // Keep the stream's connection from timing out. That connection may be silent although the member is alive: while a
+    // member's event loop is blocked, its heartbeats come over a separate connection.
     this.#stream?.peer.vouch();
     this.lastSeenMs = nowMs;
     if (!this.#isDisconnected) this.#dueMs = nowMs + this.member.sessionTimeoutMs;
@@ -129,14 +134,14 @@ export class MemberSession {
     this.changed(nowMs);
   }
 
-  /** True if the release timeout has expired. From then on, the member's lease is no longer extended. */
+  /** True if the member has taken too long to release a revoked partition. Its lease is then no longer extended. */
   isReleaseOverdue(nowMs: number): boolean {
     return nowMs >= this.#releaseDueMs;
   }
 
   /**
-   * Returns the reason to remove the member now, if there is one. After a release timeout, the member is removed only
-   * once its lease has expired too, because it may start new work until then.
+   * Returns the reason to remove the member now, if there is one. A member that has missed its release timeout may
+   * still start new work until its lease expires. So it is removed only after the lease has expired too.
    */
   overdue(nowMs: number): taskd.MemberOutReason | undefined {
     if (nowMs >= this.#dueMs) {

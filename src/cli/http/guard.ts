@@ -8,11 +8,11 @@ const localHost = /^(?:localhost|[\w-]+\.localhost|127(?:\.\d{1,3}){3}|\[::1\])(
  * Rejects cross-site requests (CSRF). Without this check, any web page could submit runs to a local taskd that doesn't
  * require tokens.
  *
- * - `Host` must be this machine, if there are no tokens. This prevents DNS rebinding, where an attacker points a domain
- *   at 127.0.0.1 so that a page on that domain counts as same-origin.
+ * - If the server doesn't require tokens, `Host` must be this machine. This prevents DNS rebinding, where an attacker
+ *   points a domain at 127.0.0.1 so that a page on that domain counts as same-origin.
  * - `Origin`, which browsers send with every write request, must be the same as `Host`.
- * - Write requests must have the content type `application/json`. Other sites can't send it without a CORS preflight,
- *   which taskd never approves. DELETE is exempt, because browsers always preflight it.
+ * - Write requests must have the content type `application/json`. To use this content type, another site needs a CORS
+ *   preflight, which taskd never approves. DELETE is exempt, because browsers always preflight it.
  */
 export function checkSite(method: string, headers: IncomingHttpHeaders, hasTokens: boolean): void {
   const { host = '', origin } = headers;

@@ -6,8 +6,8 @@
  *     │ └──── time limit ──► signal aborted ── 10 s ──► as if it had thrown; the handler is no longer waited for
  *     └─ partition revoked or lost, or closing ──► signal aborted; if it throws then, the record is delivered again
  * ```
- * A slow handler occupies one of the `concurrency` slots. Later records of its key or partition wait for it. All other
- * work continues, including heartbeats.
+ * A slow handler occupies one of the `concurrency` slots. Later records with the same key or partition wait for that
+ * handler, to keep their order. All other work continues, including heartbeats.
  */
 import { isTaskdError, TaskdError } from '../../base/errors.js';
 import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
@@ -35,20 +35,20 @@ export interface RunnerEvents {
   finished(work: PartitionWork<ConsumerRecord>): void;
   /**
    * Copies a failed record to a retry or dead-letter topic. The copy is on disk when this resolves. If `moveUp` is
-   * undefined, `failed` is called instead.
+   * undefined, the runner reports the record with `failed()` and makes no copy.
    */
   readonly moveUp: ((record: ConsumerRecord, reason: string, verdict: Verdict) => Promise<void>) | undefined;
   /** The handler has thrown, and `moveUp` is undefined. */
   failed(thrown: unknown, record: ConsumerRecord): void;
-  /** A failed record can't be copied yet, or a handler is slow. The runner keeps going. */
+  /** Reports that a handler is slow, or that an attempt to copy a failed record went wrong. The runner keeps going. */
   trouble(message: string, record: ConsumerRecord, cause?: unknown): void;
 }
 
-/** How long the runner waits for a handler after aborting its signal at the time limit. */
+/** At the time limit, the runner aborts the handler's signal. It then waits this long for the handler to end. */
 const stopGraceMs = 10_000;
 /**
- * If a handler's timer fires more than this many ms late, the event loop was blocked. The handler then gets the lost
- * time back, up to `extensionsMax` times.
+ * If a handler's timeout fires more than this many ms late, the event loop was blocked. The timeout is then extended by
+ * the length of the delay, up to `extensionsMax` times.
  */
 const blockedMs = 100;
 const extensionsMax = 10;
@@ -56,12 +56,15 @@ const extensionsMax = 10;
 const slowMs = 60_000;
 const sweepMs = 5_000;
 /**
- * If a handler closes its own consumer, `close` waits this long for the handler to end. After that it assumes that the
- * handler is awaiting `close`.
+ * If a handler closes its own consumer, `close()` waits this long for the handler to end. A handler that still runs
+ * then is probably awaiting `close()`, so waiting longer would deadlock.
  */
 const callerGraceMs = 500;
 const callerLookMs = 10;
-/** Yield to the event loop after starting handlers for this long, so that commits and heartbeats can be sent. */
+/**
+ * Maximum time spent on starting handlers in one turn. The runner then yields to the event loop, so that commits and
+ * heartbeats can be sent.
+ */
 const pumpMs = 20;
 const moveBackoffFirstMs = 100;
 const moveBackoffMaxMs = 10_000;
@@ -120,7 +123,7 @@ export class HandlerRunner {
     }
   }
 
-  /** True if `handler` is a running call of this runner. */
+  /** True if `handler` is a handler call that this runner has started and not yet finished. */
   isRunning(handler: object | undefined): handler is Handling {
     return this.#running.has(handler as Handling);
   }
@@ -141,7 +144,7 @@ export class HandlerRunner {
     }
   }
 
-  /** Suspends the handler timeout while the records wait for the program's `for await` loop. */
+  /** Suspends the handler timeout. Used when the program reads with `for await`, and hasn't taken these records yet. */
   hold(handling: Handling): void {
     handling.startedMs = Number.POSITIVE_INFINITY;
     this.#timers.cancel(handling.timer);
@@ -240,7 +243,7 @@ export class HandlerRunner {
     });
   }
 
-  /** Returns false if the call was already over. */
+  /** Marks the handler call as over and cancels its timeout. Returns false if the call was already over. */
   #end(handling: Handling): boolean {
     if (handling.isOver) return false;
     handling.isOver = true;

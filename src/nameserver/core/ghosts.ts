@@ -4,12 +4,14 @@ import type { InstanceTable, KnownInstance } from './instance-table.js';
 export const ghostsMax = 200_000;
 
 /**
- * A ghost is a claim (registration) that has left every log but stays visible for a while. This happens when its name
- * server restarts, or when it is superseded by a newer claim that may not have arrived here yet.
+ * A ghost is a claim (a registration of an instance) that is no longer in any name server's log, but stays visible for
+ * a while. A claim becomes a ghost in two cases:
+ * - The name server that held the claim has restarted.
+ * - A newer claim has replaced it, but may not have arrived at this node yet.
  *
- * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`).
- * Even a claim that is hidden from clients counts. If it didn't, the stale ghost would reappear once a restart cleared
- * that claim from its log.
+ * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`
+ * in ../README.md). This applies even if the new claim is hidden from clients. Otherwise a restart could later remove
+ * the hidden claim from its log, and the stale ghost would become visible again.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;
@@ -44,9 +46,9 @@ export class Ghosts {
   }
 
   /**
-   * Keeps claims older than `version` from becoming ghosts, since the instance has moved on from them (rule
-   * `ghostHigh`). When a name server restarts while its claims are hidden from clients, call this for each of those
-   * claims.
+   * Prevents claims older than `version` from becoming ghosts. A newer registration has replaced those claims, so they
+   * must not reappear (rule `ghostHigh`). If a name server restarts while its claims are hidden from clients, call this
+   * for each hidden claim.
    */
   raiseFloor(instance: KnownInstance, { version }: InstanceClaim): void {
     const { ghostFloor } = instance;
@@ -69,7 +71,10 @@ export class Ghosts {
     }
   }
 
-  /** The instances whose ghosts are visible on this node. Other ghosts aren't sent to peers (rule `ghostShown`). */
+  /**
+   * Yields the instances whose ghosts may be sent to peers. A ghost is sent only if it is visible on this node (rule
+   * `ghostShown`).
+   */
   *toSend(liveMs: number): Iterable<KnownInstance> {
     for (const instance of this.#withGhost) {
       const { ghost, visible } = instance;

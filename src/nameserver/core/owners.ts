@@ -1,3 +1,7 @@
+/**
+ * Tracks the other name servers (nodes). In the registry, a node is the *owner* of the instances that registered with
+ * it, and writes their changes to its own log. ../README.md explains the terms and the rules that are named here.
+ */
 import { removalMs } from './client-sessions.js';
 import type { LiveTime } from './live-time.js';
 import type { LogTable } from './log-table.js';
@@ -14,17 +18,20 @@ export const goneMs = 5_000;
 /** The instances of an owner are hidden when it has been gone for this long. */
 export const hideMs = 15_000;
 /**
- * If this node hasn't caught up with an owner's log for this long, changes may be missing here (rule `sureCaught`). If
- * the log only arrives through other nodes, it is always about 8 s behind.
+ * If this node hasn't caught up with an owner's log for this long, changes may be missing here (rule `sureCaught`). The
+ * limit is this high because a log that arrives only through other nodes is always about 8 s behind.
  */
 const behindMs: number = 3 * goneMs;
 /** If no node has heard from an owner for this long, the owner and its log are forgotten. */
 export const forgetMs: number = 24 * 60 * 60_000;
-/** For this long after a pause, frames that this node reads may have arrived during the pause. */
+/**
+ * For this long after a pause of this process, a frame that is read may be an old one that arrived during the pause.
+ */
 export const resumeGraceMs = 500;
 
 /**
- * Another name server, as this node sees it. Times are live time.
+ * Another name server, as this node sees it. All times are in live time, a clock that stands still while this process
+ * is paused (see live-time.ts).
  *
  *   ALIVE ──no sign of life for 5 s──▶ GONE (suspect) ──15 s──▶ GONE, HIDDEN
  *     ▲◀────────sign of life────────────────┘                        │ sign of life
@@ -39,8 +46,13 @@ export class Owner {
   heardMs: number = Number.NEGATIVE_INFINITY;
   /**
    * `aliveMs`: when any node last heard from this owner. `aliveSkippedMs`: the total length of this node's pauses
-   * before that time. Live time excludes pauses, but the ages that this node sends to its peers must include them. A
-   * frame that is read right after a pause may be as old as the pause, so its age includes that pause too.
+   * before `aliveMs`.
+   *
+   * This node tells its peers how long the owner has been silent. That age must include pauses, which live time leaves
+   * out. So `Owners.ageMs` adds all pauses that are not counted in `aliveSkippedMs`.
+   *
+   * A frame that is read right after a pause may have waited for the whole pause. In that case, `aliveSkippedMs` leaves
+   * out this pause, so that it counts towards the age.
    */
   aliveMs: number = Number.NEGATIVE_INFINITY;
   aliveSkippedMs = 0;
@@ -51,8 +63,10 @@ export class Owner {
   /** True if the owner shut down cleanly and hasn't started again. */
   hasLeft = false;
   /**
-   * The owner's latest digest. `incarnation` and `sequence`: the end of the owner's own log. `atMs`: when the digest
-   * arrived here. `madeAfterMs`: the owner made the digest at this time or later.
+   * From the owner's latest digest, the periodic message in which a node lists its position in each log.
+   * - `incarnation` and `sequence`: the end of the owner's own log
+   * - `atMs`: when the digest arrived here
+   * - `madeAfterMs`: the owner made the digest at this time or later
    */
   digest:
     | {
@@ -65,8 +79,8 @@ export class Owner {
   /** Like `digest`, but reported by a peer that recently caught up with this owner (rule `relayBack`). */
   relayed: Owner['digest'];
   /**
-   * True if no node heard from the owner for 20 s, so its log may be outdated here. Cleared when this node has caught
-   * up with the log (rule `hidMark`).
+   * Set when no node has heard from the owner for 20 s. This node's copy of the owner's log may then be outdated.
+   * Cleared when this node has caught up with the log (rule `hidMark`).
    */
   isStale = false;
   /** This node has all changes that the owner made before this time. */
@@ -89,7 +103,7 @@ export class Owner {
    * `floor`).
    */
   floor = 0;
-  /** `boot`: the random number of the owner's process. `stamp`: the time stamp of its last beat. */
+  /** `boot`: a random number that the owner chooses at each start. `stamp`: the time stamp of its last heartbeat. */
   boot = 0;
   stamp = 0;
   /**
@@ -115,7 +129,10 @@ export class Owners {
   readonly #owners = new Map<string, Owner>();
   readonly #startMs: number;
 
-  /** `configured`: number of configured peers. `touchLog`: touches all instances of a log. */
+  /**
+   * `configured`: the number of configured peers. `touchLog`: marks all instances of a log as changed, so that their
+   * visibility is checked again.
+   */
   constructor(time: LiveTime, logs: LogTable, configured: number, touchLog: (log: OwnerLog) => void) {
     this.#time = time;
     this.#logs = logs;
@@ -137,8 +154,8 @@ export class Owners {
   }
 
   /**
-   * Notes that the owner with this id was alive `ageMs` ago, and returns the owner. If the owner is unknown, creates
-   * it. Returns undefined if there are too many owners, or if an unknown owner has been silent for `forgetMs`.
+   * Notes that the owner with this id was alive `ageMs` ago, and returns the owner. An unknown owner is added first.
+   * Returns undefined if it can't be added: there are too many owners, or it has been silent for `forgetMs`.
    */
   admit(id: string, ageMs: number): Owner | undefined {
     let owner = this.#owners.get(id);
@@ -220,8 +237,8 @@ export class Owners {
   }
 
   /**
-   * True if an owner may have instances that are moving to other nodes, or that aren't known here. If so, answers are
-   * incomplete (rules `backSus`, `sureCaught`).
+   * True if this node may not know all instances. An owner's clients may be moving to other nodes, or part of its log
+   * may be missing here. Answers to clients are then marked incomplete (rules `backSus`, `sureCaught`).
    */
   get mayMissInstances(): boolean {
     const caughtSinceMs = this.#time.nowMs - behindMs;
@@ -275,8 +292,11 @@ export class Owners {
   }
 
   /**
-   * Marks silent owners as gone, hides them later, and eventually forgets them. `expiresNothing`: don't hide any owner
-   * (rule `freeze`). `isLoneExpiry`: there are two nodes, and this one may decide alone that the other is gone.
+   * Marks silent owners as gone, hides them later, and eventually forgets them. If `expiresNothing` is true, no owner
+   * is hidden (rule `freeze`).
+   *
+   * Normally, this node marks an owner as gone only while it still hears from another peer. `isLoneExpiry` lifts this
+   * condition, for a cluster of two nodes.
    */
   sweep(expiresNothing: boolean, isLoneExpiry: boolean): void {
     const nowMs = this.#time.nowMs;
@@ -313,8 +333,8 @@ export class Owners {
   }
 
   /**
-   * True if any node has recently heard from the owner. In that case, this node gets the log from the owner itself,
-   * even if other nodes hide the owner.
+   * True if any node has recently heard from the owner. If a peer relays the log of such an owner and marks it as
+   * hidden, this node refuses that copy and asks the owner directly.
    */
   isAlive(owner: Owner): boolean {
     return this.#time.nowMs - owner.aliveMs < goneMs;
@@ -333,8 +353,10 @@ export class Owners {
 
   /**
    * Returns the `hiddenMark` field to send when relaying a log: the last hidden sequence plus 1, or 0 if nothing is
-   * hidden. A paused or isolated node may be late in hiding a silent owner. In that case, the mark covers the whole log
-   * anyway.
+   * hidden.
+   *
+   * If this node was paused or cut off, it may still show an owner that has been silent for 20 s. It then marks the
+   * whole log as hidden, so that the receiver doesn't take the old claims for new ones.
    */
   hiddenMark(log: OwnerLog): number {
     const owner = this.#owners.get(log.owner);
@@ -343,7 +365,10 @@ export class Owners {
     return owner.isStale || this.#isOld(owner) ? log.sequence + 1 : 0;
   }
 
-  /** True if this node shows the owner and has caught up with a digest that the owner made within the last 5 s. */
+  /**
+   * True if this node has caught up with a digest that the owner made within the last 5 s. Always false for a hidden
+   * owner.
+   */
   isCaughtUp({ digest, log }: Owner): boolean {
     if (digest === undefined || log.isHidden || digest.incarnation !== log.incarnation) return false;
     if (digest.sequence > log.sequence) return false;
@@ -351,7 +376,7 @@ export class Owners {
   }
 
   /**
-   * Updates `caughtUpMs`. If the owner was hidden and this node has caught up with it, shows it again (rule
+   * Updates `caughtUpMs`. A hidden owner becomes visible again once this node has caught up with its log (rule
    * `backCaught`). Direct contact isn't required: an up-to-date copy relayed by a peer also counts (`relayBack`).
    */
   noteCaughtUp(owner: Owner): void {
@@ -384,8 +409,9 @@ export class Owners {
   #unhide(owner: Owner, by: NonNullable<Owner['digest']>): void {
     const { log } = owner;
     const { nowMs, resumedMs } = this.#time;
-    // If the digest has an earlier incarnation than the log, it doesn't prove that this node has caught up. An owner
-    // that has just restarted may send such digests, until it chooses an incarnation above the one that its peers know.
+    // A digest with an earlier incarnation than the log doesn't prove that this node has caught up. An owner may send
+    // such digests right after a restart. They stop once it has chosen an incarnation above the one that its peers
+    // know.
     if (by.incarnation !== log.incarnation) return;
     if (owner.goneSinceMs !== undefined || by.atMs <= nowMs - goneMs) return;
     // If the digest arrived during a pause of this process, a newer one may be waiting.

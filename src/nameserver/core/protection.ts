@@ -1,17 +1,18 @@
 import type { KnownService } from './instance-table.js';
 
 /**
- * Minimum number of instances for protection. With fewer, a single failure would already affect at least half of the
- * service.
+ * A service needs at least this many instances to become protected (see `updateProtection`). With fewer, a single
+ * failure would already affect at least half of the service.
  */
 const protectedMin = 3;
 
 /**
- * Updates whether a service is protected, and returns true if this changed. If less than half of a service's instances
- * are healthy, this node's view is probably wrong, because instances rarely fail together. So the service becomes
- * protected, which tells clients to use all of its instances. The health of each instance is still reported as
- * observed. Protection ends when half of the instances are healthy again. Only a service that was healthy before can
- * become protected.
+ * Updates `service.isProtected`, and returns true if it changed. Clients use all instances of a *protected* service,
+ * even the unhealthy ones. The health of each instance is still reported as observed.
+ *
+ * A service becomes protected when the share of its healthy instances drops below half. Instances rarely fail together,
+ * so this node's view is then probably wrong. Protection ends when half of the instances are healthy again. A service
+ * that was never that healthy doesn't become protected.
  */
 export function updateProtection(service: KnownService): boolean {
   const isHealthy = service.healthyCount * 2 >= service.visibleCount;

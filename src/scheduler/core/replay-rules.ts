@@ -1,7 +1,7 @@
 /**
  * The replay rules define the effects of each record. They are numbered, so that old records keep their meaning when
  * the rules change. Each Acquire record specifies which rules apply to the records after it. If you change what replay
- * does, add a number here, and describe it at `Acquire` in scheduler-records.proto.
+ * does, add a number here. Describe the change in the comment on `Acquire.rules` in scheduler-records.proto.
  */
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
@@ -10,7 +10,10 @@ export const replayRulesFirst = 1;
 export const replayRulesDialects = 2;
 /** Adds LeaseBegun. */
 export const replayRulesBegun = 3;
-/** Adds request ids: if several commands have the same record key, only the first one takes effect. */
+/**
+ * Adds request ids. The key of a client's record is its request id. If several records have the same id, only the first
+ * one takes effect.
+ */
 export const replayRulesRequests = 4;
 /** The newest rules that this program knows. */
 export const replayRulesNewest: number = replayRulesRequests;

@@ -1,12 +1,15 @@
 /**
- * Maximum number of request ids that a shard remembers. Never change it. Every scheduler that replays a log must evict
- * the same ids, or they would disagree about which commands are duplicates.
+ * Maximum number of request ids that a shard remembers. Never change this limit. All schedulers that replay a log must
+ * evict the same ids, or they would disagree about which commands are duplicates.
  */
 export const requestIdsMax = 65_536;
 
 const text = new TextDecoder();
 
-/** The request ids of the latest commands. A command whose id is already known is a repeat, and has no effect. */
+/**
+ * The request ids of the latest commands. A command is a record from a client, and its request id is the record's key.
+ * A command whose id is already known is a repeat, and has no effect.
+ */
 export class RequestIds {
   readonly #max: number;
   readonly #offsets: Map<string, number> = new Map<string, number>();
