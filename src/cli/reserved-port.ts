@@ -1,11 +1,12 @@
 import type { Address, Connection, Listener, Net, ServerIdentity } from '../runtime/net.js';
 
 /**
- * An address that is bound before the roles start. If the port is in use, startup then fails before anything on disk
- * changes. With port 0, binding early also tells the roles which port the system assigned.
+ * An address that is bound before the process starts its roles (name server, broker, scheduler). If the port is in use,
+ * startup then fails before anything on disk changes. With port 0, binding early also tells the roles which port the
+ * system assigned.
  *
- * The server then listens through `net`: its first `listen` on this address uses the socket that is already open.
- * Connections that arrive before this call are reset, and their clients connect again.
+ * The server must listen through the field `net`. The first `net.listen` on this address takes over the socket that is
+ * already open. Connections that arrive before this call are reset, and their clients connect again.
  */
 export interface ReservedPort {
   readonly address: Address;

@@ -13,7 +13,7 @@ export interface TokenView {
   readonly issuedMs: number;
   /** Undefined if the token doesn't expire. */
   readonly expiresMs: number | undefined;
-  /** May be in the future. Undefined if the token is not revoked. */
+  /** When the revocation takes effect, which may be in the future. Undefined if the token is not revoked. */
   readonly revokedMs: number | undefined;
 }
 
@@ -27,7 +27,7 @@ export interface NewToken {
 export interface TokenManager {
   issue(name: string, rights: readonly string[], expiresMs: number | undefined): Promise<NewToken>;
   list(): Promise<readonly TokenView[]>;
-  /** Revokes the tokens with this id or name, `afterMs` from now. Returns the affected tokens. */
+  /** Revokes the tokens with this id or name after a delay of `afterMs`. Returns the affected tokens. */
   revoke(idOrName: string, afterMs?: number): Promise<readonly TokenView[]>;
 }
 

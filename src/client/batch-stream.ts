@@ -1,6 +1,7 @@
 /**
- * Splits the payload of a fetch into batches as its parts arrive. If a batch fits within one part, it is checked in
- * place. If it spans several parts, it is copied into a buffer of its own.
+ * Splits the payload of a fetch response into batches. The payload arrives from the network in parts, which need not
+ * end at batch boundaries. If a batch fits within one part, it is checked in place. If it spans several parts, it is
+ * copied into a buffer of its own.
  *
  * ```
  * between two batches ──header complete──► inside a batch

@@ -57,7 +57,10 @@ export interface Run {
 
 /** A run in a final state, successful or not. */
 export interface EndedRun extends Run {
-  /** The processor's result: parsed JSON, `undefined` if it returned nothing, or bytes if they are not JSON. */
+  /**
+   * The processor's result, parsed as JSON. A result that isn't valid JSON is left as bytes. Undefined if the processor
+   * returned nothing.
+   */
   readonly value: unknown;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Types for a program's own processors. One map declares the arguments and result of each processor. `TaskdClient` and
- * `Worker` check names, arguments and results against it at compile time; nothing here exists at run time.
+ * `Worker` check names, arguments and results against that map at compile time; nothing here exists at run time.
  */
 
 /** The arguments of a processor, and the result that it returns. */

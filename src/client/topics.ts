@@ -111,8 +111,8 @@ export class Topics {
   }
 
   /**
-   * Takes effect immediately, even for existing records. Rejects with NOT_FOUND, INVALID, or FORBIDDEN for taskd's own
-   * topics.
+   * Takes effect immediately, even for existing records. Rejects with NOT_FOUND for an unknown topic, with INVALID for
+   * an invalid change, and with FORBIDDEN for taskd's own topics.
    */
   async alter(name: string, change: TopicChange): Promise<TopicInfo> {
     checkName(name, 'the topic');
@@ -140,8 +140,8 @@ export class Topics {
 }
 
 /**
- * Validates numbers on the client. The broker can't do this, because encoding silently rounds or truncates invalid
- * values.
+ * Validates numbers on the client. Encoding the request silently rounds or truncates invalid numbers, so the broker
+ * would never see that they were invalid.
  */
 function check(config: TopicConfig, partitions: number | undefined): void {
   if (partitions !== undefined && !(Number.isSafeInteger(partitions) && partitions >= 1 && partitions < 2 ** 32)) {

@@ -25,8 +25,8 @@ export interface LogReader {
    */
   lost(logStart: number, error: TaskdError): void;
   /**
-   * A check of the log failed, and will be retried until it succeeds. After STORAGE_FAILED, it can't succeed until an
-   * operator has repaired the log. May be called repeatedly.
+   * Called when a check for new records has failed, possibly several times for the same problem. The check is retried
+   * until it succeeds. If the error is STORAGE_FAILED, an operator must repair the log first.
    */
   trouble?(error: TaskdError): void;
 }
@@ -38,9 +38,9 @@ export interface LogSubscription {
 }
 
 /**
- * A coordinator's access to the log of one partition. There are three implementations: for a broker in the same
- * process, for a remote broker, and an in-memory log for tests. All implementations must pass the conformance suite in
- * test/conformance/task-log.ts.
+ * Lets a state machine, such as a scheduler's shard, read and write the log of one partition. There are three
+ * implementations: for a broker in the same process, for a remote broker, and an in-memory log for tests. All
+ * implementations must pass the conformance suite in test/conformance/task-log.ts.
  */
 export interface TaskLog {
   /**
@@ -56,8 +56,8 @@ export interface TaskLog {
   /** Reads a single record. Resolves with undefined if it is no longer in the log. */
   recordAt(offset: number): Promise<StoredRecord | undefined>;
   /**
-   * Resolves with the offset of the first batch that was appended at `timeMs` or later, by the broker's clock. If there is
-   * none, resolves with the end of the log.
+   * Resolves with the offset of the first batch that was appended at `timeMs` or later, by the broker's clock. If there
+   * is none, resolves with the end of the log.
    */
   offsetAt(timeMs: number): Promise<number>;
 }

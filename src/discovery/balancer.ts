@@ -9,23 +9,24 @@ export interface BalancerOptions {
   readonly slowStart?: Partial<SlowStartOptions>;
   readonly outliers?: Partial<OutlierOptions>;
   /**
-   * Panic threshold. If the fraction of healthy candidates falls below it, unhealthy candidates are probed, and used if
-   * they answer. Default 0.5; 0 turns this off.
+   * If the fraction of healthy candidates falls below this threshold, the balancer *panics*: it also tries unhealthy
+   * candidates, and keeps using those that answer. Default 0.5; 0 turns this off.
    */
   readonly panicBelow?: number;
 }
 
 const panicBelowDefault = 0.5;
-/** During slow start, a weight rises in this many steps. Each step needs a new list for the picker. */
+/** A new candidate's weight rises in this many steps (slow start). Each step rebuilds the picker's list. */
 const slowStartSteps = 32;
 /**
  * During a panic, about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy candidate that hasn't
- * answered yet. Several trials can run at once. For example, 50 working candidates allow 5 trials.
+ * answered yet. Several candidates can be on trial at once: one for every `picksPerTrial` working candidates. For
+ * example, 50 working candidates allow 5 trials.
  */
 const picksPerTrial = 10;
 /**
- * During a panic, call results are batched so that the picker's list isn't rebuilt after every call. The maximum delay
- * is this value times the number of candidates.
+ * During a panic, call results are batched so that the picker's list isn't rebuilt after every call. A result waits for
+ * at most `answerDelayMs` times the number of candidates: 100 ms with 1,000 candidates.
  */
 const answerDelayMs = 0.1;
 /** After this time, an unhealthy candidate that didn't answer is tried again. */
@@ -36,11 +37,11 @@ interface CandidateEntry {
   incarnation: number | undefined;
   /** When the candidate appeared in the list. */
   listedMs: number;
-  /** Number of the last list that contained the candidate. */
+  /** Sequence number of the last list that contained the candidate. */
   listNumber: number;
   /** True if the candidate is suspect or ejected. The fields below apply only to unhealthy candidates. */
   isUnhealthy: boolean;
-  /** True if its last call since the panic began has succeeded. */
+  /** True if the candidate was called during the panic, and the latest of these calls succeeded. */
   hasAnswered: boolean;
   triedMs: number;
   /** True if the candidate has been enabled for a trial but not picked yet. */
@@ -62,17 +63,18 @@ interface PickerCandidate extends Candidate {
  * - *ejected*: failed 5 calls in a row, see `Outliers`.
  * - *healthy*: not disabled, suspect or ejected. If there are healthy candidates, only these are chosen, except in a
  *   panic.
- * - *panic*: fewer than half of the candidates that aren't disabled are healthy. Perhaps only the network between them
- *   and the name servers has failed, and the few healthy ones can't take the whole load. So about every tenth pick
- *   tries an unhealthy candidate. If it answers, it is chosen like a healthy one until a call fails. If it doesn't, it
- *   is tried again after 30 s.
+ * - *panic*: fewer than half of the enabled candidates are healthy. These few may be unable to take the whole load. The
+ *   unhealthy ones may still work, and merely be cut off from the name servers. So about every tenth pick tries an
+ *   unhealthy candidate. A candidate that answers is chosen like a healthy one until a call fails. One that doesn't
+ *   answer is tried again after 30 s.
  * - *slow start*: a candidate that appears or restarts begins with a tenth of its weight, which grows to the full
- *   weight within 30 s. Candidates of the first list have their full weight immediately, because no other candidates
- *   could take the load.
+ *   weight within 30 s. The candidates in the first list that the balancer gets have their full weight immediately,
+ *   because no other candidates could take the load.
  *
- * The picker gets the whole list. Ejected candidates are marked as disabled in it, so that the picker doesn't forget
- * them. The picker gets a new list whenever the original list, a candidate's state or a slow-start weight has changed.
- * This costs O(n), plus the picker's own cost. For all other picks, the balancer only reads the clock.
+ * The picker gets the whole list. Ejected candidates are marked as disabled instead of being removed, so that the
+ * picker doesn't forget them. The picker gets a new list whenever the original list, a candidate's state or a
+ * slow-start weight has changed. This costs O(n), plus the picker's own cost. For all other picks, the balancer only
+ * reads the clock.
  */
 export class Balancer implements Picker {
   readonly #picker: Picker;
@@ -84,7 +86,7 @@ export class Balancer implements Picker {
   #listNumber = 0;
   #lastList: readonly Candidate[] | undefined;
   #pickerList: readonly PickerCandidate[] = [];
-  /** Candidates that are not disabled. */
+  /** Number of candidates that are not disabled. */
   #enabledCount = 0;
   #isPanicking = false;
   /** True if all candidates are unhealthy and none has answered during the panic. All of them are then used. */
@@ -134,8 +136,8 @@ export class Balancer implements Picker {
   }
 
   /**
-   * Returns the candidates in the order in which to ask them until one answers: first the picked one, then the other
-   * healthy ones, then the unhealthy ones. Disabled candidates are left out.
+   * Returns the candidates in failover order: first the picked one, then the other healthy ones, then the unhealthy
+   * ones. Disabled candidates are left out.
    */
   order<C extends Candidate>(key: string | undefined, candidates: readonly C[]): C[] {
     const first = this.pick(key, candidates);
@@ -177,7 +179,7 @@ export class Balancer implements Picker {
     if (!isOk) return;
     this.#outliers.readmit(id, nowMs);
     if (!this.#isLastResort) return;
-    // Every candidate was failing until now, so the fault was probably elsewhere. Readmit them all.
+    // Every candidate was failing until now, so the fault was probably not in the candidates. Readmit them all.
     this.#isLastResort = false;
     for (const [each, other] of this.#entries) {
       this.#outliers.readmit(each, nowMs);

@@ -6,7 +6,7 @@ import type { Registry, Watch, WatchScope } from './registry.js';
 
 /**
  * A service that this program calls: its instances as the registry reports them, and a balancer that chooses among
- * them. While no name server answers, it chooses from the last known instances.
+ * them. While no name server answers, the balancer chooses from the last known instances.
  *
  *     const instance = service.pick(orderId);          // the instance to call
  *     ...
@@ -14,9 +14,9 @@ import type { Registry, Watch, WatchScope } from './registry.js';
  */
 export class Service {
   /**
-   * Resolves when the first list has arrived, even an empty one. Never resolves if the service is closed before that.
-   * Rejects with INVALID for an invalid name or selector, and with QUOTA if this program has too many watches. After
-   * QUOTA, the watch is retried, and the service becomes usable once a retry succeeds.
+   * Resolves when the first list of instances has arrived, even an empty one. Never resolves if the service is closed
+   * before that. Rejects with INVALID for an invalid name or selector, and with QUOTA if this program has too many
+   * watches. After QUOTA, the watch is retried, and the service becomes usable once a retry succeeds.
    */
   readonly known: Promise<void>;
   readonly #balancer: Balancer;

@@ -68,7 +68,7 @@ export class SegmentIndexes {
   }
 
   /**
-   * Visits the headers of all batches, beginning with the batch at `from`, or with the segment's first batch.
+   * Calls `visit` for each batch header. `from` says where to begin; the default is the segment's first batch.
    * Unreadable parts are recorded as gaps and skipped.
    */
   async eachHeader(
@@ -80,7 +80,7 @@ export class SegmentIndexes {
     await this.#scanOverGaps(segment, handle, segment.synced, visit, true, from);
   }
 
-  /** Reads a whole segment, including bodies, to find lost offsets. */
+  /** Reads a whole segment, including the bodies of its batches, and records the damaged parts as gaps. */
   async findGaps(segment: Segment, handle: FileHandle): Promise<void> {
     await this.#scanOverGaps(segment, handle, segment.synced, () => {}, false);
   }
@@ -145,7 +145,10 @@ export class SegmentIndexes {
     return header.baseOffset + header.recordCount === next.base && lastPosition + header.length === bytes;
   }
 
-  /** Indexes the batches below `indexedFrom`. In a full segment, zeros may follow the last batch. */
+  /**
+   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. The file of a full
+   * segment may have zeros after its last batch.
+   */
   async #build(segment: Segment, handle: FileHandle, next: Segment | undefined): Promise<void> {
     const limit = segment.indexedFrom;
     const index = new SparseIndex();

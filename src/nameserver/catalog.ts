@@ -1,7 +1,7 @@
 /**
- * The instances that clients of a name server see: the registered instances and the static entries. If a registered
- * instance and a static entry have the same name, clients see the registered instance. Operators' overrides apply to
- * both kinds.
+ * The instances that clients of a name server see: the registered instances and the static entries, which an operator
+ * has configured. If a registered instance and a static entry have the same name, clients see the registered instance.
+ * Operators' overrides apply to both kinds.
  */
 import { serviceKey } from './core/instance-key.js';
 import type { RegistryCore } from './core/registry-core.js';
@@ -17,7 +17,7 @@ export interface ServedInstance {
   readonly health: ServedHealth;
   /** The weight in the override, or the registered weight if no override sets one. */
   readonly weight: number;
-  /** Node id of the name server that holds the instance's session. Empty for a static entry. */
+  /** Node id of the name server with which the instance is registered. Empty for a static entry. */
   readonly owner: string;
 }
 

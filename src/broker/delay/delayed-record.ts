@@ -1,4 +1,7 @@
-/** Delayed records as they move through the levels, and the batches in which movers write them. */
+/**
+ * Reads delayed records from the delay levels, and builds the batches in which movers forward them. A delay level is an
+ * internal topic in which records wait; see delay-levels.ts.
+ */
 import { delayMsMax } from '../../base/delay-level.js';
 import { BatchBuilder } from '../../batch/builder.js';
 import { Attribute, BatchClass, headerBytes, readHeader } from '../../batch/header.js';
@@ -46,8 +49,8 @@ export function eachDelayed({ header, bytes }: ReadBatch, from: number, each: (d
 }
 
 /**
- * Returns a number that identifies a delayed record in every level, so that it can be cancelled. It combines the level
- * and the offset at which the record was first stored. It is never 0.
+ * Returns a number that identifies a delayed record in every level, so that the record can be cancelled. The number
+ * combines the level and the offset at which the record was first stored, and is never 0.
  */
 export function originOf(level: number, offset: number): number {
   return offset * 16 + level + 1;
@@ -85,8 +88,8 @@ export function moverBatch<T extends Delayed>(
 const readBytes = 256 * 1024;
 
 /**
- * Reads the delayed records at `offsets`, which must be ascending, from the log again. The result does not contain
- * records that the log has lost.
+ * Rereads delayed records from the log. `offsets` must be ascending. The result does not contain records that the log
+ * has lost.
  */
 export async function readBack(partition: Partition, offsets: readonly number[]): Promise<Map<number, Delayed>> {
   const wanted = new Set(offsets);

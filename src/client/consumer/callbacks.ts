@@ -5,7 +5,7 @@ import { describeError } from './failure.js';
 import type { OpenPartition, TopicPartition } from './open-partition.js';
 import { within } from './waiting.js';
 
-/** Invokes the callbacks passed in a consumer's options. Their errors are reported and have no other effect. */
+/** Invokes the callbacks in a consumer's options. If one throws, the error is reported and the consumer continues. */
 export class Callbacks {
   readonly #runtime: Runtime;
   readonly #settings: ConsumerSettings;

@@ -27,11 +27,11 @@ export class OpenPartition implements TopicPartition {
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;
   isPaused = false;
-  /** `onAssigned` was called for this partition. */
+  /** True if `onAssigned` was called for this partition. */
   wasAnnounced = false;
-  /** This consumer no longer consumes the partition. */
+  /** True if this consumer no longer consumes the partition. */
   isOver = false;
-  /** Called once none of the partition's handlers runs. */
+  /** Called when the partition's running handlers have all ended, or when the consumer stops waiting for them. */
   idle: (() => void) | undefined;
 
   constructor(topic: string, topicId: number, partition: number, holding?: Holding<OpenPartition>) {

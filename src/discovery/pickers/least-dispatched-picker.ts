@@ -46,7 +46,7 @@ export class LeastDispatchedPicker implements Picker {
       const member = this.#members[this.#roster.rowOf(candidate.id)!]!;
       this.#candidates[member] = candidate;
       if (isEnabled(candidate)) this.#order.setWeight(member, candidate.weight);
-      // `ready` is in the order of the list.
+      // `ready` is a subset of `candidates` in the same order, so checking its next element is enough.
       const isReady = ready[next] === candidate;
       if (isReady) next++;
       this.#order.setReady(member, isReady);

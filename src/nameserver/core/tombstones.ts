@@ -11,8 +11,10 @@ export const tombstonesMax = 100_000;
 
 /**
  * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
- * A hidden claim may still arrive here, or be visible on a peer. So a tombstone is kept until all of the following is
- * true, but for at most 24 h:
+ * Each name server writes the changes of its instances to its own log, and holds copies of the logs of its peers.
+ *
+ * A hidden claim may still arrive here, or be visible on a peer. Without the tombstone, the instance would reappear. So
+ * a tombstone is kept for up to 24 h, until all of the following is true (../README.md explains the named rules):
  *
  * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
  * - No log contains a claim that the tombstone hides (also `tombGate`).
@@ -58,16 +60,16 @@ export class Tombstones {
   }
 
   /**
-   * Call this when a log begins a new incarnation. The log's tombstones are kept, but no longer belong to a log (rule
-   * `tombKeep`).
+   * Call this when the name server that writes `log` begins a new incarnation. The log's tombstones are kept, but no
+   * longer belong to a log (rule `tombKeep`).
    */
   keep(log: OwnerLog): void {
     for (const { tombstone } of this.#withTombstone) if (tombstone?.log === log) tombstone.log = undefined;
   }
 
   /**
-   * Drops tombstones that aren't needed any more. `caughtUpMs`: this node has all changes that any owner made before
-   * this time. `lowest`: for each log, the position that every peer has reached.
+   * Drops tombstones that aren't needed any more. `caughtUpMs`: this node has all changes that any name server made
+   * before this time. `lowest`: for each log, the position that every peer has reached.
    */
   sweep(liveMs: number, caughtUpMs: number, lowest: ReadonlyMap<string, OwnerPosition>): void {
     for (const instance of this.#withTombstone) {
@@ -104,8 +106,8 @@ export class Tombstones {
 }
 
 /**
- * True if `has` is at or after the given position. Also true if `has` is undefined, which means that this node has
- * forgotten the log.
+ * True if the first log position is at or after the second. Also true if the first is undefined, which means that this
+ * node has forgotten the log.
  */
 function hasReached(has: OwnerPosition | undefined, { incarnation, sequence }: OwnerPosition): boolean {
   if (has === undefined) return true;

@@ -12,7 +12,7 @@ import { SocketQueue } from './socket-queue.js';
  */
 const joinBytesMax = 16 * 1024;
 
-/** Receives a chunk, which is valid only until the function returns. If it returns false, the socket stops reading. */
+/** Callback for received data. `chunk` is valid only during the call. Return false to stop reading the socket. */
 export type Receive = (chunk: Uint8Array) => boolean;
 
 /**
@@ -35,10 +35,7 @@ export class NodeConnection implements Connection {
   #error: Error | undefined;
   #isClosed = false;
   #isPaused = false;
-  /**
-   * Events that arrived after `pause`. They are delivered after `resume`. Node.js may still read one buffer after
-   * `pause`.
-   */
+  /** Events held back until `resume`. This is needed because Node.js may read one more buffer after `pause`. */
   #held: (() => void)[] = [];
   #releasePlanned = false;
 

@@ -21,7 +21,7 @@ import { AlarmWatch } from './alarm-watch.js';
 import { errorOf } from './run-error.js';
 
 export const alarmsTopicName = 'taskd.alarms';
-/** The records of active alarms are rewritten long before this retention period expires. */
+/** An active alarm outlives this retention period, because its record is written again long before it expires. */
 const config: TopicConfig = { retentionMs: 30 * 24 * 3_600_000 };
 /** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;
@@ -75,7 +75,10 @@ export class Alarms {
     void this.#open();
   }
 
-  /** Stops once the notifications in flight have been recorded, so that the next scheduler doesn't resend them. */
+  /**
+   * Waits until the outcome of each notification in flight is recorded in taskd.alarms, then stops. Otherwise the
+   * scheduler that takes over would send these notifications again.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.cancel();

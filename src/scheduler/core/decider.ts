@@ -27,7 +27,8 @@ const checkAgainMs = 250;
 /**
  * Makes the owner's decisions and returns them as records for the log. Until such a record has been read back from the
  * log, its run or job is marked as pending, so that nothing is decided twice. If the record gives a lease to a worker,
- * that lease already counts against the worker's credit. These marks and counts are called the pending overlay.
+ * that lease already counts against the worker's credit, which is the number of leases that the worker may hold. These
+ * marks and counts are called the pending overlay.
  */
 export class Decider {
   readonly #state: ShardState;
@@ -128,7 +129,8 @@ export class Decider {
     for (const [run, token] of this.#owner.toReturn) {
       if (this.#isFull) return;
       const row = runs.find(run);
-      // Wait until the pending decision has been read back, because it may be this lease's LeaseBegun.
+      // Wait until the pending decision has been read back, because that decision may be the LeaseBegun record for this
+      // lease.
       if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
       this.#owner.toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
@@ -151,7 +153,10 @@ export class Decider {
     }
   }
 
-  /** The timer of an attempt has fired: the attempt timed out, or its worker didn't stop it in time. */
+  /**
+   * Called when the timer of an attempt fires. Either the attempt has timed out, or the worker was told to stop the
+   * attempt and hasn't done so in time.
+   */
   #attemptTimer(row: number): void {
     const { runs } = this.#state;
     runs.timer.set(row, 0);
@@ -164,8 +169,8 @@ export class Decider {
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#decideOnLease(row, RecordType.ATTEMPT_TIMED_OUT, 0);
     } else if (this.#owner.starts.isAnnounced(row)) {
-      // The worker has announced the start of this attempt, so it won't start it again. It is enough to end this one
-      // lease, and the session can continue.
+      // The worker has announced the start of this attempt, so the attempt can't start later, after its lease has
+      // ended. We can therefore end just this lease and keep the session.
       this.#decideOnLease(row, RecordType.LEASE_LOST, Mark.ENDING);
     } else {
       runs.setMark(row, Mark.HUNG);
@@ -272,7 +277,7 @@ export class Decider {
     this.#dueJobs.add(index);
   }
 
-  /** Fires due jobs. A fire that the overlap rule forbids is skipped and creates no run. */
+  /** Fires due jobs. If a job already has too many unfinished runs (see `overlaps`), its fire is skipped. */
   #fire(): void {
     const { jobs } = this.#state;
     for (const index of this.#dueJobs) {
@@ -335,8 +340,8 @@ export class Decider {
   }
 
   /**
-   * Gives each suspect run a worker to itself. A run that has lost two leases may be crashing its workers, and
-   * isolating it protects other runs from the next crash.
+   * Gives each suspect run a worker to itself. A run is suspect once it has lost two leases, because it may be crashing
+   * its workers. Isolating the run protects other runs from the next crash.
    */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
@@ -370,8 +375,9 @@ export class Decider {
   }
 
   /**
-   * Takes the run out of its queue and leases it to `session`. If a decision on the run is pending, doesn't lease the
-   * run and returns false. The run is put back into the queue when that decision has been read back.
+   * Takes the run out of its queue and leases it to `session`. If a decision on the run is pending, the run is only
+   * taken out of the queue, and the method returns false. The run is put back into the queue when that decision has
+   * been read back.
    */
   #leaseFirst(queue: ReadyQueue, row: number, session: Session): boolean {
     const { runs } = this.#state;

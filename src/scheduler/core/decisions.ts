@@ -1,9 +1,8 @@
 import type { Session } from './session.js';
 
 /**
- * A FIFO queue of decisions about runs. A decision stays here from when it is made until its record is read back from
- * the log. Records come back in queue order, because we append them in that order and no other process writes with our
- * epoch.
+ * A FIFO queue of decisions about runs. A decision stays in the queue until its record is read back from the log.
+ * Records come back in queue order, because we append them in that order and no other process writes with our epoch.
  */
 export class DecisionsInFlight {
   #runs: number[] = [];

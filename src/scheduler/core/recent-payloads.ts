@@ -14,7 +14,7 @@ export interface RunPayloads {
 
 /**
  * Caches the arguments and results of runs that have just succeeded, so that the history writer doesn't have to read
- * them from the log. A ring buffer in log order; when it is full, the oldest entry is dropped.
+ * them from the log. The cache is a ring buffer in log order. When it is full, the oldest entry is dropped.
  */
 export class RecentPayloads {
   readonly #ring: (RunPayloads | undefined)[] = [];
@@ -25,7 +25,7 @@ export class RecentPayloads {
     return this.#size;
   }
 
-  /** `given` holds the run's arguments. The run's result is the bytes of `report` from `start` to `end`. */
+  /** The parameter `given` is the run's arguments. The run's result is `report.subarray(start, end)`. */
   add(cause: number, given: Uint8Array, report: Uint8Array, { start, end }: Range): void {
     if (given.length + end - start > bytesMax) return;
     if (this.#size === countMax) this.#shift();
@@ -33,7 +33,7 @@ export class RecentPayloads {
     this.#ring[(this.#first + this.#size++) % countMax] = { cause, arguments: given, result };
   }
 
-  /** Removes all entries up to `cause`. Returns the entry for `cause`, if it was cached. */
+  /** Removes and returns the entry for the report at offset `cause`, if cached. Also drops all older entries. */
   take(cause: number): RunPayloads | undefined {
     while (this.#size > 0 && this.#ring[this.#first]!.cause <= cause) {
       const entry = this.#shift();

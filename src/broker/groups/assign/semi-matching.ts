@@ -1,17 +1,17 @@
 /**
- * Distributes partitions as evenly as the members' subscriptions allow, after N. Harvey, R. Ladner, L. Lovász, T.
- * Tamir, "Semi-matchings for bipartite graphs and load balancing", 2003.
+ * Distributes partitions as evenly as the members' subscriptions allow. The algorithm is from N. Harvey, R. Ladner, L.
+ * Lovász, T. Tamir, "Semi-matchings for bipartite graphs and load balancing", 2003.
  *
  * A partition can move only to a member that subscribes to its topic. So member A may be unable to give a partition to
  * member C. But A may be able to give one to B, while B gives a different one to C. If C has at least two partitions
- * fewer than A, such a *cost-reducing path* makes the assignment more even. An assignment without any cost-reducing
- * path is optimal.
+ * fewer than A, these moves make the assignment more even. Such a chain of moves is called a *cost-reducing path*. An
+ * assignment without any cost-reducing path is optimal.
  */
 import type { AssignQuestion } from './assignor.js';
 
 /**
- * Completes and balances `question.result` with as few changes as possible. Before the call, it must hold a subscribed
- * member for each partition, or -1 for a partition without a member.
+ * Completes and balances `question.result` with as few changes as possible. Before the call, each partition's entry
+ * must be -1 (unassigned) or a member that subscribes to the partition's topic.
  */
 export function balanceMatching(question: AssignQuestion): void {
   const matching = new Matching(question);
@@ -71,8 +71,9 @@ class Matching {
     for (let isBetter = true; isBetter; ) {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
-      // Members to skip, because no cost-reducing path starts from them. If a search from a member with n partitions
-      // fails, every visited member with at most n partitions is marked.
+      // Members to skip, because no cost-reducing path starts from them. Suppose that the search from a member with n
+      // partitions finds no path. Then a search from any visited member with at most n partitions would fail too, so
+      // those members are marked.
       const isDone = new Uint8Array(members.length);
       // Follow at most one path per member in each round, beginning with the member that has most partitions.
       // Otherwise, a member could give away too many partitions and then need some back.
@@ -128,8 +129,8 @@ class Matching {
   }
 
   /**
-   * Removes and returns one partition of the member. Prefers a partition that the member did not have before or does
-   * not consume yet.
+   * Removes and returns one partition of the member. The first choice is a partition that the previous assignment
+   * didn't give to this member. The second choice is one that the member isn't consuming yet.
    */
   #take(list: number[], member: number): number {
     const { former, holder } = this.#question;

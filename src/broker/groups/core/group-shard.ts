@@ -1,8 +1,9 @@
 /**
- * One partition of `__groups` as a state machine: all groups whose names hash to it. Only `replay` changes it, and only
- * the coordinator writes records. Replay checks each record again, because the state may have changed after the
- * coordinator decided to write it. The result is returned to the writer as a `GroupVerdict`. From time to time, a
- * snapshot of all groups is written as a series of records called *pieces*; see group-log.ts.
+ * The state machine of one partition of `__groups`. It holds all groups whose names hash to that partition. Only
+ * `replay` changes the state, and only the coordinator writes records. Replay checks each record again, because the
+ * state may have changed after the coordinator decided to write it. The result is returned to the writer as a
+ * `GroupVerdict`. From time to time, a snapshot of all groups is written as a series of records called *pieces*; see
+ * group-log.ts.
  */
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
@@ -43,17 +44,17 @@ export class GroupShard implements Shard<GroupVerdict> {
   onTrouble: (error: TaskdError) => void = () => {};
   /** Groups affected by replayed records. The coordinator clears this set. */
   readonly touched: Set<Group> = new Set<Group>();
-  /** Approximate bytes of the records since all groups were last written as pieces. */
+  /** Approximate size of the records written since the latest snapshot. */
   bytes = 0;
-  /** Approximate bytes of the latest pieces. */
+  /** Approximate size of the latest snapshot. */
   pieceBytes = 0;
   /** Offset at which the latest complete snapshot begins. The log before it is not needed. */
   base: number | undefined;
   /** Offset of the last record that is not a piece. */
   #last: number | undefined;
   /**
-   * The series of pieces that is being read. If the log begins with it, `isRestoring` is true and the groups are
-   * restored from it.
+   * The snapshot whose pieces are being read. `isRestoring` is true if the log begins with this snapshot. Only then are
+   * the groups restored from its pieces.
    */
   #series: { readonly first: number; next: number; bytes: number; readonly isRestoring: boolean } | undefined;
 
@@ -89,7 +90,8 @@ export class GroupShard implements Shard<GroupVerdict> {
   }
 
   /**
-   * Checks a member's commit. Refuses the whole commit, or only the partitions that the member does not own (any more).
+   * Checks a member's commit. If the member is not in the group, the whole commit is refused. Otherwise, only the
+   * offsets of partitions that the member doesn't own are refused.
    */
   judgeCommit({ group: name, memberId, memberEpoch, offsets }: MemberCommit): GroupVerdict {
     const group = this.groups.get(name);
@@ -106,7 +108,10 @@ export class GroupShard implements Shard<GroupVerdict> {
     return fenced.size === 0 ? applied : { refusal: undefined, fenced };
   }
 
-  /** All groups as pieces. They must go into a single write, while no other record of this shard is being written. */
+  /**
+   * Returns a snapshot of all groups, split into pieces. Append all pieces in a single write, and only while no other
+   * write to this log is in flight.
+   */
   pieces(): NewRecord[] {
     const pieces = [...this.groups.values()].flatMap((group) => piecesOf(group));
     if (pieces.length === 0) pieces.push({ group: '' });
@@ -128,7 +133,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     }
   }
 
-  /** Pieces restore the groups if the log begins with them. Elsewhere, they change nothing. */
+  /** Reads one piece of a snapshot. The groups are restored from it only if the log begins with that snapshot. */
   #piece(piece: taskd.GroupPiece, offset: number, bytes: number): GroupVerdict {
     if (piece.index === 0) this.#series = { first: offset, next: 0, bytes: 0, isRestoring: this.#last === undefined };
     const series = this.#series;
