@@ -77,8 +77,8 @@ export interface TaskdErrorOptions {
 }
 
 /**
- * An error caused by input, the network, a disk or another process. Bugs in taskd use `assert` instead. The message
- * says what was wrong, which limit or state caused the refusal, and what to do about it.
+ * An error caused by input, the network, a disk or another process. Its message says what was wrong, which limit or
+ * state caused the refusal, and what to do about it. To detect bugs in taskd itself, use `assert`.
  */
 export class TaskdError extends Error {
   override readonly name = 'TaskdError';

@@ -10,10 +10,13 @@ export const historyTopicName = 'taskd.history';
 export const historyPayloadBytesMax: number = 8 * KIB;
 /** Text search looks at this many leading bytes of each field: arguments, result and error. */
 export const historyTextBytesMax: number = 1 * KIB;
-/** Retention size of the topic. It can be small, because the broker copies new runs to its files within seconds. */
+/**
+ * Retention size of taskd.history. It can be small, because the broker copies new runs from this topic to its history
+ * files within seconds.
+ */
 export const historyTopicBytes: number = 256 * MIB;
 
-/** Maximum number of runs per page. */
+/** Maximum number of runs in one page of search results. */
 export const historyPageMax: number = 1_000;
 /** A page ends once it reaches this size. */
 export const historyPageBytes: number = 512 * KIB;

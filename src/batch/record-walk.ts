@@ -4,12 +4,12 @@ import { RecordError } from './record.js';
 /** Thrown by `walkRecords` for a record above a limit. */
 export class RecordLimitError extends RecordError {}
 
-/** The current position. All calls share this variable, which is safe because they are synchronous. */
+/** The byte position in the batch. All calls share this variable, which is safe because they are synchronous. */
 let at = 0;
 
 /**
- * Checks the records of a batch from byte `from` on, and returns their number. If the check succeeds, `readRecords` can
- * read them, and no record exceeds a limit. Allocates no objects, because brokers check every batch.
+ * Checks the records of a batch from byte `from` on, and returns how many there are. If the check succeeds,
+ * `readRecords` can read them, and no record exceeds a limit. Allocates no objects, because brokers check every batch.
  *
  * Throws `RecordError` for invalid bytes. Throws `RecordLimitError` for a record that is too large, has a key that is
  * too large, or has too many headers.

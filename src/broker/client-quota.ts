@@ -1,11 +1,12 @@
 /**
  * Limits the bytes per second of each client, modelled on Kafka's client quotas (KIP-13). If a client exceeds its
- * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. If that is not enough,
- * for example because the client sends without waiting for answers, its requests are refused with BUSY. For reads,
- * whose size is known only when they are answered, see `fetch-quota.ts`.
+ * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. A client that sends
+ * without waiting for answers is not slowed down by the delay. Once a client would need a longer delay than the
+ * maximum, its requests are refused with BUSY. The size of a read is known only when it is answered, so reads have
+ * extra rules: see `fetch-quota.ts`.
  *
- * A client is identified by the id in its hello, so all of its connections share one quota. A client may use one
- * second's worth of bytes in a single burst. Callers pass in the current time.
+ * A client is identified by the id in its hello, the first message on a connection. So all connections of a client
+ * share one quota. A client may use one second's worth of bytes in a single burst. Callers pass in the current time.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 
@@ -84,8 +85,8 @@ export class ClientQuota {
   }
 
   /**
-   * Returns the BUSY error for a refused request, and counts it. The client is within its limit again in `debtMs`, and
-   * may try again after `afterMs`.
+   * Returns the BUSY error for a refused request, and counts the refusal. The client is within its limit again in
+   * `debtMs`, and may try again after `afterMs`.
    */
   refusal(clientId: string, debtMs: number, afterMs: number): TaskdError {
     this.refused++;
@@ -119,7 +120,7 @@ export class ClientQuota {
     return account;
   }
 
-  /** Removes all clients that owe nothing. If every client owes something, removes the oldest entry. */
+  /** Removes all clients whose bucket is empty (`owed` is 0). If there are none, removes the oldest entry. */
   #makeRoom(nowMs: number): void {
     for (const [clientId, account] of this.#accounts) {
       pay(account, nowMs);

@@ -24,8 +24,8 @@ type ProduceCall = ServerCall<taskd.IProduceResponse>;
 const classMax = 2;
 
 /**
- * Handles `produce`: checks and appends the batches. Replies once they are on disk, or, if the topic has a flush
- * interval, once they are in the file.
+ * Handles `produce`: checks and appends the batches. Normally replies once they are synced to disk. If the topic has a
+ * flush interval, replies as soon as they are written to the file, before the sync.
  */
 export class ProduceService {
   readonly #partitions: Partitions;
@@ -57,7 +57,7 @@ export class ProduceService {
     this.#throttled = new ThrottledAnswers(timers);
   }
 
-  /** Calls `answer`, after a delay if the client is over its quota. */
+  /** Runs the callback that answers the request. Delays the callback if the client is over its quota. */
   answer(waiter: ProduceWaiter, answer: () => void): void {
     this.waitingBytes -= waiter.bytes;
     const left = (this.#peerBytes.get(waiter.peerId) ?? 0) - waiter.bytes;
@@ -71,7 +71,10 @@ export class ProduceService {
     this.#throttled.stop();
   }
 
-  /** Must be called in the turn in which the frame arrived: the payload is a view of the receive buffer. */
+  /**
+   * Must be called in the event-loop turn in which the frame arrived. The payload is a view of the receive buffer,
+   * which is reused afterwards.
+   */
   handle(request: ProduceRequest, call: ProduceCall): void {
     try {
       this.#handle(request, call);
@@ -138,15 +141,16 @@ function writtenByBrokers(name: string): TaskdError {
 }
 
 /**
- * The error for a producer id that this cluster never issued. An id from a different data folder could collide with one
- * of ours, and made-up ids could exhaust a partition's limit on producers.
+ * The error for a producer id that this cluster never issued. Such ids are refused for two reasons. A client may have
+ * got its id while the broker used a different data folder, and this cluster could issue the same id to another client.
+ * Also, made-up ids could exhaust a partition's limit on producers.
  */
 function neverGivenOut(producerId: number): TaskdError {
   const message = `producer id ${producerId} was not issued by this cluster; ask a broker for one (initProducer)`;
   return new TaskdError(ErrorCode.UNKNOWN_PRODUCER, message);
 }
 
-/** Tells a mover the last sequence that this partition already has. */
+/** The error for a mover that has resent records. Its hint is the last sequence number that this partition has. */
 function sequenceOverlap(lastSequence: number): TaskdError {
   const message = `this partition already has the mover's records up to sequence ${lastSequence}; send only the records after that`;
   return new TaskdError(ErrorCode.SEQUENCE_OVERLAP, message, { hint: String(lastSequence) });

@@ -1,6 +1,6 @@
 /**
- * Decides which topics the holder of a token may use. On a server that checks no tokens, the principal is undefined and
- * everything is allowed.
+ * Decides which topics the holder of a token may use. A `Principal` represents that holder. On a server that checks no
+ * tokens, the principal is undefined and everything is allowed.
  *
  * The right to consume a topic includes its retry and dead-letter topics, for all groups. Consumers create these
  * topics to store records that they could not process, and re-read those records later.
@@ -57,8 +57,8 @@ export function isListed(principal: Principal | undefined, name: string): boolea
 }
 
 /**
- * True if the holder of the token may see the topic when asking for it explicitly. This includes the topics for groups
- * and delayed records, because every client needs them to find the right broker.
+ * True if the holder of the token may see the topic when asking for that specific topic. The internal topics for groups
+ * and delayed records are always shown, because every client needs them to find the right broker.
  */
 export function isShown(principal: Principal | undefined, name: string): boolean {
   return name === groupsTopic || isDelayTopic(name) || isListed(principal, name);

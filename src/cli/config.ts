@@ -64,21 +64,23 @@ export interface DaemonConfig {
   readonly fetchQuota: QuotaRates;
   /** How much disk space a broker leaves free, and how much it reserves for itself. */
   readonly space: SpaceOptions;
-  /** Set instead of `space.minFreeBytes` if the user gave a percentage: the share of the disk, from 0 to 1. */
+  /** The share of the disk to leave free, 0 to 1. Replaces `space.minFreeBytes` if the user gave a percentage. */
   readonly minFreeShare?: number;
   /** Rate at which a broker re-reads old segments to detect corruption on disk; 0: never. */
   readonly scrubBytesPerSecond: number;
   readonly history: HistoryOptions;
   readonly writesHistory: boolean;
-  /** Where `/metrics` and the probes are served; undefined: nowhere. */
+  /** Address of the HTTP API, `/metrics` and the health probes. Undefined if the admin port is off. */
   readonly adminListen: Address | undefined;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
 }
 
 /**
- * Whether a broker sends files with `sendfile`: never (`off`), or if it works (`auto`). With `on`, the broker refuses
- * to start if `sendfile` doesn't work.
+ * Whether a broker sends files with `sendfile`.
+ * - `off`: never.
+ * - `auto`: only if `sendfile` works on this machine.
+ * - `on`: always. The broker refuses to start if `sendfile` doesn't work.
  */
 export type ZeroCopyMode = 'off' | 'auto' | 'on';
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
@@ -234,8 +236,8 @@ export function readConfig(
     raw[name] = value;
     origin.set(name, key);
   }
-  // Both settings in a pair configure the same address. If both are given, a flag overrides a variable. Two flags or
-  // two variables are an error.
+  // The two settings in each pair below configure the same address. If one is given as a flag and the other as a
+  // variable, the flag wins. Giving both as flags, or both as variables, is an error.
   for (const [short, long] of [
     ['port', 'listen'],
     ['adminPort', 'adminListen'],
@@ -340,7 +342,8 @@ export function readConfig(
   }
   if (faults.length > 0) throw new ConfigError(faults);
   const data = values.data ?? 'taskd-data';
-  // A scheduler-only process needs a data folder only for the discovery cache. It gets no folder by default.
+  // A scheduler-only process can run without a data folder, and gets one only with --data. Without a folder, the
+  // discovery cache has no default location.
   const hasFolder = values.data !== undefined || roles.some((role) => role !== 'scheduler');
   const cache = values.discoveryCache ?? (hasFolder ? `${data}/discovery-cache` : undefined);
   return {

@@ -47,7 +47,7 @@ export class Daemon {
   #roles: RunningRoles | undefined;
   #api: Promise<HttpApi> | undefined;
   #isTerminalClosed = false;
-  /** Undefined if the server needs no TLS and tokens. */
+  /** The server's TLS and token checks. Undefined if security is off. */
   #protection: Protection | undefined;
   #alarms: FileOutlet | undefined;
 
@@ -176,8 +176,8 @@ export class Daemon {
       if (roles.includes('nameserver')) await new SecurityFolder(dataFolder).remove('admin');
       return undefined;
     }
-    // A scheduler-only process has a data folder only if --data was given. Detect that case by checking whether the
-    // discovery cache is in `dataFolder`.
+    // A scheduler-only process has a data folder only if --data was given. `dataFolder` is always set, so it can't tell
+    // us. Look at the discovery cache instead: with --data, the cache defaults to a file in `dataFolder`.
     const hasFolder =
       roles.some((role) => role !== 'scheduler') ||
       (discoveryCacheFile !== undefined && dirname(discoveryCacheFile) === dataFolder);
@@ -189,7 +189,8 @@ export class Daemon {
   }
 
   /**
-   * Prints connection strings for other machines when the cluster is new. They contain secrets, so they are not logged.
+   * If the cluster is new, prints connection strings for other machines. The strings contain secrets, so they bypass
+   * the logger.
    */
   async #invite(keeper: ClusterKeeper, address: Address): Promise<void> {
     if (!keeper.isNew) return;

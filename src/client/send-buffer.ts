@@ -1,6 +1,7 @@
 /**
- * Limits the memory of a producer. It admits calls while there is room and queues the rest. It also reports when all
- * earlier calls are finished, for `flush`. Pure; time is a parameter.
+ * Limits the memory of a producer. A *call* is one request to send records. The buffer admits calls while there is
+ * room, and queues the rest. For `flush`, the buffer also reports when all calls made so far are finished. It does no
+ * I/O and has no clock: the caller passes in the time.
  *
  * ```
  *  arrive ──room, and no call waits──▶ admitted ──leave──▶ over
@@ -11,14 +12,15 @@
  * ```
  *
  * At most `bytesMax` bytes are admitted, and at most `waitingBytesMax` are queued. So a program that never awaits its
- * sends gets BUSY instead of running out of memory. A call that is larger than `bytesMax` is admitted alone.
+ * sends gets BUSY instead of running out of memory. A call that is larger than `bytesMax` is admitted once the buffer
+ * is empty.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { BufferedCall } from './buffered-call.js';
 
 /**
  * The sends made between one flush (`whenOver`) and the next. `left` counts the sends that are still pending. The
- * `over` callbacks run once this group and all earlier groups have finished.
+ * callbacks in the field `over` run once this group and all earlier groups have finished.
  */
 export interface FlushGroup {
   left: number;
@@ -41,7 +43,7 @@ export class SendBuffer {
   #groups: FlushGroup[] = [{ left: 0, over: [] }];
   #roomWaiters: (() => void)[] = [];
 
-  /** `admitted` is called for each admitted call. */
+  /** The callback `admitted` runs each time the buffer admits a call. */
   constructor(bytesMax: number, admitted: (call: BufferedCall) => void, bytesWaitingMax: number = waitingBytesMax) {
     this.#bytesMax = bytesMax;
     this.#admitted = admitted;
@@ -100,7 +102,7 @@ export class SendBuffer {
     for (const callback of this.#roomWaiters.splice(0)) callback();
   }
 
-  /** Calls `over` once all calls that have arrived so far have an outcome. The callback may run synchronously. */
+  /** Runs the callback once all calls that have arrived so far have an outcome. It may run synchronously. */
   whenOver(over: () => void): void {
     const last = this.#groups[this.#groups.length - 1]!;
     if (this.#groups.length === 1 && last.left === 0) over();

@@ -12,17 +12,20 @@
  * - *open*: the batch collects records. It is sealed when it is full or its linger time is over. If the partition has
  *   no unacknowledged batch (*idle*), it is sealed immediately.
  * - *ready*: the batch is sealed, but has no sequence numbers yet.
- * - The window has five batches: the oldest unacknowledged batch and the four after it. Later batches must wait. The
- *   broker remembers the last five batches of a producer, so it recognises every duplicate.
+ * - Only the oldest unacknowledged batch and the four after it may be sent. Later batches must wait. The broker
+ *   remembers the last five batches of a producer, so it recognises every duplicate.
  * - Batches are sent in order, and a retried batch keeps its sequence numbers. While a batch waits for its retry, no
  *   new batch is sent.
  * - If the answer to an attempt is lost, the broker may have stored the batch. If such a batch fails later, its error
  *   is OUTCOME_UNKNOWN.
- * - *Reset*: the queue starts a new epoch, because it can't continue the sequences of the old one. Either a batch has
- *   hit the delivery timeout or was rejected permanently, or the broker has lost the state of this producer. Batches
- *   that may have been stored fail as OUTCOME_UNKNOWN. Other batches fail only if they have timed out. The rest become
- *   ready again and get new sequence numbers, starting at 0. The broker rejects batches of the old epoch that arrive
- *   late.
+ * - *Reset*: the queue starts a new producer epoch, in which sequence numbers start at 0 again. The broker then rejects
+ *   batches of the old epoch that arrive late.
+ *
+ * A reset is needed when a sent batch hits the delivery timeout or is rejected permanently, because that can leave a
+ * hole in the sequence numbers. It is also needed when the broker has lost the state of this producer. In a reset:
+ * - Batches that may have been stored fail as OUTCOME_UNKNOWN.
+ * - Other batches fail only if they have timed out.
+ * - The rest become ready again, and get new sequence numbers.
  */
 import { assert, ErrorCode, type TaskdError } from '../base/errors.js';
 import { producerWindowBatches } from '../base/limits.js';
@@ -134,8 +137,8 @@ export class SendQueue<T> {
   }
 
   /**
-   * True while the queue has a producer id. It loses the id when it is fenced or has used up its epochs, and then needs
-   * `identify`.
+   * True while the queue has a producer id. The queue loses the id when the broker answers PRODUCER_FENCED, or when all
+   * epochs are used up. The caller must then supply a new id with `identify`.
    */
   get isIdentified(): boolean {
     return this.#producerId !== 0;
@@ -168,8 +171,8 @@ export class SendQueue<T> {
   }
 
   /**
-   * Adds a record that `recordProblem` has accepted. `owner` is the call that the record belongs to, `from` is its
-   * index in that call, and `sinceMs` is the time of the call.
+   * Adds a record that `recordProblem` has accepted. `owner` is the call that the record belongs to, `from` is the
+   * record's index in that call, and `sinceMs` is the time of the call.
    */
   add(record: NewRecord, batchClass: BatchClass, owner: T, sinceMs: number, wallMs: number, from = 0): void {
     if (this.#open !== undefined && this.#open.batchClass !== batchClass) this.#seal();
@@ -247,7 +250,8 @@ export class SendQueue<T> {
    * Fails batches that have hit the delivery timeout. Also performs a pending reset if no batch is in flight any more.
    *
    * When a batch times out without ever being sent, its error explains what blocked it. The explanation comes from the
-   * oldest sent batch's last error. If no sent batch is pending, it comes from `heldUpBy`.
+   * oldest sent batch's last error. If no sent batch is pending, the explanation is `heldUpBy`: the error from the
+   * caller's request for a producer id.
    */
   expire(nowMs: number, heldUpBy?: TaskdError): Failure<T>[] {
     const before = nowMs - this.#options.deliveryTimeoutMs;
@@ -280,8 +284,8 @@ export class SendQueue<T> {
   }
 
   /**
-   * Fails all batches, because the partition does not exist. Does nothing while a batch is in flight: call it again
-   * later.
+   * Fails all batches, because the partition does not exist. Does nothing while a batch is in flight. In that case,
+   * call `giveUp` again later.
    */
   giveUp(error: TaskdError, nowMs: number): Failure<T>[] {
     if (this.#sent.some((batch) => batch.state === 'inFlight')) return [];
@@ -391,7 +395,8 @@ export class SendQueue<T> {
     this.#sent = [];
     this.#ready = [...again, ...this.#ready];
     this.#settledMs = nowMs;
-    // Request a new producer id. If the old id came from a different data folder, a new epoch would not help.
+    // If the broker doesn't know this producer, drop the id, so that a new one is requested. The broker may have issued
+    // the old id while it used a different data folder. It would then reject that id in every epoch.
     if (this.#resetting?.code === ErrorCode.UNKNOWN_PRODUCER) this.#producerId = 0;
     else this.#raiseEpoch();
     this.#resetting = undefined;

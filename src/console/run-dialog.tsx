@@ -24,7 +24,8 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
     const none = of.job === null ? undefined : null;
     let changed: { arguments?: unknown } = {};
     try {
-      // Don't send a job's arguments if they are unchanged. The server already has them, and they may not be JSON.
+      // Don't send a job's stored arguments if they are unchanged. The server already has them, and they might not be
+      // JSON. "Run again" does send the original run's arguments, if it had any: they can differ from the job's.
       if (given !== before || of.job === null || (of.id !== undefined && before !== ''))
         changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {

@@ -6,7 +6,7 @@ import type { InstanceCandidate } from './instance-candidate.js';
 import { type Candidate, isEnabled, type Picker, usable } from './picker.js';
 import type { PickerFactory } from './pickers/picker-names.js';
 
-/** What a strategy guarantees in addition to the rules for all pickers. */
+/** Optional guarantees of a picker. `checkPicker` tests them in addition to the rules that all pickers must follow. */
 export interface PickerTraits {
   /**
    * Over many picks with many keys, every usable candidate gets some picks, and none gets far more than the others.
@@ -15,10 +15,14 @@ export interface PickerTraits {
   readonly spreads?: boolean;
   /** Candidates with more weight get more picks. Default: the value of `spreads`. */
   readonly weighs?: boolean;
-  /** While nothing changes and no call is in flight, equal keys go to the same candidate. Default false. */
+  /**
+   * Equal keys go to the same candidate, provided that the candidates are unchanged and no call is in flight. Default
+   * false.
+   */
   readonly holdsKeys?: boolean;
   /**
-   * The key is the id of a candidate. The picker picks exactly this candidate, even if it is suspect. Default false.
+   * The key is the id of a candidate. The picker picks exactly this candidate, even if its `isSuspect` is true. Default
+   * false.
    */
   readonly picksById?: boolean;
 }
@@ -130,8 +134,8 @@ type Rule = (make: PickerFactory, traits: PickerTraits) => void;
  * INVALID for the first rule that the picker breaks. The message contains the rule, what happened, and the seed.
  * Candidates are `InstanceCandidate`s without metadata.
  *
- * `make` is called for each trial, with a seeded `random` and with a clock that stands still between calls. A picker
- * fails if it takes random numbers or the time from elsewhere.
+ * Each test creates a new picker by calling `make`, with a seeded `random` and a fake clock. This clock moves only when
+ * the test advances it. A picker fails if it takes random numbers or the time from elsewhere.
  *
  * One rule can't be checked from outside: a picker must free the memory for candidates that are no longer listed.
  */
@@ -248,7 +252,7 @@ const rules: readonly Rule[] = [
   checkMany,
 ];
 
-/** A candidate as in a `Service`, without metadata and tags. */
+/** Creates a candidate like those that a `Service` passes to its picker, but with empty metadata and tags. */
 function candidate(id: string, more: Partial<Candidate> = {}): InstanceCandidate {
   const { weight = 1, zone = '', isSuspect = false, isDisabled = false } = more;
   const instance: Instance = {

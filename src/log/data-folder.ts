@@ -1,6 +1,6 @@
 /**
  * Opens a data folder: locks it, checks the file `meta` and opens the state journal. `meta` is the last file that is
- * created in a new folder. If a crash comes before that, the next start initializes the folder from scratch.
+ * created in a new folder. If taskd crashes before `meta` exists, the next start initializes the folder from scratch.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { FileError, type FileHandle, type Files, type FolderLock } from '../runtime/files.js';
@@ -54,7 +54,7 @@ export async function openDataFolder(runtime: Runtime, folder: string, clusterId
 
 /** The data folder of a stopped taskd, opened read-only. */
 export interface StoppedFolder {
-  /** Keeps other processes out of the folder until it is released. */
+  /** While this lock is held, no other process can use the folder. */
   readonly lock: FolderLock;
   readonly clusterId: string;
   /** All replicas in the folder, sorted by topic and partition. */
@@ -100,8 +100,9 @@ export async function readDataFolder(files: Files, folder: string): Promise<Stop
 }
 
 /**
- * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, deletes the
- * reserve files (see `disk-space.ts`) one at a time and retries.
+ * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, this function
+ * frees space and retries. Before each retry, it deletes one of the files that reserve disk space (see
+ * `disk-space.ts`).
  */
 async function openJournal({ clock, files }: Runtime, folder: string, diskId: Uint8Array): Promise<StateJournal> {
   const reserves = [`${folder}/${journalReserveName}`, `${folder}/${reserveName}`];

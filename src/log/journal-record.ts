@@ -1,6 +1,10 @@
 /**
- * Records of the state journal (see `state-journal.ts`). A *generation* is a snapshot of all replica states followed by
- * later changes. All integers big-endian. Positions and lengths of records are multiples of 64.
+ * Records of the state journal (see `state-journal.ts`). The journal stores the state of each *replica*, which is this
+ * broker's copy of a partition. A *generation* of the journal begins with a snapshot of all these states. Later changes
+ * are appended to the generation.
+ *
+ * `replica-state.ts` explains the fields of kind 2. All integers are big-endian. Positions and lengths of records are
+ * multiples of 64.
  *
  * ```
  *  0 u32 crc         CRC-32 of bytes 4..length
@@ -43,7 +47,7 @@ export const journalAlignment = 64;
 export const startRecordBytes = 64;
 export const replicaRecordBytes = 192;
 export const diskIdBytes = 16;
-/** Length of a replica record in the first version. */
+/** Length of a replica record in the first version of this format. Such records can still be read. */
 const firstReplicaRecordBytes = 128;
 
 const Kind = { START: 1, REPLICA: 2, REMOVED: 3 } as const;

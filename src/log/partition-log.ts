@@ -33,8 +33,8 @@ import type { WriteGroup } from './write-group.js';
 const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
- * `logStart` ≤ `syncedEnd` ≤ `logEnd`. The two ends are exclusive and lie at batch boundaries. With one replica,
- * everything below `syncedEnd` is committed.
+ * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. Both end offsets are exclusive and lie at batch boundaries. With
+ * one replica, everything below `syncedEnd` is committed.
  */
 export class PartitionLog {
   readonly topicId: number;
@@ -200,7 +200,7 @@ export class PartitionLog {
    *
    * If it throws, nothing was appended:
    * - STORAGE_FAILED, final: a write or sync has failed, or the log has a `problem`.
-   * - STORAGE_FULL, retry AFTER: the disk is full. While space is low, only batches with `isOwn` are accepted.
+   * - STORAGE_FULL, retry AFTER: the disk is full. Also thrown while space is low, unless `isOwn` is true.
    * - BUSY, retry AFTER: too many bytes wait for the disk.
    */
   append(batch: Uint8Array, isOwn: boolean = this.isInternal): number {
@@ -250,9 +250,9 @@ export class PartitionLog {
   /**
    * Reads from the batch that holds `offset` up to `syncedEnd`: at most `bytesMax` bytes, but at least one batch. Each
    * chunk holds one or more whole batches back to back. The caller may keep a chunk but not change it. Returns no chunk
-   * if `offset` is `syncedEnd`. Rejects with OFFSET_OUT_OF_RANGE if `offset` is outside [logStart, syncedEnd], and with
-   * DATA_LOSS if the record at `offset` is lost. The error's `lost` is the range of lost offsets, and reading can
-   * continue at `lost.to`.
+   * if `offset` is `syncedEnd`. Rejects with OFFSET_OUT_OF_RANGE if `offset` is outside [logStart, syncedEnd]. Rejects
+   * with DATA_LOSS if the record at `offset` is lost. In that case, `error.lost` is the range of lost offsets, and
+   * reading can continue at `error.lost.to`.
    */
   async read(offset: number, bytesMax: number): Promise<Uint8Array[]> {
     return this.readHot(offset, bytesMax) ?? this.#reader.read(offset, bytesMax);
@@ -298,7 +298,7 @@ export class PartitionLog {
     return Math.max((await this.#reader.offsetForTime(timestampMs)) ?? end, this.logStart);
   }
 
-  /** Call this periodically. Closes the last segment if it is old or large. Removes zeros at the end of an idle log. */
+  /** Call periodically. Closes the last segment if it is old or large. Frees the preallocated space of an idle log. */
   maintain(): void {
     if (this.#problem !== undefined || this.#isClosed) return;
     this.keeper.closeLast();
@@ -306,10 +306,10 @@ export class PartitionLog {
   }
 
   /**
-   * Moves the log's start up to `offset`. When it resolves, the new start is durable in the state journal, and reads
-   * below the start get OFFSET_OUT_OF_RANGE. A segment wholly below the start is removed from disk as soon as its file
-   * is no longer being read or sent. Does nothing if `offset` is below the start. Rejects with OFFSET_OUT_OF_RANGE if
-   * `offset` is above `syncedEnd`. The caller must have a snapshot at or above `offset`.
+   * Moves the log's start up to `offset`. When the call resolves, the new start is durable in the state journal, and
+   * reads below the start get OFFSET_OUT_OF_RANGE. A segment wholly below the start is removed from disk as soon as its
+   * file is no longer being read or sent. Does nothing if `offset` is below the start. Rejects with OFFSET_OUT_OF_RANGE
+   * if `offset` is above `syncedEnd`. The caller must have a snapshot at or above `offset`.
    */
   async trimTo(offset: number): Promise<void> {
     if (this.#isClosed) throw closed(this.#name);
@@ -319,8 +319,8 @@ export class PartitionLog {
   }
 
   /**
-   * Saves the state that the caller derived from the records below `end`, so that the next start doesn't read them
-   * again. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it. After
+   * Saves the state that the caller derived from the records below `end`, so that they needn't be read again after a
+   * restart. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it. After
    * that, the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
    */
   async saveSnapshot(end: number, bytes: Uint8Array): Promise<void> {
@@ -332,8 +332,8 @@ export class PartitionLog {
   }
 
   /**
-   * Removes all records from `end` on. `end` must be a batch boundary at or above the recovery point. Until it
-   * resolves, appends get BUSY (retry AFTER), and `onSynced` reports nothing above `end`. When it resolves, the
+   * Removes all records from `end` on. `end` must be a batch boundary at or above the recovery point. While the call is
+   * pending, appends get BUSY (retry AFTER), and `onSynced` reports nothing above `end`. Once the call resolves, the
    * truncation is durable. Before the caller appends again, it must undo the state changes that came from the removed
    * records. Rejects with INVALID, and changes nothing, if `end` is not a batch boundary of this log. Rejects with
    * STORAGE_FAILED, which is final, if the files can't be truncated.
@@ -360,8 +360,7 @@ export class PartitionLog {
   async #truncate(end: number): Promise<void> {
     const { files } = this.#runtime;
     if (end < Math.max(this.#state.recoveryPoint, this.logStart) || end > this.#logEnd) throw cannotTruncate(this, end);
-    // First sync the batches below `end`. Meanwhile, `#truncationEnd` keeps `onSynced` from reporting anything above
-    // `end`.
+    // First sync the batches below `end`. Meanwhile, `#truncationEnd` caps the offsets that `onSynced` reports.
     await this.#writer.truncateAt(end);
     if (this.#problem !== undefined) throw this.#refusal;
     const point = await findTruncationPoint(files, this.#segments, end);
@@ -389,9 +388,10 @@ export class PartitionLog {
   }
 
   /**
-   * Calls `visit` with the header of each batch that ends above `from`, in order, up to `syncedEnd`. For a control
-   * batch, `visit` also gets its bytes. The bodies of other batches are not checked. `start` is the position of the
-   * batch that begins at `from`, if known. Headers that can't be read are recorded as gaps and skipped.
+   * Calls `visit` with the header of each batch that ends above `from`, in order, up to `syncedEnd`. `visit` also gets
+   * the bytes of each control batch, which holds the broker's own bookkeeping. The bodies of other batches are not
+   * checked. `start` is the position of the batch that begins at `from`, if known. Headers that can't be read are
+   * recorded as gaps and skipped.
    */
   eachHeader(
     from: number,
@@ -432,7 +432,7 @@ export class PartitionLog {
     }
   }
 
-  /** Called by the store: moves the recovery point up to `syncedEnd`. Returns true if the journal must be flushed. */
+  /** Called by `LogStore`. Moves the recovery point up to `syncedEnd`. Returns true if the journal must be flushed. */
   moveRecoveryPoint(): boolean {
     this.#bytesSincePoint = 0;
     const point = Math.min(this.#syncedEnd, this.#truncationEnd);
@@ -443,7 +443,7 @@ export class PartitionLog {
     return true;
   }
 
-  /** Refuses all further appends and calls `onFailed`, once. The store calls this when its journal has failed. */
+  /** Refuses all further appends and calls `onFailed`, once. `LogStore` calls this if the state journal fails. */
   fail(error: TaskdError): void {
     if (this.#problem !== undefined) return;
     this.#problem = error.message;

@@ -6,9 +6,9 @@
  * 3. Truncate the last remaining segment and sync it.
  * 4. Remove `truncationEnd` from the journal. Only after this step may batches be appended.
  *
- * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. The marker is needed
- * because a power loss during truncation can leave zeros in the middle of a file. Recovery could otherwise mistake
- * those zeros for damage.
+ * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. A power loss during
+ * truncation can leave zeros in the middle of a file. Without `truncationEnd`, recovery could mistake those zeros for
+ * damage.
  */
 import { assert } from '../base/errors.js';
 import { type BatchHeader, headerBytes, readHeader } from '../batch/header.js';

@@ -37,8 +37,10 @@ export class AppTable implements Shard<BoundApp | undefined> {
 
   /**
    * Applies an `AppBind` and returns its app, which may already exist. Returns undefined for other record types. Also
-   * returns undefined if the `AppBind` wasn't written by a scheduler, has an invalid name or shard, or would exceed
-   * `appsMax`.
+   * returns undefined if the `AppBind` is ignored for one of these reasons:
+   * - It wasn't written by a scheduler.
+   * - Its name or shard is invalid.
+   * - There are already `appsMax` apps.
    */
   replay(record: StoredRecord, { batchClass }: Pick<CommittedBatch, 'batchClass'>): BoundApp | undefined {
     if (record.type !== taskd.RecordType.APP_BIND || record.value === undefined) return undefined;

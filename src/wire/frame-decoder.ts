@@ -3,10 +3,10 @@
  *
  * If a chunk contains a whole frame, the decoder passes the frame on as a view of the chunk. If a frame is spread over
  * several chunks, the decoder gathers its bytes in a buffer. This buffer grows with the bytes that have arrived, so a
- * peer can't allocate memory just by announcing a long frame. A frame that is too long is refused before any byte after
- * its header is kept. The decoders of a server share a memory budget for these buffers.
+ * peer can't make the decoder allocate memory just by announcing a long frame. A frame that is too long is refused
+ * before any byte after its header is kept. The decoders of a server share a memory budget for these buffers.
  *
- * The payload of an answer can be passed on in parts instead: see `OpenPayload`.
+ * The payload of an answer need not be gathered. It can be passed on in parts, as they arrive: see `OpenPayload`.
  */
 import { readU16, readU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -15,7 +15,7 @@ import { crcBytes, Flag, Frame, headerBytes, Kind, kindMax, lengthMin } from './
 import type { GatherBudget } from './gather-budget.js';
 import { GatherBuffer, gatherBlockBytes } from './gather-buffer.js';
 
-/** The maximum lengths of frames in one state of a connection. */
+/** The maximum lengths of frames. They depend on the connection's state: they are lower until the handshake is done. */
 export interface FrameLimits {
   /** Frames up to this `length` are allowed for every method. */
   readonly anyMethodMax: number;
@@ -76,7 +76,7 @@ export class FrameDecoder {
     return this.#gathered.length;
   }
 
-  /** Number of frames that had to be gathered. A change means that the decoder has moved on to a different frame. */
+  /** Number of frames that had to be gathered. When this count grows, the decoder has begun to gather a new frame. */
   get gathersBegun(): number {
     return this.#begun;
   }
@@ -142,7 +142,7 @@ export class FrameDecoder {
       gathered.add(chunk, at, to, needed);
       at = to;
       if (gathered.length < needed) {
-        // The first eight bytes contain the length and the method, which is enough to refuse the frame.
+        // The first eight bytes contain the length and the method, which is enough to detect a frame that is too long.
         if (gathered.length >= 8) this.#check(gathered.start, 0);
         return at;
       }
@@ -220,7 +220,7 @@ export class FrameDecoder {
   }
 
   /**
-   * Returns the size of the frame at `at`, of which at least 8 bytes must have arrived. Throws if the length is not
+   * Returns the size of the frame at `at`. The frame's first 8 bytes must have arrived. Throws if the length is not
    * allowed.
    */
   #check(buffer: Buffer, at: number): number {

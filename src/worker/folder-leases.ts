@@ -14,6 +14,9 @@ export class FolderLeases<L> {
   epochMax = -1;
   /** The latest position in the shard's log that a scheduler has reported to this worker. */
   mark: LogMark | undefined;
-  /** True if these leases were lost in a restore from backup. Their reports and log lines are never sent. */
+  /**
+   * True if the broker's folder was restored from a backup that doesn't contain these leases. The worker never sends
+   * their reports and log lines.
+   */
   isReplaced = false;
 }

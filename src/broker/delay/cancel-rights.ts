@@ -7,14 +7,16 @@ import { useProblem } from '../topic-rights.js';
 import { eachDelayed } from './delayed-record.js';
 
 /**
- * Checks that a client may cancel a delayed record. Returns the id of the record's target topic, or 0 if it is unknown.
- * Returns undefined if there is nothing to cancel.
+ * Checks that a client may cancel a delayed record. Returns the id of the record's target topic, or 0 if the target is
+ * unknown. Returns undefined if there is nothing to cancel.
  *
- * A client with a token needs the right to produce to the target topic. Normally the target is read from the record in
- * `stored`, the partition where it was first written. If that copy has been trimmed, the target in `id` is used. A
- * false target there does no harm: `LastLevelCore` ignores a cancel whose target doesn't match the record's. If the
- * target is unknown or was deleted, the client needs the right to produce to all topics. Rejects with FORBIDDEN if the
- * right is missing.
+ * A client with a token needs the right to produce to the target topic. If the target is unknown or was deleted, the
+ * client needs the right to produce to all topics. Rejects with FORBIDDEN if the right is missing.
+ *
+ * Normally the target is read from the record itself. The parameter `stored` is the partition to which the record was
+ * first written. If the record has since been trimmed from that partition, the target is taken from `id`. The client
+ * supplies `id`, so it could name a false target. That does no harm: `LastLevelCore` ignores a cancel that names a
+ * different target than the record does.
  */
 export async function cancelTarget(
   stored: Partition,
@@ -55,7 +57,8 @@ async function storedTarget(
     const header = bytes === undefined ? 'short' : readHeader(bytes, 0);
     if (bytes === undefined || typeof header === 'string') return 'trimmed';
     eachDelayed({ header, bytes: bytes.subarray(0, header.length) }, offset, ({ offset: at, record }) => {
-      // Skip records that were moved here (`origin` is set). Their ids refer to where they were first stored.
+      // Skip records that were moved here from another delay level (`origin` is set). The id of such a record contains
+      // its offset in the level where it was first stored, not its offset here.
       const isIt = at === offset && record.origin === 0 && record.deliverAtMs === deliverAtMs;
       if (isIt) target = record.targetTopicId;
     });

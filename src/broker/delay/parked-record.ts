@@ -1,20 +1,23 @@
 /**
- * Parked records: records that are due, but whose target accepts no records, for example because its disk has failed.
- * If the last level runs short of memory, it sends such records back to a higher level. They wait there again, then
- * return.
+ * Parks delayed records that are due but can't be delivered, for example because their target's disk has failed.
+ *
+ * Such records pile up in the last delay level, which delivers records to their targets (see `base/delay-level.ts`). If
+ * the last level runs short of memory, it *parks* them: it writes them back to a level with a fixed wait. After that
+ * wait, they return to the last level.
  */
 import { delaySpanMs } from '../../base/delay-level.js';
 import type { ForwardedRecord } from './delayed-record.js';
 import type { Pending } from './fire-target.js';
 
 /**
- * Type of a parked record in a level. The record waits for the level's full time although it is already due. Part of
- * the format: type 0 is a delayed record, 1 to 4 are defined in moved-record.ts and fire-records.ts.
+ * Type of a parked record in a level. The record waits for the level's full time although it is already due. The type
+ * numbers are part of the format on disk. Type 0 is a delayed record, and types 1 to 4 are defined in moved-record.ts
+ * and fire-records.ts.
  */
 export const parkedType = 5;
 
 const levelMin = 1;
-/** 4^5 s, or 17 minutes. Once a target accepts records again, its parked records return within this time. */
+/** Level 5 waits 4^5 s, or 17 minutes. So after a target recovers, its parked records return within 17 minutes. */
 const levelMax = 5;
 
 /**
@@ -27,7 +30,7 @@ export function parkingLevel(lateMs: number): number {
   return level;
 }
 
-/** The record as it is stored in a level. It keeps its due time, which determines its order when it returns. */
+/** Returns the parked form of a record. The due time is kept, because the last level orders records by due time. */
 export function parked({ record, origin, dueMs }: Pending, timestampDelta: number): ForwardedRecord {
   const { key, value, headers, targetTopicId, targetPartition } = record!;
   return {

@@ -16,7 +16,7 @@ const instant = z.iso.datetime({ offset: true });
 const time = instant.nullable();
 const payload = z.unknown().describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
 
-/** Settings that jobs and single runs share. Null resets a setting of a job. */
+/** Settings that jobs and single runs share. When a job is changed, null resets a setting to its default. */
 export interface WorkBody {
   readonly arguments?: unknown;
   readonly attemptsMax?: number | null | undefined;

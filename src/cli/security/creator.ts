@@ -1,6 +1,7 @@
 /**
- * Handles `--join` on the server that created the cluster. Its administrator may set `TASKD_JOIN` for all servers of
- * a machine, or for all machines. This server can't join itself, so it ignores the setting.
+ * Handles `--join` on the server that created the cluster. An administrator may set `TASKD_JOIN` for all servers of a
+ * machine, or for all machines, so the creator can get the setting too. The creator can't join itself, so it ignores
+ * the setting.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';

@@ -1,8 +1,8 @@
 import { describeThrown } from '../../base/thrown.js';
 
 /**
- * The history of a failed record: where it was first stored, and its errors. Its copies in retry and dead-letter topics
- * carry this history as JSON, in the header `taskd.failure`. A record can have 64 headers, so this leaves 63 for the
+ * When a record fails, it is copied to a retry or dead-letter topic. This header of the copy contains a `Failure` as
+ * JSON: where the record was first stored, and its errors. A record can have 64 headers, so 63 are left for the
  * application.
  */
 export const failureHeader = 'taskd.failure';
@@ -22,16 +22,19 @@ export interface Failure {
   readonly lastError: string;
   readonly firstFailedAtMs: number;
   readonly lastFailedAtMs: number;
-  /** Id of the dead letter that was replayed, as `topic/partition:offset`. */
+  /** Set if this record was created by replaying a dead letter: the dead letter's id, as `topic/partition:offset`. */
   readonly replayOf?: string;
-  /** True if the record was too large to be stored again with this header. Only the original record has its value. */
+  /**
+   * True if this copy omits the record's value, because the record was too large once the failure header was added.
+   * Read the value from the original record.
+   */
   readonly isValueLeftOut?: true;
 }
 
 /** Error messages are truncated to this many characters. */
 const errorLengthMax = 500;
 
-/** The history after another failed attempt. `before` is the record's history so far. */
+/** Returns a record's `Failure` after a failed attempt. The parameter `before` is its previous `Failure`, if any. */
 export function failedAgain(
   before: Failure | undefined,
   group: string,

@@ -2,7 +2,10 @@ import type { taskd } from '../../wire/generated/messages.js';
 import type { Change, OwnerLog } from './owner-log.js';
 import { changeBytes, changeMessage, frameBytesAim, frameChangesMax } from './peer-codec.js';
 
-/** Minimum time between two deltas of this node's own log. Changes that happen in the meantime are sent together. */
+/**
+ * Minimum time between two deltas. A *delta* is a message that sends the latest changes of this name server's log to
+ * its peers. Changes that happen during the wait are sent together.
+ */
 export const gatherMs = 20;
 
 /** Remembers which changes of this node's own log have been sent to the peers, and returns the next ones. */
@@ -34,8 +37,9 @@ export class DeltaSender {
   }
 
   /**
-   * Returns the changes since the last call. Returns undefined if there are too many, or if the incarnation is new. In
-   * that case, send a digest, so that the peers pull the changes.
+   * Returns the changes since the last call. Returns undefined if the log no longer keeps all of them, or if the log's
+   * incarnation has changed. The caller must then send a digest, which summarizes this node's logs. The digest shows
+   * the peers that they are behind, and they pull the changes.
    */
   take(nowMs: number): taskd.Delta.$Properties[] | undefined {
     const { incarnation, sequence } = this.#log;

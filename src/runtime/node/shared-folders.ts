@@ -28,9 +28,10 @@ const plainBlockBytes = 4_096;
 const statMsMax = 5_000;
 
 /**
- * Returns the size in bytes of the blocks that statfs counts for `path`. This is `frsize`, which Node.js exposes only
- * since version 26. `bsize` is the preferred I/O size, and can be 256 times as large. If `frsize` is unavailable and
- * might differ from `bsize`, runs stat(1) to get it.
+ * Returns the block size of the file system at `path`, in bytes. statfs reports disk space in blocks of this size.
+ *
+ * The correct size is `frsize`, which Node.js exposes only since version 26. `bsize` is the preferred I/O size, and can
+ * be 256 times as large. So if `frsize` is missing and `bsize` is large, this function gets `frsize` from stat(1).
  */
 export function blockBytes(path: string, stat: fs.StatsFs & { readonly frsize?: number }): Promise<number> {
   const { bsize, frsize } = stat;

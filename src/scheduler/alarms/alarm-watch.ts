@@ -11,7 +11,7 @@ type NewAlarm = taskd.Alarm.$Properties;
 const deadMax = 500;
 /** Once a shard has this many active alarms, new alarms are raised only for dead runs. */
 const lastingMax = 1_000;
-/** To prevent flapping, a worker or queue alarm ends only after its condition has been false for this long. */
+/** To prevent flapping, a queue alarm (see `isAboutQueue`) ends only after its condition has been false this long. */
 const calmMs = 30_000;
 /**
  * Maximum number of jobs examined per check. Tens of thousands of jobs can miss their scheduled time during an outage,
@@ -20,7 +20,7 @@ const calmMs = 30_000;
 const jobsMax = 5_000;
 /** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
 const unknownAppMs = 60_000;
-/** Records are rewritten at this age, before the topic's retention can delete them. */
+/** Records in taskd.alarms that are still needed are written again at this age, before retention can delete them. */
 const refreshMs = 10 * 24 * 3_600_000;
 
 /** A condition that currently holds. `isDue` is true once it has held long enough to raise an alarm. */
@@ -40,8 +40,8 @@ export interface ShardView {
  * resulting records to taskd.alarms before it calls `check` again.
  *
  * The active alarms are stored in the topic. This object only tracks how long conditions have been true or false. These
- * timers reset when the shard changes owner. A worker or queue alarm may then start or end late, but is never raised
- * twice.
+ * durations start at zero again when the shard changes owner. An alarm about a missing worker or a queue may then start
+ * or end late, but is never raised twice.
  */
 export class AlarmWatch {
   readonly #shard: number;
@@ -87,7 +87,10 @@ export class AlarmWatch {
     return changes;
   }
 
-  /** If a run or job alarm has ended, returns the reason, which may be ''. Otherwise returns undefined. */
+  /**
+   * Checks whether an alarm of kind `dead`, `slow` or `skipped` should end. If so, returns the reason, which may be ''.
+   * Returns undefined if the alarm stays active, and for all other kinds.
+   */
   #endOf({ kind, run, token, appId, job }: taskd.Alarm, facts: AlarmFacts): string | undefined {
     if (kind === 'skipped') return facts.isMissed(appId, job) ? undefined : '';
     if (kind === 'dead') {

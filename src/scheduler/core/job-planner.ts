@@ -32,7 +32,8 @@ export type Plan =
  * - `fireMs`: the scheduled time.
  * - `nextFireMs`: the next scheduled time, or undefined if there is none.
  * - `merged`: the number of missed fires that were merged into this one.
- * - `isVoid`: true if the fire was planned while the clock was behind. Such a fire creates no run.
+ * - `isVoid`: true if the fire creates no run. This happens when the fire was planned while the clock was behind, and
+ *   the clock has since been corrected.
  */
 export interface Fire {
   readonly fireMs: number;
@@ -69,9 +70,11 @@ export class JobPlanner {
   }
 
   /**
-   * Returns the fire of `job` that is due now, and the next one. Fires in between that are more than a minute late are
-   * merged into the due one. Throws TaskdError INVALID if this process can't read the cron expression or doesn't know
-   * the time zone. Another version of Node.js may know the zone.
+   * Returns the fire of `job` that is due now, with the time of the next fire. After an outage, several fires may be
+   * overdue. The oldest is returned, and the others are merged into it if they are more than a minute late.
+   *
+   * Throws TaskdError INVALID if this process can't read the cron expression or doesn't know the time zone. That can
+   * happen to an accepted job: the scheduler that accepted it may run a version of Node.js that knows more zones.
    */
   due(job: Job, wallMs: number): Fire {
     const plan = this.#plan(job.put!, job.dialect);
@@ -115,9 +118,9 @@ export class JobPlanner {
   }
 
   /**
-   * Plans a new version of the job. If the current cron rules reject an unchanged expression from the first release,
-   * falls back to the old rules. Applications resubmit their job definitions at startup, and an upgrade must not make
-   * that fail.
+   * Plans a new version of the job. A job from taskd's first release may have a cron expression that the current rules
+   * reject. As long as its expression and zone are unchanged, the job then keeps the old rules. Applications resubmit
+   * their job definitions at startup, and those calls must still succeed after an upgrade.
    */
   #firstOf(job: Job, put: taskd.JobPut, afterMs: number): Plan {
     const plan = this.#first(job, put, afterMs, put.dialect);
@@ -157,8 +160,8 @@ export class JobPlanner {
 }
 
 /**
- * Returns what is wrong with the new names in a JobPut, or an empty string. Clients of the first release may use any
- * name, because its rules allowed that.
+ * Checks the name of a new job, and the name of a new or changed processor. Returns the problem, or an empty string.
+ * Skips the check for clients of taskd's first release, because that release allowed any name.
  */
 function newNames(job: Job, put: taskd.JobPut): string {
   if (put.dialect === CronDialect.CRON_DIALECT_FORMAT_1) return '';
@@ -169,8 +172,8 @@ function newNames(job: Job, put: taskd.JobPut): string {
 }
 
 /**
- * Returns what is wrong with a JobPut, or an empty string. The cron expression and zone are checked by the planner, and
- * the job's name by replay.
+ * Returns what is wrong with a JobPut, or an empty string. Other code checks the remaining fields: the planner checks
+ * the cron expression and zone, and replay checks the job's name.
  */
 function putProblem(put: taskd.JobPut): string {
   if (put.processor === '' || put.processor.length > nameLengthMax) {

@@ -1,19 +1,18 @@
 /**
- * The part of the owner's state that isn't in the log: the sessions of workers with their credit and leases, and the
- * pending decisions. This state is only in memory. It is dropped when this process loses the shard or acquires it
- * again.
+ * The owner's state that is only in memory: pending decisions, and workers' sessions with their leases and credit (room
+ * for more leases). This state is dropped when this process loses the shard or acquires it again.
  *
  * When the shard gets a new owner, the old owner may not know it yet. The following rules keep the two from executing
  * the same run concurrently. test/scheduler/core/simulation.test.ts tests each rule.
- * - A ping is answered only after a check of the log has shown that no other process has acquired the shard. The check
- *   must have begun after the ping arrived.
+ * - A worker's ping is answered only after a check of the log has shown that no other process has acquired the shard.
+ *   The check must have begun after the ping arrived.
  * - A lease expires 10 s after the last answered ping of any session that held it. After this process has acquired the
  *   shard, or was paused, no lease expires for 10 s. Once a lease has expired, the pings of its session are no longer
  *   answered.
- * - A claim (the list of runs that a worker sends when it connects) is handled only after the worker's last
- *   acknowledged report has been replayed. A worker that was restarted can't keep the leases of its previous process.
- *   If the claim doesn't list one of the worker's leases, the run is dispatched again, with the same token.
- * - A worker can return a dispatch only on its newest session, and only while no report on the run is pending.
+ * - When a worker connects, it sends a claim: the list of leases that it wants to keep. The claim is handled only after
+ *   the worker's last acknowledged report has been replayed. If the claim omits one of the worker's leases, the run is
+ *   dispatched again, with the same token. A restarted worker can't keep the leases of its previous process.
+ * - A worker can hand back an unstarted run only on its newest session, and only while no report on the run is pending.
  * - All sessions end when the shard gets a new owner, or when the same owner acquires it again.
  */
 import { TimingWheel } from '../../timer/timing-wheel.js';
@@ -33,9 +32,9 @@ import { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { RunState } = taskd;
 
-/** How long a claim may wait for replay to reach its `acknowledgedOffset`. Any stored record is readable by then. */
+/** How long a claim waits for replay to reach `Claim.acknowledgedOffset`. Long enough to read any stored record. */
 const behindMsMax = 5_000;
-/** Maximum number of pings per session that wait for a check of the log. */
+/** Limit, per session, on the pings that are waiting for a check of the log. */
 const pingsMax = 16;
 
 interface WaitingPing {
@@ -59,7 +58,7 @@ export class Owner implements Observer {
   /** Timers for expiring leases and for attempts that time out. All times here are monotonic. */
   wheel: TimingWheel = new TimingWheel(0);
   isActive = false;
-  /** When this process acquired the shard, or could read the log again. No lease expires in the 10 s after that. */
+  /** When this process acquired the shard, or last recovered from `isCutOff`. No lease expires in the next 10 s. */
   activeSinceMs = 0;
   #logReadMs = 0;
   /** The time of the latest input. */
@@ -277,7 +276,7 @@ export class Owner implements Observer {
     const kept: number[] = [];
     const again: number[] = [];
     const cancels: number[] = [];
-    // If the incarnation in the claim differs from the session's, the worker keeps no leases.
+    // If the claim and the session have different incarnations, the worker keeps no leases.
     const leases = claim.incarnation === session.info.incarnation ? this.#leasesOf(session) : [];
     for (const row of leases) {
       if (runs.hasMark(row, Mark.ENDING | Mark.HUNG)) continue;
@@ -375,20 +374,20 @@ export class Owner implements Observer {
     return row === 0 || queues.at(runs.queue.get(row)).app.id === session.info.appId;
   }
 
-  /** The worker wants to start a guarded lease: see starts.ts. */
+  /** The worker asks for permission to start a run that has only one attempt. See starts.ts. */
   begin(session: Session, run: number, token: number): void {
     if (this.#isInApp(this.#state.runs.find(run), session)) this.starts.request(session, run, token);
   }
 
-  /** Marks the dispatches with these numbers as started. */
+  /** Marks runs as started. The worker identifies each run by the `number` that was sent in its dispatch. */
   started(session: Session, numbers: readonly number[]): void {
     for (const number of numbers) session.started(this.#state.runs, number);
     if (session.stall !== undefined) this.#returnUnstarted(session, session.stall);
   }
 
   /**
-   * The event loop of the worker is blocked by the attempt with the token `blocking`. Returns the run of this attempt,
-   * or undefined if this session doesn't hold its lease.
+   * Handles a worker whose event loop is blocked by an attempt. The parameter `blocking` is that attempt's lease token.
+   * Returns the id of the attempt's run, or undefined if this session doesn't hold the lease.
    */
   stalled(session: Session, stall: Stall, blocking: number): number | undefined {
     const { runs } = this.#state;
@@ -404,7 +403,7 @@ export class Owner implements Observer {
     return run;
   }
 
-  /** Ends the leases that a blocked worker hasn't started. Does nothing until all announced starts have arrived. */
+  /** Ends the leases that a blocked worker hasn't started, once all of its start announcements have arrived. */
   #returnUnstarted(session: Session, { starts, unstarted }: Stall): void {
     const { runs } = this.#state;
     if (session.startsTotal < starts) return;

@@ -22,15 +22,15 @@ export interface RunSnapshot {
   readonly token: number;
   readonly priority: number;
   /**
-   * True if the run was created by a RunReplay. This record is at offset `run`, and contains the id of the replayed
-   * run.
+   * True if the run was created by replaying a dead letter. This run's id is then the offset of the RunReplay record,
+   * and that record contains the dead letter's run id.
    */
   readonly isReplay: boolean;
   /** Offset of the record that contains the arguments. `argumentsOf` extracts them. */
   readonly argumentsAt: number;
   /**
-   * Offset of the record that ended its last attempt (RunReport, LeaseLost, RunRefused …), or -1. It contains the
-   * result and the error.
+   * Offset of the record that ended the run's last attempt (RunReport, LeaseLost, RunRefused …), or -1. That record
+   * contains the result and the error.
    */
   readonly causeAt: number;
   /** What the run waits for, as text for users, or empty. */
@@ -82,7 +82,7 @@ export interface RunFilter {
   readonly states: readonly taskd.RunState[];
   /** Name of a job. Empty: runs of all jobs, and runs without a job. */
   readonly job: string;
-  /** Only runs with a lower id. Undefined: start with the newest run. */
+  /** Selects only runs whose id is below this value. Undefined: start with the newest run. */
   readonly before: number | undefined;
   readonly max: number;
 }
@@ -90,8 +90,8 @@ export interface RunFilter {
 export interface RunPage {
   readonly runs: RunSnapshot[];
   /**
-   * The value of `before` for the next page, or undefined if this is the last page. A page can be empty without being
-   * the last one.
+   * The value of `RunFilter.before` for the next page, or undefined if this is the last page. A page can be empty
+   * without being the last one.
    */
   readonly nextBefore: number | undefined;
 }
