@@ -24,6 +24,8 @@ export const logWaitingBytesMax: number = 8 * MIB;
 /** A worker sends at most `logSendBytesMax` in each period of `logSendMs`. */
 export const logSendMs: number = 100;
 export const logSendBytesMax: number = 256 * KIB;
+/** Bytes per send for a running attempt that has exceeded a limit. Larger sends would delay other runs. */
+export const logFloodSendBytes: number = 16 * KIB;
 /** Maximum bytes sent to the scheduler but not yet acknowledged. */
 export const logUnconfirmedBytesMax: number = 1 * MIB;
 /** Maximum bytes of log lines in one record of the topic. */
@@ -50,6 +52,6 @@ export const logMoreMs: number = 10_000;
 /** Maximum number of concurrent page requests per scheduler, whether scanning or waiting. */
 export const logReadersMax: number = 256;
 
-assert(logLineBytesMax < logPartBytesMax, 'a line must fit in a part');
+assert(logLineBytesMax < Math.min(logFloodSendBytes, logPartBytesMax), 'a line must fit in a part');
 assert(logPartBytesMax <= logSendBytesMax, 'a part must fit in one send');
 assert(logPageBytes + 2 * logPartBytesMax < metaBytesMax, 'a full page plus one more part must fit in a frame');

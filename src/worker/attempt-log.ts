@@ -5,6 +5,8 @@ export type LogLine = taskd.RunLogLine.$Properties;
 
 /** Bytes added to the size of each line, so that empty lines count toward the limits too. */
 const lineOverhead = 16;
+const tooManyBytes = `an attempt may log at most ${logAttemptBytesMax} bytes`;
+const tooManyLines = `an attempt may log at most ${logLinesPerSecondMax} lines per second`;
 
 export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text ?? '') + lineOverhead;
 
@@ -28,6 +30,8 @@ export class AttemptLog {
   waitingBytes = 0;
   /** True once the scheduler knows that more lines will follow. */
   isAnnounced = false;
+  /** True from the first cut line until the attempt ends. */
+  isFlooding = false;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;
   #second = 0;
@@ -64,6 +68,7 @@ export class AttemptLog {
 
   /** Call this when the attempt ends. Queues the saved tail of the cut lines. */
   end(): void {
+    this.isFlooding = false;
     const kept = [...this.#olderTail, ...this.#tail];
     if (this.#cutCount > kept.length) this.#noteCut(this.#cutCount - kept.length, kept[0]?.timeMs ?? 0);
     this.#forgetCut();
@@ -99,19 +104,18 @@ export class AttemptLog {
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {
       this.#bytesLeft = 0;
-      return `an attempt may log at most ${logAttemptBytesMax} bytes`;
+      return tooManyBytes;
     }
     const second = Math.floor((timeMs ?? 0) / 1_000);
     if (second !== this.#second) {
       this.#second = second;
       this.#linesInSecond = 0;
     }
-    return this.#linesInSecond++ < logLinesPerSecondMax
-      ? undefined
-      : `an attempt may log at most ${logLinesPerSecondMax} lines per second`;
+    return this.#linesInSecond++ < logLinesPerSecondMax ? undefined : tooManyLines;
   }
 
   #cut(line: LogLine, bytes: number, reason: string): void {
+    this.isFlooding = true;
     this.#cutCount++;
     this.#cutReason = reason;
     if (this.#tailBytes + bytes > logTailBytes / 2) {

@@ -92,7 +92,7 @@ export class Attempt extends HeldLease implements RunContext {
 
   /** `log` and `progress` return bound functions, so that processors can destructure the context. */
   get log(): RunContext['log'] {
-    return (text) => this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: textOf(text) });
+    return (text) => this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: textOf(text), timeMs: 0 });
   }
 
   get progress(): RunContext['progress'] {

@@ -1,4 +1,5 @@
 import {
+  logFloodSendBytes,
   logPartBytesMax,
   logSendBytesMax,
   logSendMs,
@@ -161,12 +162,13 @@ export class RunLogs implements LogSink {
     for (const log of this.#waiting) {
       if (log.folder !== folder) continue;
       while (!log.isEmpty) {
-        const lines = log.take(Math.min(room, logPartBytesMax));
+        const lines = log.take(Math.min(room, log.isFlooding ? logFloodSendBytes : logPartBytesMax));
         if (lines.length === 0) break;
         const size = lines.reduce((sum, line) => sum + lineBytes(line), 0);
         room -= size;
         bytes += size;
         sent.push({ log, lines, more: !log.isEmpty });
+        if (log.isFlooding) break;
       }
       if (log.isEmpty) this.#waiting.delete(log);
       else if (!log.isAnnounced) sent.push({ log, lines: [], more: true });

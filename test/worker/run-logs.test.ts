@@ -1,6 +1,6 @@
 import t from 'tap';
 import { ErrorCode, TaskdError } from '../../src/base/errors.js';
-import { logSendBytesMax, logSendMs } from '../../src/base/run-log-limits.js';
+import { logFloodSendBytes, logSendBytesMax, logSendMs } from '../../src/base/run-log-limits.js';
 import type { taskd } from '../../src/wire/generated/messages.js';
 import { lineBytes } from '../../src/worker/attempt-log.js';
 import type { RunContext } from '../../src/worker/processor.js';
@@ -70,4 +70,23 @@ t.test('a flood is sent slowly, and lines that were not stored are counted', asy
   finish();
   await clock.settle();
   t.equal(owner.session.reports().length, 1);
+});
+
+t.test('an attempt that exceeds a limit sends small parts, and the rest when it ends', async (t) => {
+  let finish = (): void => {};
+  const { clock, owner } = await rig({
+    work: (_: unknown, { log }) => {
+      for (let i = 0; i < 1_100; i++) log('x'.repeat(100));
+      return new Promise<void>((resolve) => {
+        finish = resolve;
+      });
+    },
+  });
+  owner.session.push({ dispatches: [dispatch(101)] });
+  await clock.settle();
+  await clock.advance(logSendMs);
+  t.equal(sentLines(owner).length, Math.floor(logFloodSendBytes / 116));
+  finish();
+  await clock.settle();
+  t.equal(sentLines(owner).length, 1_100);
 });
