@@ -354,7 +354,7 @@ export class Partition {
 
   #appendOne(batch: ProducedBatch, isLater: boolean): Appended {
     const { header, bytes } = batch;
-    const verdict = this.#state.producers.check(header);
+    const verdict = this.#state.producers.check(header, this.#log.runtime.clock.wallMs());
     if (verdict.kind === 'refuse') throw verdict.error;
     if (verdict.kind === 'overlap') {
       const { endOffset, lastSequence: overlap } = verdict;

@@ -28,6 +28,9 @@
  *
  * Idle time is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch.
  * This cap keeps a clock jump from expiring all producers at once.
+ *
+ * Refused batches don't advance the log time. So a full table also admits a new producer if its oldest one has been
+ * idle for a day at the coming append time. The oldest is evicted when the new batch is committed or replayed.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';
@@ -117,14 +120,14 @@ export class ProducerTable {
     return this.#committed.size + this.#newcomers;
   }
 
-  /** Checks a batch that is about to be appended at the end of the log. Changes nothing. */
-  check(batch: SequencedBatch): Verdict {
+  /** Checks a batch that is about to be appended at the end of the log, at the time `nowMs`. Changes nothing. */
+  check(batch: SequencedBatch, nowMs: number = this.#lastMs): Verdict {
     if (batch.producerId === 0) return append;
     if (isMoverId(batch.producerId)) {
       return this.movers.check(batch.producerId, batch.baseSequence, batch.lastSequence);
     }
     const state = this.#stateOf(batch.producerId);
-    if (state === undefined) return this.#checkUnknown(batch);
+    if (state === undefined) return this.#checkUnknown(batch, nowMs);
     if (batch.producerEpoch < state.epoch) {
       return refuse(
         ErrorCode.PRODUCER_FENCED,
@@ -212,17 +215,33 @@ export class ProducerTable {
     for (const [id, mover] of state.movers) this.movers.commit(id, mover);
   }
 
-  #checkUnknown(batch: SequencedBatch): Verdict {
+  #checkUnknown(batch: SequencedBatch, nowMs: number): Verdict {
     if (batch.baseSequence > 0) {
       return refuse(
         ErrorCode.UNKNOWN_PRODUCER,
         `producer ${batch.producerId} is not known here, so its first sequence must be 0, not ${batch.baseSequence}; start a new epoch at sequence 0`,
       );
     }
-    if (this.size < this.#producersMax) return append;
+    if (this.#hasRoom(nowMs)) return append;
     const message = `${this.#producersMax} producers wrote to this partition within a day, which is the limit; use fewer, longer-lived producers`;
     const error = new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 5_000 });
     return { kind: 'refuse', error };
+  }
+
+  /** True if one more producer fits, after evicting idle ones if necessary. */
+  #hasRoom(nowMs: number): boolean {
+    let size = this.size;
+    for (const [id, state] of this.#committed) {
+      if (size < this.#producersMax || !this.#isIdle(state, nowMs)) break;
+      if (!this.#overlay.has(id)) size--;
+    }
+    return size < this.#producersMax;
+  }
+
+  /** True if the producer's last batch is over a day old at `nowMs`, by its timestamp or by the log time. */
+  #isIdle({ window, seenMs }: KnownProducer, nowMs: number): boolean {
+    const logTimeMs = this.#logTimeMs + Math.max(0, nowMs - this.#lastMs);
+    return Math.max(nowMs - window.at(-1)!.appendTimestamp, logTimeMs - seenMs) > producerExpiryMs;
   }
 
   #passed(appendTimestamp: number): void {
@@ -266,7 +285,8 @@ export class ProducerTable {
 
   #expire(): void {
     for (const [id, state] of this.#committed) {
-      if (!this.#isExpired(state)) return;
+      const isEvicted = this.#committed.size > this.#producersMax && this.#isIdle(state, this.#committedMs);
+      if (!isEvicted && !this.#isExpired(state)) return;
       this.#committed.delete(id);
       if (this.#overlay.has(id)) this.#newcomers++;
     }

@@ -54,7 +54,7 @@ export class PartitionLog {
   onFailed: (error: TaskdError) => void = () => {};
   /** Manages the log's start, retention and snapshot. */
   readonly keeper: LogKeeper;
-  readonly #runtime: Runtime;
+  readonly runtime: Runtime;
   readonly #host: LogHost;
   readonly #folder: string;
   readonly #state: ReplicaState;
@@ -85,7 +85,7 @@ export class PartitionLog {
     this.topicId = state.topicId;
     this.partition = state.partition;
     this.replicaId = state.replicaId;
-    this.#runtime = runtime;
+    this.runtime = runtime;
     this.#host = host;
     this.#folder = folder;
     this.#state = state;
@@ -212,7 +212,7 @@ export class PartitionLog {
     if (this.#unsyncedBytes + length > unsyncedBytesMax) throw busy(this.#name);
     const baseOffset = this.#logEnd;
     const end = baseOffset + readU32(batch, 72);
-    const appendTimestamp = appendTime(this.#lastTimestampMs, this.#runtime.clock.wallMs());
+    const appendTimestamp = appendTime(this.#lastTimestampMs, this.runtime.clock.wallMs());
     if (appendTimestamp < this.#lastTimestampMs) this.keeper.rollNext();
     const group = this.#writer.groupFor(length, baseOffset);
     const { segment } = group;
@@ -358,7 +358,7 @@ export class PartitionLog {
 
   /** Called through `keeper.alone`, so that nothing else changes the list of segments meanwhile. */
   async #truncate(end: number): Promise<void> {
-    const { files } = this.#runtime;
+    const { files } = this.runtime;
     if (end < Math.max(this.#state.recoveryPoint, this.logStart) || end > this.#logEnd) throw cannotTruncate(this, end);
     // First sync the batches below `end`. Meanwhile, `#truncationEnd` caps the offsets that `onSynced` reports.
     await this.#writer.truncateAt(end);
@@ -384,7 +384,7 @@ export class PartitionLog {
     this.#lastTimestampMs = point.lastHeader?.appendTimestamp ?? 0;
     this.#unsyncedBytes = 0;
     this.#tailCache.clear(end);
-    this.#runtime.logger.info({ topicId: this.topicId, partition: this.partition, end }, 'the log was truncated');
+    this.runtime.logger.info({ topicId: this.topicId, partition: this.partition, end }, 'the log was truncated');
   }
 
   /**
@@ -450,7 +450,7 @@ export class PartitionLog {
     this.#refusal = error;
     this.#writer.stop();
     const fields = { topicId: this.topicId, partition: this.partition, error: error.message };
-    this.#runtime.logger.error(fields, 'log failed');
+    this.runtime.logger.error(fields, 'log failed');
     this.onFailed(error);
   }
 
@@ -487,13 +487,13 @@ export class PartitionLog {
     if (this.#isClosed && shortage !== undefined) {
       // Don't wait for room. Batches that are not on disk were never acknowledged, so they may be lost.
       this.#writer.stop();
-      this.#runtime.logger.warn(fields, `${shortage}: the log was not closed cleanly`);
+      this.runtime.logger.warn(fields, `${shortage}: the log was not closed cleanly`);
     }
     if (this.#problem !== undefined || this.#isClosed) return;
     const isTruncating = this.#truncationEnd !== Number.POSITIVE_INFINITY;
     if (!isTruncating) this.#refusal = shortage === undefined ? undefined : storageFull(this.#name, shortage);
-    if (shortage === undefined) this.#runtime.logger.info(fields, 'appends are accepted again');
-    else this.#runtime.logger.warn(fields, `${shortage}: appends are refused until that changes`);
+    if (shortage === undefined) this.runtime.logger.info(fields, 'appends are accepted again');
+    else this.runtime.logger.warn(fields, `${shortage}: appends are refused until that changes`);
     if (shortage !== undefined) this.onFull();
   }
 }

@@ -221,3 +221,21 @@ t.test('ProducerTable agrees with a search of the whole log after commits, trunc
   );
   t.end();
 });
+
+t.test('a full table replaces producers that have been idle for a day, also in replay', (t) => {
+  const [live, replayed] = [new ProducerTable(2), new ProducerTable(2)];
+  const laterMs = 1_001 + producerExpiryMs;
+  const first = { producerEpoch: 0, baseSequence: 0, lastSequence: 0, recordCount: 1 };
+  for (const [i, appendTimestamp] of [1_000, 1_000, laterMs, laterMs].entries()) {
+    const batch = { ...first, producerId: i + 1, baseOffset: i, appendTimestamp };
+    if (i >= 2) t.equal(live.check(batch, laterMs - 1).kind, 'refuse');
+    t.equal(live.check(batch, appendTimestamp).kind, 'append');
+    live.appended(batch);
+    if (i < 2) live.committed(i + 1);
+    replayed.replay(batch);
+  }
+  t.equal(live.check({ ...first, producerId: 5 }, laterMs).kind, 'refuse');
+  live.committed(4);
+  for (const table of [live, replayed]) t.same([...table.committedState().producers.keys()], [3, 4]);
+  t.end();
+});
