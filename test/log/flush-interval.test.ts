@@ -144,3 +144,21 @@ t.test(
     t.ok(lostByPower > 0, 'some power losses removed batches that were written but not synced');
   },
 );
+
+for (const cause of ['flush', 'new group']) {
+  t.test(`a ${cause} during a write ends the flush interval`, (t) =>
+    inWorld(new SimWorld(1), async (runtime) => {
+      const store = await LogStore.open(runtime, '/var/taskd', options);
+      const log = await store.create(1, 0);
+      log.flushIntervalMs = 3_600_000;
+      log.onWritten = (end) => {
+        if (cause === 'flush') log.flush();
+        else if (end === 1) log.append(batchOf('b'.repeat(options.segmentBytes)));
+      };
+      log.append(batchOf('a'));
+      await new Promise<void>((resolve) => runtime.clock.timer(60_000, resolve));
+      t.equal(log.syncedEnd, 1);
+      await store.close();
+    }),
+  );
+}
