@@ -48,6 +48,23 @@ export class Gaps {
     return gap !== undefined && offset < gap.to ? gap : undefined;
   }
 
+  /** The gap that contains byte `position` of a segment. */
+  atPosition(segmentBase: number, position: number): Gap | undefined {
+    return this.#gaps.find(
+      (gap) =>
+        gap.segmentBase === segmentBase &&
+        gap.position <= position &&
+        (gap.resume === undefined || position < gap.resume),
+    );
+  }
+
+  /** The first position at or after `position` that is in no gap; undefined if the rest of the segment is lost. */
+  readableFrom(segmentBase: number, position = 0): number | undefined {
+    const gap = this.atPosition(segmentBase, position);
+    if (gap === undefined) return position;
+    return gap.resume === undefined ? undefined : this.readableFrom(segmentBase, gap.resume);
+  }
+
   /**
    * True if a gap from an earlier segment extends into this segment. That means a repair has removed this segment from
    * the log.

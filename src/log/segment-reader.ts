@@ -273,8 +273,7 @@ export class SegmentReader {
     }
     // Check earlier segments too. They may have later timestamps if the clock was temporarily set back.
     while (low > 1 && (await this.#hasSince(segments[low - 2]!, timestampMs))) low--;
-    const next = segments[low];
-    const nextBase = next !== undefined && next.synced > 0 ? next.base : undefined;
+    const nextBase = segments.slice(low).find(({ synced }) => synced > 0)?.base;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
     // If the clock was corrected before `timestampMs`, future-dated batches are really too old to match. Skip them.
@@ -296,6 +295,9 @@ export class SegmentReader {
   /**
    * Base offset of the segment's first batch whose append time is between `timestampMs` and `latestMs`, inclusive.
    * Returns undefined if there is none, and the string 'index' if the index doesn't match the segment.
+   *
+   * Skips gaps. But if a gap may hide that batch and its loss was not accepted, returns the gap's first offset, so that
+   * the reader learns of the loss.
    */
   async #firstSince(
     segment: Segment,
@@ -305,27 +307,35 @@ export class SegmentReader {
   ): Promise<number | 'index' | undefined> {
     const from = segment.index.findTime(timestampMs);
     let position = from;
+    let lostFrom: number | undefined;
     while (position + headerBytes <= segment.synced) {
       const header = readHeader(await readRange(handle, position, position + headerBytes), 0);
+      const gap = this.#gaps.atPosition(segment.base, position);
+      if (gap !== undefined && (gap.isGivenUp || typeof header === 'string')) {
+        if (!gap.isGivenUp) lostFrom ??= gap.from;
+        position = gap.resume ?? segment.synced;
+        continue;
+      }
       const isFirst = position === from && position > 0;
       if (isFirst && (typeof header === 'string' || header.appendTimestamp >= timestampMs)) return 'index';
       if (typeof header === 'string') throw this.#lost(segment, segment.base, header);
       if (header.appendTimestamp > latestMs) return undefined;
-      if (header.appendTimestamp >= timestampMs) return header.baseOffset;
+      if (header.appendTimestamp >= timestampMs) return lostFrom ?? header.baseOffset;
+      lostFrom = undefined;
       position += header.length;
     }
-    return undefined;
+    return lostFrom;
   }
 
   /**
    * Append time of the first batch in `segments[at]`; undefined if that segment is empty. If that time is in the
-   * future, tries the following segments in turn, and finally falls back to the current time.
+   * future, or all batches are lost, tries the following segments, and finally falls back to the current time.
    */
   async #beganMs(segments: readonly Segment[], at: number): Promise<number | undefined> {
     const nowMs = this.#runtime.clock.wallMs();
     for (let i = at; i < segments.length; i++) {
       const firstMs = await this.#firstTimestamp(segments[i]!);
-      if (firstMs === undefined && i === at) return undefined;
+      if (firstMs === undefined && i === at && this.#gaps.at(segments[i]!.base) === undefined) return undefined;
       if (firstMs !== undefined && firstMs <= nowMs + setBackMsMax) return firstMs;
     }
     return nowMs;
@@ -342,7 +352,9 @@ export class SegmentReader {
     if (segment.synced === 0) return undefined;
     if (segment.firstTimestampMs !== undefined) return segment.firstTimestampMs;
     return this.#withFile(segment, async (handle) => {
-      const header = readHeader(await readRange(handle, 0, headerBytes), 0);
+      const position = this.#gaps.readableFrom(segment.base);
+      if (position === undefined) return undefined;
+      const header = readHeader(await readRange(handle, position, position + headerBytes), 0);
       if (typeof header === 'string') throw this.#lost(segment, segment.base, header);
       segment.firstTimestampMs = header.appendTimestamp;
       return header.appendTimestamp;

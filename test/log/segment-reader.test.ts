@@ -1,11 +1,14 @@
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { readBatch } from '../../src/batch/header.js';
+import { writeGaps } from '../../src/log/gaps-file.js';
 import { LogStore } from '../../src/log/log-store.js';
+import { segmentName } from '../../src/log/segment.js';
 import { type FileRegion, releasePieces } from '../../src/runtime/file-region.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { temporaryFolder } from '../support/broker-node.js';
 import { batchOf, synced } from './batches.js';
 import { FixedRuntime } from './fixed-runtime.js';
 
@@ -106,4 +109,37 @@ t.test('the file of a trimmed segment is removed after its last region was relea
   releasePieces(other);
   await store.close();
   t.notOk(existsSync(first));
+});
+
+t.test('a search by time skips the gaps of a repair', async (t) => {
+  const { length } = batchOf('a');
+  // Each segment has three batches. The gaps are the first, middle, last and all batches of the second segment.
+  for (const [from, to] of [
+    [3, 4],
+    [4, 5],
+    [5, 6],
+    [3, 6],
+  ] as const) {
+    const folder = temporaryFolder(t);
+    let store = await LogStore.open(runtime, folder, { segmentBytes: 3 * length });
+    let log = await store.create(7, 3);
+    const beganMs = runtime.wallMs;
+    for (let i = 0; i < 9; i++) {
+      log.append(batchOf('a'));
+      await synced(log);
+      runtime.pass(1);
+    }
+    await store.close();
+    const path = join(folder, 'data', '7', readdirSync(join(folder, 'data', '7'))[0]!);
+    const file = join(path, segmentName(3));
+    const [position, end] = [(from - 3) * length, (to - 3) * length];
+    writeFileSync(file, readFileSync(file).fill(1, position, end));
+    await writeGaps(runtime.files, path, [{ from, to, segmentBase: 3, position, resume: to < 6 ? end : undefined }]);
+    store = await LogStore.open(runtime, folder, {});
+    log = (await store.open(7, 3))!;
+    for (const offset of [1, to + 1, 8]) t.equal(await log.offsetForTime(beganMs + offset), offset);
+    const found = await log.offsetForTime(beganMs + to);
+    t.ok(found === from || found === to, 'no readable record is skipped');
+    await store.close();
+  }
 });
