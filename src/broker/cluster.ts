@@ -166,7 +166,7 @@ export class Cluster {
   #checkPartitions(name: string, more: number): void {
     const have = this.shard.partitionCount;
     const most = clusterPartitionsMax + (hasReserve(name) ? reservedPartitions : 0);
-    if (isBrokersName(name) || have + more <= most) return;
+    if (more <= 0 || isBrokersName(name) || have + more <= most) return;
     const text = `topic "${name}" needs ${more} more partitions, but the cluster has ${have} already (limit: ${most})`;
     throw new TaskdError(
       ErrorCode.QUOTA,

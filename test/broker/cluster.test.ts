@@ -38,5 +38,10 @@ t.test('the total number of partitions is limited, even after a restart', async 
   t.match(await create(second, 'dlq.g.t1', 2), { code: ErrorCode.QUOTA, message: /needs 2 more partitions/ });
   t.match(await create(second, 'dlq.g.t1', 1), { name: 'dlq.g.t1' });
   t.match(await create(second, '__delay.2', 4), { name: '__delay.2' });
+  const altered = second
+    .alterTopic({ name: 'one', partitions: 1, config: { retentionMs: 0 }, unset: [] })
+    .catch((error) => error);
+  await clock.settle();
+  t.match(await altered, { config: { retentionMs: 0 } }, 'settings can be changed above the limit');
   second.close();
 });
