@@ -4,6 +4,9 @@
  *
  * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
  * many tiny files, the surviving runs of adjacent files are merged into one file.
+ *
+ * The run that a replay created is the only evidence of that replay. It is kept while an older file may still hold the
+ * dead letter.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -30,6 +33,8 @@ interface Shrinking {
   readonly isKept: (app: string, entry: Entry) => boolean;
   /** How many runs will remain, at most. */
   readonly keptMax: number;
+  /** True if the only runs that will remain are dead letters that can be replayed. */
+  readonly keepsOnlyDead: () => boolean;
 }
 
 /** `old` lists adjacent files to remove. `fresh`, if defined, is the file that takes their place. */
@@ -41,9 +46,11 @@ export class HistoryRetention {
   readonly #limits: RetentionLimits;
   /**
    * Files that hold only dead letters. Replaying a dead letter makes it removable, so such a file is checked again only
-   * when the total number of replayed runs changes. Maps each file to that total at the time of the file's last check.
+   * after a new replay, or when it is beyond the limit on dead letters.
    */
-  readonly #complete = new WeakMap<BlockFile, number>();
+  #complete = new WeakSet<BlockFile>();
+  /** Ids of the replayed dead letters at the last check. */
+  #replayed: ReadonlySet<string> = new Set<string>();
 
   constructor(files: Files, folder: string, limits: RetentionLimits) {
     this.#files = files;
@@ -58,12 +65,16 @@ export class HistoryRetention {
   async apply(blocks: readonly BlockFile[], replace: ReplaceBlocks): Promise<void> {
     const replayed = new Set<string>();
     for (const { head } of blocks) for (const id of head.replays) replayed.add(id);
-    for (const group of this.#groups(blocks, replayed)) {
+    if ([...replayed].some((id) => !this.#replayed.has(id))) this.#complete = new WeakSet();
+    this.#replayed = replayed;
+    // Oldest first, so that a dead letter is removed before its replay, even if this loop is interrupted.
+    for (const group of this.#groups(blocks, replayed).reverse()) {
       const [first] = group;
-      if (group.length === 1 && this.#complete.get(first!.block) === replayed.size) continue;
+      const keepsOnlyDead = group.every((each) => each.keepsOnlyDead());
+      if (group.length === 1 && keepsOnlyDead && this.#complete.has(first!.block)) continue;
       const fresh = await this.#rewrite(group);
       // Skip this file next time only if it holds nothing but dead letters. Other runs can still expire.
-      if (fresh !== undefined && fresh.head.dead === fresh.head.count) this.#complete.set(fresh, replayed.size);
+      if (fresh !== undefined && keepsOnlyDead) this.#complete.add(fresh);
       if (fresh !== first!.block) await this.#replace(group, fresh, replace);
     }
   }
@@ -73,6 +84,8 @@ export class HistoryRetention {
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
     const deadMax = shardDeadMax * (blocks.at(-1)?.head.ends.length ?? 0);
+    // For each app, the base of its oldest file that has dead letters and doesn't shrink. Complete only after the loop.
+    const deadFrom = new Map<string, number>();
     let dead = 0;
     let isAdjacent = false;
     for (const block of blocks.toReversed()) {
@@ -86,19 +99,28 @@ export class HistoryRetention {
         if (isOld || newer >= this.#limits.bytesMax) excess.add(app);
         else keptBytes += bytes;
       }
+      // A file that straddles the limit keeps all its dead letters.
+      const mayReplay = dead < deadMax;
       dead += head.dead;
       if (block === blocks.at(-1) || keptBytes > head.entryBytes / 2) {
+        if (head.dead > 0) for (const [app] of head.apps) deadFrom.set(app, head.base);
         isAdjacent = false;
         continue;
       }
-      const mayReplay = dead <= deadMax;
-      const isKept = (app: string, { state, shard, run }: Entry): boolean =>
-        !excess.has(app) || (mayReplay && isDead(state) && !replayed.has(formatRunId(shard, run)));
-      const keptMax = keptBytes > 0 ? head.count : mayReplay ? head.dead : 0;
+      const keepsReplays = (app: string): boolean =>
+        head.replays.length > 0 && (deadFrom.get(app) ?? head.base) < head.base;
+      const isKept = (app: string, { state, shard, run, replayOf }: Entry): boolean =>
+        !excess.has(app) ||
+        (replayOf >= 0 && keepsReplays(app)) ||
+        (mayReplay && isDead(state) && !replayed.has(formatRunId(shard, run)));
+      const keptMax =
+        keptBytes > 0 ? head.count : Math.min(head.count, (mayReplay ? head.dead : 0) + head.replays.length);
+      const keepsOnlyDead = (): boolean =>
+        mayReplay && keptBytes === 0 && !head.apps.some(([app]) => keepsReplays(app));
       const last = isAdjacent ? groups.at(-1) : undefined;
       const joined = (last ?? []).reduce((sum, each) => sum + each.keptMax, keptMax);
-      if (last !== undefined && joined <= joinedMax) last.unshift({ block, isKept, keptMax });
-      else groups.push([{ block, isKept, keptMax }]);
+      if (last !== undefined && joined <= joinedMax) last.unshift({ block, isKept, keptMax, keepsOnlyDead });
+      else groups.push([{ block, isKept, keptMax, keepsOnlyDead }]);
       isAdjacent = true;
     }
     return groups;

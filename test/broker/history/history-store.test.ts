@@ -3,8 +3,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { BatchClass } from '../../../src/batch/header.js';
+import { BlockBuilder } from '../../../src/broker/history/block-builder.js';
+import { BlockFile, type BlockHead, blockName } from '../../../src/broker/history/block-file.js';
+import { Entry } from '../../../src/broker/history/entry.js';
 import { HistoryService } from '../../../src/broker/history/history-service.js';
 import { HistoryStore, historyDefaults } from '../../../src/broker/history/history-store.js';
+import { HistoryRetention } from '../../../src/broker/history/retention.js';
 import { MemoryTaskLog } from '../../../src/coordinator/memory-task-log.js';
 import { Principal } from '../../../src/rpc/access.js';
 import type { ServerCall } from '../../../src/rpc/service.js';
@@ -228,4 +232,34 @@ t.test('a damaged file is skipped and logged', async (t) => {
   );
   t.match(logger.lines.at(-1), { message: /damaged/ });
   await history.stop();
+});
+
+t.test('retention of dead letters and their replays', async (t) => {
+  const folder = temporaryFolder(t);
+  const block = (base: number, storedMs: number, runs: { value: Uint8Array }[], more: Partial<BlockHead> = {}) => {
+    const builder = new BlockBuilder(base);
+    const read = new Entry();
+    for (const { value } of runs) if (read.read(Buffer.from(value))) builder.add(builder.end++, read, storedMs);
+    const { head, bytes } = builder.finish([[1, 0, 0]]);
+    const path = join(folder, blockName(head));
+    writeFileSync(path, bytes);
+    return new BlockFile(runtime.files, path, { ...head, ...more });
+  };
+  const retention = new HistoryRetention(runtime.files, folder, { bytesMax: 1e9, isOld: (ms) => ms === 0 });
+  /** Applies retention to `blocks` and a newest file. Returns the number of runs left in each of `blocks`. */
+  const apply = async (blocks: BlockFile[], newest: Partial<BlockHead>): Promise<number[]> => {
+    await retention.apply([...blocks, block(100, 1, [entry(0)], newest)], (old, fresh) => {
+      blocks.splice(blocks.indexOf(old[0]!), old.length, ...(fresh === undefined ? [] : [fresh]));
+    });
+    return blocks.map(({ head }) => head.count);
+  };
+  const dead = [block(0, 0, [entry(7), entry(107), entry(207)])];
+  t.same(await apply(dead, { replays: ['1:1'] }), [3]);
+  t.same(await apply(dead, { replays: ['1:70'] }), [2], 'one replay expires while another arrives');
+  t.same(await apply(dead, { dead: 99_999 }), [2], 'the file straddles the limit');
+  t.same(await apply(dead, { dead: 100_000 }), [], 'the file is beyond the limit');
+  const both = [block(0, 1, [entry(7)]), block(10, 0, [entry(11, { replayOf: 70 }), entry(13)])];
+  t.same(await apply(both, {}), [1, 1], 'a replay stays as long as its dead letter');
+  both[0] = block(0, 0, [entry(7)]);
+  t.same(await apply(both, {}), []);
 });
