@@ -99,6 +99,12 @@ export class Marks {
     }
   }
 
+  /** Time until all *replaying* marks for this dead letter have expired; 0 if none blocks a replay. */
+  blockedMs(offset: number, nowMs: number): number {
+    const last = this.open.get(offset)?.marks.at(-1);
+    return last === undefined ? 0 : Math.max(0, last.atMs + replayMs - nowMs);
+  }
+
   /**
    * Returns the offset of the first unexpired *replaying* mark for this dead letter. Only the replay that wrote that
    * mark may copy the dead letter.

@@ -65,6 +65,13 @@ export class DeadReplay {
       this.skipped.push({ id: letter.dead.id, why });
       return;
     }
+    // Write no mark for a claimed dead letter, because that mark would block the next attempt too.
+    const { clock } = this.#network.topics;
+    const blockedMs = this.#topic.marks(letter.partition).blockedMs(letter.offset, clock.at(clock.now()));
+    if (blockedMs > 0) {
+      this.#skipClaimed(letter, blockedMs);
+      return;
+    }
     const waiting = this.#waiting.get(letter.partition);
     if (waiting === undefined) this.#waiting.set(letter.partition, [letter]);
     else waiting.push(letter);
@@ -96,13 +103,10 @@ export class DeadReplay {
     const marks = await this.#topic.refresh(partition, own.offset);
     const mine: Letter[] = [];
     for (const letter of letters) {
-      if (marks.gone.has(letter.offset)) this.skipped.push({ id: letter.dead.id, why: 'it has already been replayed' });
+      if (marks.gone.has(letter.offset))
+        this.skipped.push({ id: letter.dead.id, why: 'it has already been replayed or purged' });
       else if (marks.holder(letter.offset, own.appendTimestampMs) === own.offset) mine.push(letter);
-      else
-        this.skipped.push({
-          id: letter.dead.id,
-          why: 'another replay is sending it; if that replay was interrupted, try again in 2 min',
-        });
+      else this.#skipClaimed(letter, replayMs);
     }
     const copied = await this.#copied(retryTopic, marks, mine, own.offset);
     await Promise.all(
@@ -112,6 +116,11 @@ export class DeadReplay {
       await this.#topic.mark(this.#producer, partition, { kind: 'replayed', offsets: mine.map((each) => each.offset) });
     }
     for (const { dead } of mine) this.replayed.push(dead.id);
+  }
+
+  #skipClaimed({ dead }: Letter, waitMs: number): void {
+    const why = `another replay is sending it; if that replay was interrupted, try again in ${Math.ceil(waitMs / 1_000)} s`;
+    this.skipped.push({ id: dead.id, why });
   }
 
   #copy(retryTopic: string, partition: number, dead: DeadRecord): Promise<unknown> {

@@ -125,7 +125,8 @@ for (const [when, kind, isMarked] of [
       const replay = new DeadReplay(network, group, topic, 100);
       await topic.waiting({}, (dead, { partition, offset }) => replay.add({ dead, partition, offset }));
       for (let partition = 0; partition < 2; partition++) await replay.flush().catch(() => {});
-      for (const waitMs of [0, 121_000, 0]) {
+      // The attempt that comes too early must not extend the time limit.
+      for (const waitMs of [60_000, 61_000, 0]) {
         await new Promise<void>((resolve) => runtime.clock.timer(waitMs, resolve));
         const { replayed, skipped } = await new DeadRecords(network).replay(group);
         outcomes.push({ replayed: replayed.length, skipped: skipped.length });
