@@ -58,6 +58,7 @@ export class Consumer {
   readonly #ended: (consumer: Consumer) => void;
   #driver: ConsumerDriver | undefined;
   #isClosed = false;
+  #isPaused = false;
 
   /**
    * Throws INVALID for an invalid option. The message lists the allowed values. `ended` is called once the consumer has
@@ -150,8 +151,8 @@ export class Consumer {
 
   /**
    * Starts no more handlers for these partitions until `resume` is called. Without `partitions`, pauses the whole
-   * consumer. Running handlers continue. If a partition in `partitions` is revoked and later reassigned, it is no
-   * longer paused.
+   * consumer, even before it runs. Running handlers continue. A partition in `partitions` is ignored unless it is
+   * assigned now. If it is revoked and later reassigned, it is no longer paused.
    */
   pause(partitions?: readonly TopicPartition[]): void {
     this.#pause(partitions, true);
@@ -229,6 +230,7 @@ export class Consumer {
     }
     const producer = this.#settings.hasRetries ? new TopicProducer(this.#network) : undefined;
     this.#driver = new ConsumerDriver(this.#network, this.#settings, producer, batches);
+    if (this.#isPaused) this.#driver.pauseAll(true);
     return this.#driver.run(call).finally(() => this.#ended(this));
   }
 
@@ -242,6 +244,7 @@ export class Consumer {
 
   #pause(partitions: readonly TopicPartition[] | undefined, isPaused: boolean): void {
     if (partitions === undefined) {
+      this.#isPaused = isPaused;
       this.#driver?.pauseAll(isPaused);
       return;
     }

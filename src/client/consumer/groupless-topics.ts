@@ -149,17 +149,29 @@ export class GrouplessTopics {
   async #read(partitions: readonly OpenPartition[], isNew: boolean): Promise<void> {
     for (const partition of partitions) this.#consumption.partitions.add(partition);
     await this.#events.assigned(partitions);
-    await Promise.all(
-      partitions.map(async (partition) => {
-        if (this.#settings.stopAtEnd) {
-          this.#ends.set(partition, await offsetOf(this.#leaders, partition, 'latest', positionsMs));
-        }
-        const from = isNew ? 'earliest' : await this.#from.in(partition.topic);
-        const offset =
-          this.#left.get(keyOf(partition)) ?? (await offsetOf(this.#leaders, partition, from, positionsMs));
-        if (this.#events.isRunning() && !partition.isOver) this.#consumption.open(partition, offset);
-      }),
-    );
+    let offsets: number[];
+    try {
+      offsets = await Promise.all(partitions.map((partition) => this.#startOf(partition, isNew)));
+    } catch (error) {
+      if (isNew && this.#events.isRunning()) {
+        // The next attempt adds all partitions again.
+        for (const partition of partitions) this.#consumption.forget(partition, 'lost');
+        this.#events.lost(partitions);
+      }
+      throw error;
+    }
+    for (const [i, partition] of partitions.entries()) {
+      if (this.#events.isRunning() && !partition.isOver) this.#consumption.open(partition, offsets[i]!);
+    }
+  }
+
+  /** Returns the offset at which to start reading. With `stopAtEnd`, also notes the end offset. */
+  async #startOf(partition: OpenPartition, isNew: boolean): Promise<number> {
+    if (this.#settings.stopAtEnd) {
+      this.#ends.set(partition, await offsetOf(this.#leaders, partition, 'latest', positionsMs));
+    }
+    const from = isNew ? 'earliest' : await this.#from.in(partition.topic);
+    return this.#left.get(keyOf(partition)) ?? offsetOf(this.#leaders, partition, from, positionsMs);
   }
 }
 

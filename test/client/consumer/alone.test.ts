@@ -1,7 +1,9 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
-import { ErrorCode } from '../../../src/base/errors.js';
+import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
 import { Consumer } from '../../../src/client/consumer/consumer.js';
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.js';
+import { LeaderCaller } from '../../../src/client/consumer/leader-caller.js';
 import { json, type OutgoingRecord } from '../../../src/client/outgoing-record.js';
 import { TopicProducer } from '../../../src/client/topic-producer.js';
 import { Topics } from '../../../src/client/topics.js';
@@ -294,4 +296,36 @@ t.test('stopAtEnd: deleting the topic is an error', async (t) => {
     await new Promise((resolve) => signal.addEventListener('abort', resolve));
   });
   await t.rejects(running, { code: ErrorCode.NOT_FOUND, message: 'topic "orders" was deleted while being read' });
+});
+
+t.test('a consumer that is paused before it runs starts paused', async (t) => {
+  const { consume, send } = await setUp(t);
+  await send('a');
+  const consumer = consume({ stopAtEnd: true });
+  consumer.pause();
+  const running = consumer.run(() => {});
+  while (consumer.stats.bufferedBytes + consumer.stats.handled === 0) await nextTurn();
+  await send('b');
+  t.equal(consumer.stats.handled, 0);
+  consumer.resume();
+  await running;
+  t.ok(consumer.stats.handled > 0);
+});
+
+t.test('the partitions of a recreated topic are opened once, even if an offset lookup fails', async (t) => {
+  const { client, network, consume, send } = await setUp(t);
+  await send('a');
+  const consumer = consume({ onTrouble: () => {} });
+  void consumer.run(() => {});
+  while (consumer.stats.handled === 0) await nextTurn();
+  const { askLeader } = LeaderCaller.prototype;
+  LeaderCaller.prototype.askLeader = () => {
+    LeaderCaller.prototype.askLeader = askLeader;
+    return Promise.reject(new TaskdError(ErrorCode.NOT_READY, 'no leader'));
+  };
+  await new Topics(network.topics).remove('orders');
+  await client.topics.create('orders', 2, false);
+  const open = () => consumer.stats.partitions.filter(({ doneOffset }) => doneOffset !== undefined);
+  while (open().length < 2) await nextTurn();
+  t.equal(consumer.assignment.length, 2);
 });
