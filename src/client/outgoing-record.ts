@@ -12,7 +12,8 @@ export interface OutgoingRecord extends Delay {
   readonly key?: string | Uint8Array;
   /** If you omit it, the record has no value, which differs from an empty value. */
   readonly value?: string | Uint8Array;
-  readonly headers?: Readonly<Record<string, string | Uint8Array>>;
+  /** Names and values, as an object, a `Map` or `Headers`. */
+  readonly headers?: Readonly<Record<string, string | Uint8Array>> | ReadonlyMap<string, string | Uint8Array> | Headers;
   /** Sends the record to this partition, even if it has a key. */
   readonly partition?: number;
 }
@@ -77,7 +78,12 @@ export function newRecord(record: OutgoingRecord): NewRecord {
   if (value !== undefined) made.value = bytesOf(value, 'the value');
   if (headers !== undefined) {
     if (typeof headers !== 'object' || headers === null) throw invalid('headers must be an object of names and values');
-    made.headers = Object.entries(headers).map(([name, of]) => ({ name, value: bytesOf(of, `header "${name}"`) }));
+    const isMap = Symbol.iterator in headers && 'get' in headers;
+    const entries = isMap ? [...(headers as Iterable<[unknown, unknown]>)] : Object.entries(headers);
+    made.headers = entries.map(([name, of]) => {
+      if (typeof name !== 'string') throw invalid(`the name of a header is ${shown(name)}: give a string`);
+      return { name, value: bytesOf(of, `header "${name}"`) };
+    });
   }
   const problem = recordProblem(made);
   if (problem !== undefined) throw new TaskdError(ErrorCode.TOO_LARGE, problem);

@@ -156,6 +156,13 @@ export class TopicProducer {
    * instead of each `send`.
    */
   room(): Promise<void> {
+    // Records that wait for a lookup aren't in the buffer yet. Half of their limit leaves room for the largest record.
+    if (this.#pendingBytes >= Math.min(this.#settings.bufferBytesMax, pendingBytesMax / 2)) {
+      const waiting = [...this.#targets.values(), ...this.#levels.values()].filter(
+        ({ pending }) => pending !== undefined,
+      );
+      return Promise.race(waiting.map((target) => this.#lookedUp(target))).then(() => this.room());
+    }
     return this.#producer.room();
   }
 
@@ -372,7 +379,7 @@ function isDelayed({ deliverAtMs, delayMs, delayLevel }: OutgoingRecord): boolea
 }
 
 function tooMuch(): TaskdError {
-  const message = `more than ${pendingBytesMax} bytes of records are waiting for topic lookups; await some sends first`;
+  const message = `more than ${pendingBytesMax} bytes of records are waiting for topic lookups; await some sends, or room(), first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 

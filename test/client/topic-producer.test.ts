@@ -3,6 +3,7 @@ import { ErrorCode } from '../../src/base/errors.js';
 import { keyPartition } from '../../src/base/murmur2.js';
 import { json, TaskdClient } from '../../src/client/client.js';
 import type { ClientNetwork, ClientOptions } from '../../src/client/client-network.js';
+import { newRecord } from '../../src/client/outgoing-record.js';
 import type { ProducerOptions } from '../../src/client/producer-options.js';
 import { type CallerSource, fixedBrokers, TopicDirectory } from '../../src/client/topic-directory.js';
 import { TopicProducer } from '../../src/client/topic-producer.js';
@@ -216,4 +217,26 @@ t.test('close rejects a delayed record whose level was never found', async (t) =
   await clock.advance(5_000);
   await closed;
   await refused;
+});
+
+t.test('room() counts records that wait for the lookup of their topic', async (t) => {
+  const { client } = await brokerAndClient(t);
+  await client.topics.create('orders', 1, false);
+  client.topics.forgetNamed('orders');
+  const producer = topicProducer(client);
+  t.teardown(() => producer.close());
+  const sends: Promise<unknown>[] = [];
+  for (let i = 0; i < 18; i++) {
+    await producer.room();
+    sends.push(producer.send('orders', { value: new Uint8Array(1 << 20) }));
+  }
+  await t.resolves(Promise.all(sends));
+});
+
+t.test('headers may be a Map or Headers', (t) => {
+  for (const headers of [new Map([['kind', 'x']]), new Headers({ kind: 'x' })]) {
+    t.same(newRecord({ headers }), newRecord({ headers: { kind: 'x' } }));
+  }
+  t.throws(() => newRecord({ headers: new Map([[1, 'x']]) as never }), { code: ErrorCode.INVALID });
+  t.end();
 });
