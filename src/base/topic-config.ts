@@ -72,8 +72,10 @@ export function topicConfigProblem(config: TopicConfig, replicas: number): strin
   if (retryDelaysMs.length > topicRetriesMax) {
     return `retryDelaysMs has ${retryDelaysMs.length} entries; at most ${topicRetriesMax} are allowed`;
   }
-  const wrong = retryDelaysMs.find((delay) => !isWithin(delay, 1, yearMs));
-  return wrong === undefined ? undefined : `retryDelaysMs contains ${wrong}: each delay must be 1 to ${yearMs} ms`;
+  const at = retryDelaysMs.findIndex((delay) => !isWithin(delay, 1, yearMs));
+  return at < 0
+    ? undefined
+    : `retryDelaysMs contains ${shown(retryDelaysMs[at])}: each delay must be 1 to ${yearMs} ms`;
 }
 
 function isWithin(value: number, min: number, max: number): boolean {

@@ -1,7 +1,8 @@
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import { appendTime } from '../batch/append-time.js';
 import { BatchBuilder } from '../batch/builder.js';
 import { type BatchClass, headerBytes } from '../batch/header.js';
-import { type NewRecord, readRecords, type StoredRecord } from '../batch/record.js';
+import { type NewRecord, readRecords, recordProblem, type StoredRecord } from '../batch/record.js';
 import type { Clock } from '../runtime/clock.js';
 import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from './task-log.js';
 
@@ -31,6 +32,10 @@ export class MemoryTaskLog implements TaskLog {
   }
 
   append(records: readonly NewRecord[], batchClass: BatchClass): Promise<readonly number[]> {
+    for (const record of records) {
+      const problem = recordProblem(record);
+      if (problem !== undefined) return Promise.reject(new TaskdError(ErrorCode.TOO_LARGE, problem));
+    }
     return new Promise((resolve) => {
       this.#clock.defer(() => {
         const offsets = this.#commit(records, batchClass);

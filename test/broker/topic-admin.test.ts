@@ -67,6 +67,7 @@ t.test('invalid settings are refused with the limit', async (t) => {
     [{ retryDelaysMs: [1, 0] }, /retryDelaysMs contains 0/],
     [{ partitions: 3 }, /has 4 partitions and can't shrink to 3/],
     [{ partitions: 1_025 }, /1 to 1024 partitions/],
+    [{ retryDelaysMs: [undefined as never] }, /retryDelaysMs contains undefined/],
     [{ partitions: 0 }, /at least 1 partition/],
   ];
   for (const [change, message] of wrong) {

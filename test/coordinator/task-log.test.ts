@@ -1,5 +1,7 @@
 import t from 'tap';
+import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
+import { BatchClass } from '../../src/batch/header.js';
 import { MemoryTaskLog } from '../../src/coordinator/memory-task-log.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { taskLogConformance } from '../conformance/task-log.js';
@@ -13,3 +15,11 @@ taskLogConformance(t, 'memory', () =>
     close: () => Promise.resolve(),
   }),
 );
+
+t.test('an oversized record fails the whole append', async (t) => {
+  const log = new MemoryTaskLog(clock);
+  await t.rejects(log.append([{}, { value: new Uint8Array(9 << 20) }], BatchClass.OWNER), {
+    code: ErrorCode.TOO_LARGE,
+  });
+  t.equal(log.nextOffset, 0);
+});
