@@ -26,9 +26,9 @@ export function batchBody(batch: Uint8Array, header: BatchHeader, expandedMax: n
   const compression = compressionOf(header);
   if (compression === Compression.NONE) return body;
   if (compression !== Compression.GZIP)
-    throw new RecordError(`a body of codec ${compression}, which this version does not know`);
+    throw new RecordError(`the body uses compression codec ${compression}, which this version does not support`);
   const expanded = gunzip(body, expandedMax);
-  if (expanded === 'damaged') throw new RecordError('a compressed body that is damaged');
+  if (expanded === 'damaged') throw new RecordError('the compressed body is damaged');
   if (expanded !== 'too large') return expanded;
-  throw new RecordExpandedError(`a compressed body that expands to more than ${expandedMax} bytes`);
+  throw new RecordExpandedError(`the compressed body expands to more than ${expandedMax} bytes`);
 }

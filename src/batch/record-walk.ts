@@ -66,7 +66,7 @@ function skipField(batch: Uint8Array, tag: number, end: number): void {
   if (wire === 2) skipBytes(batch, end);
   else if (wire === 0) number(batch, end);
   else if (wire === 1 || wire === 5) at += wire === 1 ? 8 : 4;
-  else throw new RecordError(`a field of wire type ${wire}`);
+  else throw new RecordError(`a field has the unsupported wire type ${wire}`);
   if (at > end) throw new RecordError('a field extends past the end of its message');
 }
 

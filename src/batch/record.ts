@@ -271,7 +271,7 @@ class Cursor {
     if (wire === 0) this.#varint(end);
     else if (wire === 2) this.#at = this.#end(end);
     else if (wire === 1 || wire === 5) this.#at += wire === 1 ? 8 : 4;
-    else throw new RecordError(`wire type ${wire}`);
+    else throw new RecordError(`a field has the unsupported wire type ${wire}`);
     if (this.#at > end) throw new RecordError('a field extends past the end of its record');
   }
 }

@@ -355,7 +355,7 @@ function problemOf(partition: Partition, offset: number): TaskdError | undefined
   }
   const { logStart, logEnd } = partition;
   if (offset >= logStart && offset <= logEnd) return undefined;
-  const message = `offset ${offset} is outside the log, which has the offsets ${logStart} to ${logEnd}`;
+  const message = `offset ${offset} is outside the log, which starts at offset ${logStart}; its next record will get offset ${logEnd}`;
   return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message);
 }
 
@@ -371,7 +371,7 @@ function tooMuchWaits(): TaskdError {
 
 function tooMuchRead(): TaskdError {
   const message =
-    'this connection has not read earlier answers with checked batches: read them first, and send fewer fetches in parallel';
+    'the memory for answers with checked batches is full, for this connection or for the whole broker: read earlier answers first, and send fewer fetches in parallel';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 

@@ -100,7 +100,7 @@ function checkHeader(header: BatchHeader, destination: Destination): void {
   }
   if (header.lastSequence - header.baseSequence + 1 !== header.recordCount) {
     const range = `${header.baseSequence} to ${header.lastSequence}`;
-    throw invalid(`the batch has the sequences ${range}, but ${header.recordCount} records`);
+    throw invalid(`the batch's sequences ${range} don't match its ${header.recordCount} records`);
   }
 }
 
@@ -108,7 +108,7 @@ function checkCompression(header: BatchHeader, internal: boolean): void {
   const compression = compressionOf(header);
   if (compression === Compression.NONE) return;
   if (compression !== Compression.GZIP)
-    throw invalid(`codec ${compression} is not known here; batches are plain (0) or gzip (1)`);
+    throw invalid(`compression codec ${compression} is not supported; use 0 (none) or 1 (gzip)`);
   if (internal) throw invalid('batches of internal topics must not be compressed, because brokers read their records');
 }
 
@@ -162,8 +162,11 @@ function malformed(payload: Uint8Array, at: number, problem: BatchProblem): Task
   if (problem === 'length') {
     const length = readU32(payload, at + 16);
     return length > recordBatchBytesMax
-      ? new TaskdError(ErrorCode.TOO_LARGE, `a batch of ${length} bytes; at most ${recordBatchBytesMax} are allowed`)
-      : new TaskdError(ErrorCode.MALFORMED, `a batch of ${length} bytes; its header alone has ${headerBytes}`);
+      ? new TaskdError(ErrorCode.TOO_LARGE, `the batch has ${length} bytes; at most ${recordBatchBytesMax} are allowed`)
+      : new TaskdError(
+          ErrorCode.MALFORMED,
+          `the batch declares ${length} bytes, but its header alone needs ${headerBytes}`,
+        );
   }
   return new TaskdError(ErrorCode.MALFORMED, `the batch at byte ${at} of the payload ${problems[problem]}`);
 }

@@ -30,7 +30,7 @@ function checkLogger(logger: unknown): AnyLogger {
   const missing = levels.find((level) => typeof given[level] !== 'function');
   if (missing === undefined) return given as AnyLogger;
   const remedy = 'give a pino or winston logger, console, or an object with debug, info, warn and error';
-  throw new TaskdError(ErrorCode.INVALID, `logger is ${shown(logger)} without a function ${missing}: ${remedy}`);
+  throw new TaskdError(ErrorCode.INVALID, `logger is ${shown(logger)}, which has no ${missing}() method: ${remedy}`);
 }
 
 /**

@@ -157,7 +157,7 @@ export class SendBuffer {
 
 function busy(calls: number, bytes: number): TaskdError {
   const message =
-    `${calls} calls with ${bytes} bytes are waiting for buffer space (at most ${waitingMax} and ${waitingBytesMax}): ` +
+    `${calls} calls with ${bytes} bytes are waiting for buffer space (limits: ${waitingMax} calls, ${waitingBytesMax} bytes): ` +
     'await them, or room(), before sending more';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }

@@ -145,7 +145,10 @@ export class Topics {
  */
 function check(config: TopicConfig, partitions: number | undefined): void {
   if (partitions !== undefined && !(Number.isSafeInteger(partitions) && partitions >= 1 && partitions < 2 ** 32)) {
-    throw new TaskdError(ErrorCode.INVALID, `a topic must have at least 1 partition, not ${shown(partitions)}`);
+    throw new TaskdError(
+      ErrorCode.INVALID,
+      `partitions is ${shown(partitions)}: give a whole number below 2^32; a topic needs at least 1 partition`,
+    );
   }
   const problem = topicConfigProblem(config, 1);
   if (problem !== undefined) throw new TaskdError(ErrorCode.INVALID, problem);

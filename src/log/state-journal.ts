@@ -223,7 +223,7 @@ export class StateJournal {
     } catch (error) {
       this.#failed = storageFailed(
         'the state journal could not be written',
-        'taskd stops here; repair the disk and start it again',
+        'taskd is shutting down; repair the disk, then restart taskd',
         error,
       );
       // During shutdown, `isPatient` is false, so a full disk makes the write fail. Don't pass that to `onFailed`: the

@@ -418,7 +418,7 @@ function notReady(): TaskdError {
 }
 
 function lostCancel(): TaskdError {
-  const message = 'the disk lost the cancel before it took effect; try again';
+  const message = 'the cancellation was written but could not be read back from disk; cancel the record again';
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.SAME });
 }
 

@@ -41,7 +41,7 @@ export class StuckTargets {
       'see "taskctl topics describe"; repair the partition, or delete its topic, which sends the records to dlq.delay';
     this.#logger.warn(
       { topicId, partition, why, stuckMs: Math.round(nowMs - target.sinceMs), remedy },
-      'delayed records are due, but their target partition accepts no records: they wait, and the log of the last level grows',
+      'delayed records are due, but their target partition accepts no records: they stay in the last delay level, which uses more and more disk space',
     );
   }
 

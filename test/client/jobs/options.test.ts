@@ -67,7 +67,7 @@ t.test('a client refuses invalid options', async (t) => {
     [{ server: '127.0.0.1:7400' }, /no option server: did you mean servers\?/],
     [{ servers: 7400 }, /^servers: 7400 is not a valid address: expected host:port/],
     [{ servers: 'localhost' }, /"localhost" is not a valid address/],
-    [{ logger: {} }, /without a function debug: give a pino/],
+    [{ logger: {} }, /has no debug\(\) method: give a pino/],
     [{ discoveryCache: 7 }, /absolute path/],
     [{ deliveryTimeoutMs: '5' }, /deliveryTimeoutMs is "5"/],
   ];
