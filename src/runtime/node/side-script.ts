@@ -34,14 +34,13 @@ export class SideScript {
   #hasEnded = false;
 
   constructor({ runIn, script, arguments: args = [], isPlain, onOutput, onMessage, onEnd }: SideScriptOptions) {
-    const execArgv = { execArgv: isPlain === true ? [] : nodeOptions() };
     this.#target =
       runIn === 'thread'
-        ? new Thread(script, { workerData: args, ...execArgv })
+        ? startThread(script, args, isPlain === true)
         : fork(fileURLToPath(script), args, {
             serialization: 'advanced',
             stdio: ['inherit', 'pipe', 'pipe', 'ipc', 1, 2],
-            ...execArgv,
+            execArgv: isPlain === true ? [] : processOptions(),
           });
     if (runIn === 'process') this.#waiting = [];
     let cause: unknown;
@@ -54,6 +53,7 @@ export class SideScript {
     const target = this.#target as ChildProcess;
     if (runIn === 'process') readOutput(target, onOutput);
     target.on('message', (message) => {
+      if (isWatchReport(message)) return;
       if (this.#waiting === undefined) onMessage?.(message);
       else if (message === readyMessage) this.#isReady();
     });
@@ -156,13 +156,27 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
   };
 }
 
-/**
- * Returns the Node.js options for the script to inherit. Omits --eval and similar options, which would run the parent's
- * code again.
- */
-function nodeOptions(): string[] {
-  const options = process.execArgv.filter((each) => !each.startsWith('--input-type'));
-  const at = options.findIndex((each) => /^(-e|-p|-pe|--eval|--print)$/.test(each));
-  if (at >= 0) options.splice(at, 2);
-  return options;
+function startThread(script: URL, args: readonly string[], isPlain: boolean): Thread {
+  if (isPlain) return new Thread(script, { workerData: args, execArgv: [] });
+  // Let the thread inherit its options: in `execArgv`, Node.js rejects process-wide ones such as --max-old-space-size.
+  // An inherited --input-type forbids a file as the entry point, so in that case a data URL imports the file.
+  const entry = process.execArgv.some((option) => option.startsWith('--input-type'))
+    ? new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(script.href)}`)}`)
+    : script;
+  return new Thread(entry, { workerData: args });
+}
+
+/** Returns the Node.js options for a child process. Omits --eval and its relatives, which would run our code again. */
+function processOptions(): string[] {
+  let isOmitted = false;
+  return process.execArgv.filter((word) => {
+    // A word without a leading dash is the value of the previous option.
+    if (word.startsWith('-')) isOmitted = /^(-e|-p|-pe|--eval|--print|--input-type)(=|$)/.test(word);
+    return !isOmitted;
+  });
+}
+
+/** Under `node --watch`, Node.js reports each file that the script loads on the channel that carries our messages. */
+function isWatchReport(message: unknown): boolean {
+  return typeof message === 'object' && message !== null && ('watch:import' in message || 'watch:require' in message);
 }
