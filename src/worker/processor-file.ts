@@ -35,10 +35,20 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
   const byDefault = exported['default'] as Record<string, unknown> | undefined;
   // For a CommonJS file, `default` is the whole `module.exports`. If TypeScript compiled that file, the value of its
   // `export default` is in `module.exports.default`.
-  const found = exported[name] ?? byDefault?.[name] ?? byDefault?.['default'] ?? byDefault;
-  if (found === undefined) throw new Error(`${url} exports neither "${name}" nor a default: export the processor`);
+  const found = named(exported, name) ?? named(byDefault, name) ?? byDefault?.['default'] ?? byDefault;
+  if (found === undefined)
+    throw new Error(`${url} has no export named "${name}" and no default export: export the processor`);
   checkProcessor(name, found);
   return found;
+}
+
+/** Returns the processor called `name` in `holder`. Ignores built-in properties, such as a function's `apply`. */
+function named(holder: Record<string, unknown> | undefined, name: string): unknown {
+  if (holder?.[name] === undefined) return undefined;
+  if (name === 'run' && holder['bytes'] === true) return holder;
+  if (name === 'bytes' && holder['bytes'] === true) return undefined;
+  const builtIns = typeof holder === 'function' ? Function.prototype : Object.prototype;
+  return name in builtIns && !Object.keys(holder).includes(name) ? undefined : holder[name];
 }
 
 /** Returns a processor that loads its file at the first run. */
