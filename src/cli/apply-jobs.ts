@@ -1,7 +1,7 @@
 /** Creates or changes the jobs of a file: all of them, or none. */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import type { Job } from '../client/job.js';
-import { type JobDefinition, jobPut } from '../client/job-definition.js';
+import { type JobDefinition, jobPut, withFormat1 } from '../client/job-definition.js';
 import { planCron } from '../timer/cron-plan.js';
 import type { ControlClient } from './control-client.js';
 import { ExitCode, exitCodeOf } from './exit-codes.js';
@@ -51,7 +51,10 @@ async function check(client: ControlClient, entry: JobFileEntry): Promise<Step> 
   if (isFormat1 && cron !== undefined) {
     if (before?.dialect !== 'format-1' || before.cron !== cron || before.zone !== zone) {
       const remedy = 'write "dialect: cron" or "dialect: quartz", and check the next fire time';
-      throw new TaskdError(ErrorCode.INVALID, `new jobs can't have the cron rules of the first release: ${remedy}`);
+      throw new TaskdError(
+        ErrorCode.INVALID,
+        `a new or changed schedule can't use the cron rules of the first release: ${remedy}`,
+      );
     }
     const defaults = { arguments: null, retry: null, timeoutMs: null, priority: 0 };
     const apply = () => client.jobs.update(app, name, { ...defaults, ...others, processor });
@@ -82,13 +85,14 @@ async function restore(client: ControlClient, steps: readonly Step[]): Promise<s
 
 function definitionOf(job: Job): JobDefinition {
   const { processor, priority, paused, cron, zone, dialect, timeoutMs, attemptsMax, delaysMs } = job;
-  return {
+  const definition = {
     ...{ processor, priority, paused, timeoutMs, retry: { ...(attemptsMax === 0 ? {} : { attemptsMax }), delaysMs } },
     ...(job.arguments.length === 0 ? {} : { arguments: job.arguments }),
     ...(cron === '' ? {} : { cron }),
     ...(zone === '' ? {} : { zone }),
     ...(dialect === undefined || dialect === 'format-1' ? {} : { dialect }),
   };
+  return dialect === 'format-1' ? withFormat1(definition) : definition;
 }
 
 /** Runs `action`. If it fails, adds `place` (the file location) and `outcome` to the error message. */

@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from 'commander';
 import { type JobDefinition, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
-import { jsonText } from './json.js';
+import { jsonText, payloadValue } from './json.js';
 import { parseCount, parseDurationTo } from './quantities.js';
 import { readTextFile } from './text-file.js';
 import { parseChoice, parseCronText, parseSwitch, parseZone } from './typed-text.js';
@@ -16,7 +16,7 @@ export interface JobFileEntry {
   readonly job: JobDefinition;
   /**
    * True if the entry says `dialect: format-1`. This is the cron dialect of jobs that the first release of taskd
-   * created. A job loses this dialect when its cron expression changes, or earlier (see docs/cron.md).
+   * created. The entry must have the job's current cron expression and zone.
    */
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */
@@ -116,6 +116,13 @@ function entryOf({ settings, place, notes }: ListEntry): JobFileEntry {
   ] as const) {
     if (rest[typed] === undefined || rest[printed] === undefined) continue;
     throw new InvalidArgumentError(`${place}: ${typed} and ${printed} mean the same: leave one out`);
+  }
+  if (
+    rest.arguments !== undefined &&
+    rest.argumentsBase64 !== undefined &&
+    jsonText(rest.arguments) !== jsonText(payloadValue(rest.argumentsBase64))
+  ) {
+    throw new InvalidArgumentError(`${place}: arguments and argumentsBase64 differ: remove the one you did not edit`);
   }
   const attemptsMax = rest.attempts ?? (rest.attemptsMax || undefined);
   const delaysMs = rest.delays ?? (rest.delaysMs?.length === 0 ? undefined : rest.delaysMs);

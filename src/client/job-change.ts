@@ -1,7 +1,14 @@
 import { checkBoolean } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import type { Job } from './job.js';
-import { type Dialect, type JobDefinition, jobRemedies, type Retry } from './job-definition.js';
+import {
+  checkNewProcessor,
+  type Dialect,
+  type JobDefinition,
+  jobRemedies,
+  type Retry,
+  withFormat1,
+} from './job-definition.js';
 import type { Payload } from './payload.js';
 import type { ProcessorName, TaskMap } from './tasks.js';
 
@@ -66,8 +73,8 @@ export function jobChange(change: JobChange): {
 /**
  * Returns the complete new definition of `job`: its current settings with `change` applied.
  *
- * Jobs from taskd's first release have the legacy dialect `format-1`. For them, the result has `dialect: 'cron'`. The
- * scheduler keeps using the legacy rules for such a job until its cron expression or time zone changes.
+ * Jobs from taskd's first release have the legacy dialect `format-1`. They keep it unless `change` gives a dialect, or
+ * a different cron expression or time zone.
  */
 export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;
@@ -88,5 +95,11 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
     if (value === null) delete changed[name];
     else if (value !== undefined) changed[name] = value;
   }
-  return changed as unknown as JobDefinition;
+  const definition = changed as unknown as JobDefinition;
+  const { cron = '', zone = '', processor } = definition;
+  const isSameSchedule = change.dialect === undefined && cron === job.cron && zone === job.zone;
+  if (job.dialect !== 'format-1' || !isSameSchedule) return definition;
+  // The scheduler doesn't check names in records with the legacy dialect.
+  if (processor !== job.processor) checkNewProcessor(processor);
+  return withFormat1(definition);
 }

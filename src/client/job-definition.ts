@@ -129,7 +129,7 @@ function invalid(message: string): TaskdError {
 
 /** Throws INVALID if `name` is not a valid name. `what` starts the error message, for example "the job". */
 export function checkName(name: unknown, what: string): asserts name is string {
-  if (name === undefined || name === '') throw invalid(`${what} is empty: give it a name`);
+  if (name === undefined || name === '') throw invalid(`${what} is not specified: give a non-empty name`);
   if (typeof name !== 'string') throw invalid(`${what} is ${shown(name)}: give its name as a string`);
   // Skip counting bytes for short names: a character takes at most three bytes.
   if (name.length * 3 > nameLengthMax) {
@@ -145,7 +145,7 @@ const goodProcessors = new Set<string>();
 const goodProcessorsMax = 1_000;
 
 /** Throws INVALID if new runs may not use this processor name. */
-function checkNewProcessor(name: string): void {
+export function checkNewProcessor(name: string): void {
   if (goodProcessors.has(name)) return;
   checkName(name, 'the processor');
   const problem = newNameProblem(name);
@@ -196,6 +196,13 @@ const dialects: Readonly<Record<string, taskd.CronDialect>> = {
   quartz: taskd.CronDialect.CRON_DIALECT_QUARTZ,
 };
 
+const format1 = Symbol('format-1');
+
+/** Marks a definition to be stored with the legacy dialect. Only for jobs that already had this dialect. @internal */
+export function withFormat1(job: JobDefinition): JobDefinition {
+  return { ...job, [format1]: true } as JobDefinition;
+}
+
 /** The record that stores a job. Throws INVALID, or TOO_LARGE with the limit that was exceeded. @internal */
 export function jobPut(appId: number, name: string, job: JobDefinition): taskd.JobPut.$Properties {
   checkName(name, 'the job');
@@ -216,7 +223,7 @@ export function jobPut(appId: number, name: string, job: JobDefinition): taskd.J
     ...workFields(job),
     cron,
     zone,
-    dialect: dialects[dialect]!,
+    dialect: format1 in job ? taskd.CronDialect.CRON_DIALECT_FORMAT_1 : dialects[dialect]!,
     paused: job.paused ?? false,
     expectedVersion: job.expectedVersion ?? null,
   };
@@ -244,7 +251,7 @@ export function runSubmit(appId: number, submission: Submission, clock?: Clock):
   }
   const { traceparent = activeTraceparent() } = submission;
   if (traceparent !== '' && !isTraceparent(traceparent)) {
-    throw invalid(`traceparent is ${shown(traceparent)}: give the value of this header, or omit it`);
+    throw invalid(`traceparent is ${shown(traceparent)}: give a W3C traceparent (00-TRACEID-SPANID-FLAGS), or omit it`);
   }
   // Copy the fields explicitly, because object spread is much slower.
   const { processor, arguments: given, retry, timeoutMs, priority } = workFields(submission);

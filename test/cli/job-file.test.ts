@@ -6,7 +6,7 @@ import { parseJobFile } from '../../src/cli/job-file.js';
 import { jobJson } from '../../src/cli/job-views.js';
 import { jsonText } from '../../src/cli/json.js';
 import type { Job } from '../../src/client/job.js';
-import type { JobDefinition } from '../../src/client/job-definition.js';
+import { type JobDefinition, jobPut } from '../../src/client/job-definition.js';
 import { job as exampleJob, fakeClient } from '../support/fake-control-client.js';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -184,4 +184,18 @@ t.test('either all jobs of a file are put, or none', async (t) => {
   unchanged('no answer from the server');
   t.equal((await put(last)).length, 3);
   t.strictSame([...jobs.keys()], ['mail/old', 'mail/new', 'mail/last']);
+});
+
+t.test('arguments that contradict argumentsBase64 are refused', async (t) => {
+  const exported = jobJson({ ...exampleJob, arguments: Buffer.from([255]) });
+  t.same(jobIn(jsonText(exported)).arguments, Buffer.from([255]));
+  t.throws(() => jobIn(jsonText({ ...exported, arguments: 'edited' })), /arguments and argumentsBase64 differ/);
+});
+
+t.test('a rollback restores the dialect format-1', async (t) => {
+  const client = keeping(new Map([['mail/old', { ...exampleJob, name: 'old', dialect: 'format-1' }]]), 'bad');
+  const puts = t.capture(client.jobs, 'put', client.jobs.put);
+  const file = '- { app: mail, name: old, processor: p }\n- { app: mail, name: bad, processor: p }';
+  await t.rejects(applyJobs(client, parseJobFile(file, 'f')));
+  t.equal(jobPut(0, 'old', puts().at(-1)!.args[2] as JobDefinition).dialect, 0);
 });

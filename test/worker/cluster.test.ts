@@ -55,7 +55,7 @@ t.test('client and worker connect to a real cluster, and again after its restart
 t.test('the options of a worker are checked', async (t) => {
   const good = { servers: ['127.0.0.1:1'], app: 'shop', processors: { p: () => 1 } };
   const refusals: [object, RegExp][] = [
-    [{ app: '' }, /app is empty/],
+    [{ app: '' }, /app is not specified/],
     [{ servers: [] }, /servers is empty/],
     [{ servers: ['somewhere'] }, /"somewhere" is not a valid address/],
     [{ processors: {} }, /0 processors/],

@@ -59,7 +59,7 @@ t.test('invalid options are refused before anything is sent', async (t) => {
   const submit = (submission: object): Promise<unknown> =>
     client.runs.submit('shop', { processor: 'p', ...submission } as never);
   const refusals: [object, RegExp][] = [
-    [{ processor: '' }, /processor is empty/],
+    [{ processor: '' }, /processor is not specified/],
     [{ processor: 'x'.repeat(129) }, /129 bytes; at most 128/],
     [{ processor: 'a\nb' }, /control character/],
     [{ arguments: 'x'.repeat(65_536) }, /65538 bytes; at most 65536/],

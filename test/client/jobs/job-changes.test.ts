@@ -158,3 +158,16 @@ t.test('listed jobs include their arguments', async (t) => {
   t.equal(Buffer.from(job!.arguments).toString(), '{ "spaced": 1 }');
   t.match(network.asked.at(-1)!.request, { withArguments: true });
 });
+
+t.test('update keeps the dialect format-1 unless the schedule changes', async (t) => {
+  const { CRON_DIALECT_FORMAT_1: old, CRON_DIALECT_CRON: current } = taskd.CronDialect;
+  const { client, puts } = openJob({ dialect: old });
+  for (const change of [{ priority: 1 }, { zone: 'Europe/Rome' }, { zone: null }, { dialect: 'cron' }] as const) {
+    await client.jobs.update('shop', 'nightly', change);
+  }
+  t.same(
+    puts().map(({ dialect }) => dialect),
+    [old, old, current, current],
+  );
+  await t.rejects(client.jobs.update('shop', 'nightly', { processor: 'odd ' }), { code: ErrorCode.INVALID });
+});

@@ -26,7 +26,7 @@ t.test('a wrong option is refused in one sentence that names the right one', asy
     [{ processor: function greet() {} }, 'the processor is the function greet: give its name as a string'],
     [{ processor: 'greet ' }, /whitespace/],
     [{ processor: 'gr\u200bet' }, /U\+200B/],
-    [{}, /the processor is empty/],
+    [{}, /the processor is not specified/],
     [null, /^a submission is null: give an object/],
     ['greet', /^a submission is "greet"/],
   ];
