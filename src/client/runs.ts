@@ -115,18 +115,21 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async get(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const range = this.#folders.of(shard, run);
-    let found: Run;
+    const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
+    const found = await this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request));
+    if (isNewer(found, range) && (await this.#isReplaced(shard, range))) throw dataReplaced();
+    return found;
+  }
+
+  /** Returns the run in the scheduler's answer. If the scheduler no longer has the run, searches the history. */
+  async #orFromHistory(id: string, answer: Promise<{ readonly run?: unknown }>): Promise<Run> {
     try {
-      const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
-      const answer = await this.#schedulers.ask(shard, getRun, request);
-      found = runOf(answer.run as taskd.RunView);
+      return runOf((await answer).run as taskd.RunView);
     } catch (error) {
       const past = isTaskdError(error, ErrorCode.NOT_FOUND) ? await runFromHistory(this.#brokers, id) : undefined;
       if (past === undefined) throw error;
-      found = past;
+      return past;
     }
-    if (isNewer(found, range) && (await this.#isReplaced(shard, range))) throw dataReplaced();
-    return found;
   }
 
   /**
@@ -199,6 +202,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. To get a typed value for an id that did
    * not come from `submit`, pass the processor name as a type argument: `result<'greet'>(id)`.
    *
+   * Older runs are loaded from the history. Rejects with NOT_FOUND if the history has truncated the result.
+   *
    * Rejects with DEADLINE after `timeoutMs` (default: no timeout). If the broker switches to a different data folder,
    * the call waits for the original folder to return. If the broker is restored from an older copy and reuses the id,
    * the call rejects with DATA_REPLACED.
@@ -222,9 +227,15 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const deadlineMs = Math.min(longPollMs, leftMs);
       try {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId };
-        const answer = await this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs);
-        const view = runOf(answer.run as taskd.RunView);
+        const view = await this.#orFromHistory(
+          id,
+          this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs),
+        );
         if (isNewer(view, range) && (await this.#isReplaced(shard, range))) break;
+        if (view.resultBytes !== undefined) {
+          const message = `the full result of run ${id} is no longer stored: runs.get returns its first 8 KiB`;
+          throw new TaskdError(ErrorCode.NOT_FOUND, message);
+        }
         if (finalStates.has(view.state)) {
           return { ...view, value: resultValue(view.result) } as SucceededRun<ValueOf<T, P>> | UnsuccessfulRun;
         }

@@ -1,7 +1,9 @@
 import t from 'tap';
 import { ErrorCode, Retry, TaskdError } from '../../src/base/errors.js';
 import { historyPage, historyRuns, runFromHistory } from '../../src/client/run-history.js';
+import { Runs } from '../../src/client/runs.js';
 import { taskd } from '../../src/wire/generated/messages.js';
+import { ManualClock } from '../support/manual-clock.js';
 
 type Request = taskd.SearchHistoryRequest.$Properties;
 type Answer = taskd.SearchHistoryResponse.$Properties | TaskdError;
@@ -53,4 +55,14 @@ t.test('wrong options are refused, and an older broker is named as the cause', a
   }
   const old = brokers(new TaskdError(ErrorCode.UNKNOWN_METHOD, 'unknown'));
   await t.rejects(historyPage(old, {}), { code: ErrorCode.UNKNOWN_METHOD, message: /older release/ });
+});
+
+t.test('result falls back to the history, but never returns a truncated value', async (t) => {
+  const schedulers = { ask: () => Promise.reject(new TaskdError(ErrorCode.NOT_FOUND, 'forgotten')) };
+  const run = { shard: 3, run: 9, state: taskd.RunState.SUCCEEDED, result: Buffer.from('42') };
+  const history = brokers({ runs: [{ run }] }, { runs: [{ run, resultBytes: 9_000 }] }, {});
+  const runs = new Runs(new ManualClock(), schedulers as never, {} as never, history);
+  t.match(await runs.result('3:9'), { value: 42 });
+  await t.rejects(runs.result('3:9'), { code: ErrorCode.NOT_FOUND, message: /first 8 KiB/ });
+  await t.rejects(runs.result('3:9'), { message: 'forgotten' });
 });
