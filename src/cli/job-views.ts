@@ -73,7 +73,7 @@ export function jobJson(job: Job): Record<string, unknown> {
  * True if the arguments survive a round trip through the JSON output. False if they aren't JSON. Also false for JSON
  * null, because the output uses null for "no arguments".
  */
-function isClear(bytes: Uint8Array): boolean {
+export function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;
   try {
     return losslessValue(utf8Text(bytes) ?? '') !== null;

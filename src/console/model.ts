@@ -23,6 +23,7 @@ export interface Run {
   readonly ended: string | null;
   readonly worker: string | null;
   readonly arguments: unknown;
+  readonly argumentsBase64?: string;
   readonly result: unknown;
   readonly error: string | null;
   readonly waitsFor: string | null;

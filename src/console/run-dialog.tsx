@@ -25,8 +25,8 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
     let changed: { arguments?: unknown } = {};
     try {
       // Don't send a job's stored arguments if they are unchanged. The server already has them, and they might not be
-      // JSON. "Run again" does send the original run's arguments, if it had any: they can differ from the job's.
-      if (given !== before || of.job === null || (of.id !== undefined && before !== ''))
+      // JSON. "Run again" always sends the original run's arguments: they can differ from the job's.
+      if (given !== before || of.job === null || of.id !== undefined)
         changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {
       setProblem(text('badJson', (error as Error).message));

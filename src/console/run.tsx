@@ -25,6 +25,11 @@ export function RunPage({ id }: { id: string }): VNode {
   return <Answer of={loaded} show={(run) => <Details of={run} reload={loaded.reload} />} />;
 }
 
+/** False if the arguments are truncated or not JSON, so that the console can't send them unchanged. */
+function canRunAgain(run: Run): boolean {
+  return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
+}
+
 function Details({ of: run, reload }: { of: Run; reload: () => void }): VNode {
   const [isAsking, setAsking] = useState(false);
   const replay = async (): Promise<void> => {
@@ -49,7 +54,7 @@ function Details({ of: run, reload }: { of: Run; reload: () => void }): VNode {
             {text('replay')}
           </button>
         )}
-        <button type="button" disabled={run.argumentsBytes !== undefined} onClick={() => setAsking(true)}>
+        <button type="button" disabled={!canRunAgain(run)} onClick={() => setAsking(true)}>
           {text('runAgain')}
         </button>
       </header>

@@ -118,9 +118,10 @@ export function State({ of: { state } }: { of: Run }): VNode {
   return <span class={`state ${colours[state] ?? ''}`}>{text(state)}</span>;
 }
 
-/** Shows the time from the start of the latest attempt to the end of the run, or until now if the run hasn't ended. */
-export function Took({ of: { started, ended } }: { of: Run }): VNode {
-  if (started === null) return <span class="quiet">–</span>;
+/** Shows the time from the start of the latest attempt to the end of the run, or until now while it is running. */
+export function Took({ of: { state, started, ended } }: { of: Run }): VNode {
+  if (started === null || (ended === null && !activeStates.some((each) => each === state)))
+    return <span class="quiet">–</span>;
   const ms = (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started);
   return <span>{shownDuration(Math.max(0, ms))}</span>;
 }

@@ -286,6 +286,26 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   t.ok(await button(page, 'Run again').isDisabled(), 'incomplete arguments are not submitted again');
 }
 
+async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
+  await client.jobs.put('mail', 'again', { processor: 'absent', arguments: [1] });
+  const empty = await client.jobs.run('mail', 'again', { arguments: new Uint8Array(0) });
+  await client.runs.cancel(empty.id);
+  const binary = await client.runs.submit('mail', { processor: 'absent', arguments: Buffer.from([255]) });
+  const page = await openPage(t, cluster);
+  await page.route(`**/runs/${encodeURIComponent(binary.id)}`, async (route) => {
+    const waiting = { state: 'RETRY_WAIT', started: '2026-01-01T00:00:00Z' };
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), ...waiting } });
+  });
+  await page.evaluate(`location.hash = '#/runs/${binary.id}'`);
+  t.ok(await button(page, 'Run again').isDisabled(), 'bytes are not submitted again as JSON');
+  t.equal(await page.locator('dt:text-is("Duration") + dd').textContent(), '–');
+  await page.evaluate(`location.hash = '#/runs/${empty.id}'`);
+  await button(page, 'Run again').click();
+  const sent = page.waitForRequest('**/again/run');
+  await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
+  t.strictSame((await sent).postDataJSON(), { arguments: null });
+}
+
 async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {
   for (const name of [escapes, megabyte]) {
     const refusal = await client.jobs.put('mail', name, { processor: 'send' }).catch((error: Error) => error);
@@ -335,4 +355,5 @@ t.test('the console', async (t) => {
   await t.test('an administrator works with jobs and runs', (t) => workWithJobs(t, cluster));
   await t.test('the history finds runs by each filter', (t) => searchHistory(t, cluster, client));
   await t.test('hostile text harms no page, export or terminal', (t) => showHostileText(t, cluster, client));
+  await t.test('Run again keeps the arguments, and a waiting run has no duration', (t) => runAgain(t, cluster, client));
 });

@@ -3,6 +3,7 @@ import { aheadMsMax, timeoutMsMax } from '../../client/job-definition.js';
 import type { Run, RunState } from '../../client/run.js';
 import { ExitCode } from '../exit-codes.js';
 import { parseInstant } from '../instants.js';
+import { isClear } from '../job-views.js';
 import { parseArguments, payloadValue } from '../json.js';
 import { appName, jobNames, processorName } from '../new-names.js';
 import type { Column } from '../output.js';
@@ -208,6 +209,7 @@ export function runJson(run: Run): Record<string, unknown> {
     ended: isoInstant(run.endedMs),
     worker: run.workerId || null,
     arguments: payloadValue(run.arguments),
+    ...(isClear(run.arguments) ? {} : { argumentsBase64: Buffer.from(run.arguments).toString('base64') }),
     result: payloadValue(run.result),
     error: run.error || null,
     waitsFor: run.waitsFor || null,
@@ -223,6 +225,7 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
   const past = (ms: number): string => (ms === 0 ? '' : `${isoInstant(ms)} (${pastDistance(ms, nowMs)})`);
   return {
     ...runJson(run),
+    argumentsBase64: '',
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',
     attemptsMax: '',

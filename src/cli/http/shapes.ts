@@ -85,6 +85,7 @@ export const run: z.ZodType = z.strictObject({
   ...{ worker: text.nullable(), arguments: payload, result: payload, error: text.nullable() },
   waitsFor: text.nullable().describe('Why the run has not started yet'),
   replayOf: text.nullable(),
+  argumentsBase64: text.optional().describe('Set if "arguments" is not enough to restore the bytes'),
   argumentsBytes: count.optional().describe('Full size of the arguments, if they were truncated to 8 KiB'),
   resultBytes: count.optional().describe('Full size of the result, if it was truncated to 8 KiB'),
 });
