@@ -5,7 +5,7 @@ import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { AlarmChange, AlarmKind } from './alarm-rules.js';
 
-/** Maximum length of `Outbox.waiting`. Further changes only increase the `count` of the last entry. */
+/** Maximum length of `Outbox.waiting`. Further changes are merged into the last entry. */
 const waitingMax = 1_000;
 
 export interface LastingAlarm {
@@ -20,6 +20,8 @@ export interface WaitingChange {
   readonly atMs: number;
   readonly count: number;
   readonly change: AlarmChange;
+  /** Set only in a merged entry: the offset of `change`. `offset` is then that of the latest merged change. */
+  readonly changeOffset?: number;
 }
 
 /** One receiver's unsent changes for one alarm kind, oldest first. They are sent as a single message. */
@@ -84,17 +86,19 @@ export class AlarmTable implements Shard<void> {
   /**
    * Returns the changes at the front of the outbox that may be sent now. An alarm's beginning and end wait in different
    * outboxes, but must be sent in order. So the result stops before the first change whose alarm has an older change in
-   * the other outbox.
+   * the other outbox. A merged entry may contain a change of any alarm.
    */
   sendable(outbox: Outbox): WaitingChange[] {
     const idOf = ({ change: { alarm } }: WaitingChange): string => `${alarm.shard} ${alarm.key}`;
-    const earliest = new Map(
-      this.#opposite(outbox)
-        .waiting.toReversed()
-        .map((each) => [idOf(each), each.offset]),
+    const opposite = this.#opposite(outbox).waiting;
+    const earliest = new Map(opposite.toReversed().map((each) => [idOf(each), each]));
+    const firstMerged = opposite.find(isMerged);
+    // Hold back the last entry of a full outbox, because it could change while the message is in flight.
+    const waiting = outbox.waiting.slice(0, waitingMax - 1);
+    const end = waiting.findIndex(
+      (each) => isBefore(firstMerged, each) || isBefore(isMerged(each) ? opposite[0] : earliest.get(idOf(each)), each),
     );
-    const end = outbox.waiting.findIndex((each) => (earliest.get(idOf(each)) ?? Infinity) < each.offset);
-    return end < 0 ? outbox.waiting : outbox.waiting.slice(0, end);
+    return end < 0 ? waiting : waiting.slice(0, end);
   }
 
   /** Undefined if the last message to this receiver was delivered. */
@@ -163,7 +167,7 @@ export class AlarmTable implements Shard<void> {
       const waiting = { offset, atMs, count, change: { alarm, reason } };
       const last = outbox.waiting.at(-1);
       if (last === undefined || outbox.waiting.length < waitingMax) outbox.waiting.push(waiting);
-      else outbox.waiting[waitingMax - 1] = { ...last, offset, count: last.count + count };
+      else outbox.waiting[waitingMax - 1] = merged(last, waiting, isOver);
     }
   }
 
@@ -177,7 +181,8 @@ export class AlarmTable implements Shard<void> {
       change.alarm.key === alarm.key && change.alarm.shard === alarm.shard;
     const { waiting } = this.#opposite(outbox);
     const at = waiting.findLastIndex(isSame);
-    if (at < 0 || !outbox.waiting.some((each) => isSame(each) && each.offset < waiting[at]!.offset)) return false;
+    if (at < 0 || isMerged(waiting[at]!)) return false;
+    if (!outbox.waiting.some((each) => isSame(each) && each.offset < waiting[at]!.offset)) return false;
     waiting.splice(at, 1);
     return true;
   }
@@ -198,4 +203,18 @@ export class AlarmTable implements Shard<void> {
     if (outbox === undefined) this.#outboxes.set(key, (outbox = { receiver, kind, isOver, waiting: [] }));
     return outbox;
   }
+}
+
+/** Merged beginnings keep their first change, and merged ends their last, so that no end overtakes its beginning. */
+function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
+  const { change, offset, changeOffset = offset } = isOver ? newer : older;
+  return { offset: newer.offset, atMs: older.atMs, count: older.count + newer.count, change, changeOffset };
+}
+
+function isMerged({ changeOffset }: WaitingChange): boolean {
+  return changeOffset !== undefined;
+}
+
+function isBefore(a: WaitingChange | undefined, b: WaitingChange): boolean {
+  return a !== undefined && (a.changeOffset ?? a.offset) < (b.changeOffset ?? b.offset);
 }

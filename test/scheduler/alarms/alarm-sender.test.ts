@@ -110,3 +110,17 @@ t.test('the messages about a flapping alarm alternate, and the last one is true'
     t.same(s.table.outboxesOf('chat'), []);
   }
 });
+
+t.test('a full outbox reports each alarm once, and its beginning before its end', async (t) => {
+  const s = new Sending();
+  for (let run = 1; run <= 1_000; run++) s.begin(run);
+  s.problem = 'down';
+  await s.pass(5_000);
+  s.begin(1_001);
+  s.write({ ended: { key: 'dead/1001' } });
+  s.begin(1_002);
+  s.problem = undefined;
+  await s.pass(200_000);
+  const sent = s.tries.slice(1).map(({ message }) => `${message.count} ${message.isOver ? 'over' : 'began'}`);
+  t.same(sent, ['999 began', '3 began', '1 over']);
+});
