@@ -127,12 +127,14 @@ export class Balancer implements Picker {
 
   /** Returns all candidates that the picker chooses. If the picker has no `pickAll`, this is at most one candidate. */
   pickAll<C extends Candidate>(key: string | undefined, candidates: readonly C[]): readonly C[] {
-    this.#refresh(candidates);
-    if (this.#picker.pickAll !== undefined) {
-      return this.#picker.pickAll(key, this.#pickerList).map((candidate) => candidate[origin] as C);
+    if (this.#picker.pickAll === undefined) {
+      const picked = this.pick(key, candidates);
+      return picked === undefined ? [] : [picked];
     }
-    const picked = this.#picker.pick(key, this.#pickerList);
-    return picked === undefined ? [] : [picked[origin] as C];
+    this.#refresh(candidates);
+    const all = this.#picker.pickAll(key, this.#pickerList);
+    if (this.#isPanicking) for (const picked of all) this.#countTrial(picked);
+    return all.map((candidate) => candidate[origin] as C);
   }
 
   /**
@@ -230,7 +232,7 @@ export class Balancer implements Picker {
       const isEnough = entry.hasAnswered || this.#isLastResort;
       const isTried = entry.triedMs + trialAgainMs > nowMs;
       const mayTry = this.#isPanicking && this.#picksToTrial === 0 && this.#trials < this.#trialsMax;
-      entry.isOnTrial = mayTry && entry.isUnhealthy && !isEnough && !isTried;
+      entry.isOnTrial = mayTry && isEnabled(candidate) && entry.isUnhealthy && !isEnough && !isTried;
       if (entry.isOnTrial) this.#trials++;
       if (this.#isPanicking && isTried) dueMs = Math.min(dueMs, entry.triedMs + trialAgainMs);
       const isUsed = entry.isOnTrial || (this.#isPanicking && isEnough);

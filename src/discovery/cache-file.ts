@@ -22,7 +22,7 @@ export function checkCachePath(path: string): void {
 
 /**
  * Keeps the latest lists of instances in a file. If no name server answers when the process starts again, the process
- * uses the lists from this file. Errors in reading or writing the file are logged and have no other effect. Each
+ * uses the lists from this file. Errors in reading or writing the file are logged, and writes are retried. Each
  * process needs its own file.
  */
 export class CacheFile {
@@ -52,6 +52,10 @@ export class CacheFile {
   /** Stores a list from a name server. It is on disk within about 5 s. */
   put(target: WatchTarget, instances: readonly Instance[]): void {
     this.#lists.put(target, instances);
+    this.#scheduleWrite();
+  }
+
+  #scheduleWrite(): void {
     this.#isDirty = true;
     if (this.#timer !== undefined || this.#isClosed) return;
     const { clock } = this.#runtime;
@@ -94,9 +98,11 @@ export class CacheFile {
     await this.loaded;
     this.#isDirty = false;
     this.#wroteMs = clock.monotonicMs();
+    let isTooLarge = false;
     try {
       const bytes = this.#lists.encode();
-      if (bytes.length > bytesMax) throw new Error(`it would have ${bytes.length} bytes, more than ${bytesMax}`);
+      isTooLarge = bytes.length > bytesMax;
+      if (isTooLarge) throw new Error(`it would have ${bytes.length} bytes, more than ${bytesMax}`);
       await files.makeFolder(path.slice(0, path.lastIndexOf('/')) || '/');
       await replaceFile(files, path, bytes);
       this.#isFailing = false;
@@ -104,6 +110,7 @@ export class CacheFile {
       if (!this.#isFailing)
         logger.warn({ path, reason: (error as Error).message }, 'the discovery cache could not be written');
       this.#isFailing = true;
+      if (!isTooLarge) this.#scheduleWrite();
     }
   }
 }

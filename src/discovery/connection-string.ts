@@ -51,7 +51,8 @@ export function formatConnectionString({ servers, credentials }: ClusterEntry): 
 /** Parses a connection string. If it is invalid, returns the reason as text. The reason never contains the token. */
 export function parseConnectionString(text: string): ClusterEntry | string {
   const rest = text.trim().slice(scheme.length);
-  const at = rest.lastIndexOf('@');
+  // An @ after the ? belongs to the path in `ca`.
+  const at = rest.split('?', 1)[0]!.lastIndexOf('@');
   if (at < 1) return 'there is no token before the @';
   const token = rest.slice(0, at);
   if (!/^[\w.-]+$/.test(token))
@@ -71,6 +72,9 @@ export function parseConnectionString(text: string): ClusterEntry | string {
   }
   // Require a dot or a slash, so that a hash without its `sha256:` prefix is not mistaken for a file path.
   const [, file] = /^ca=((?!sha256:).*[./\\].*)$/i.exec([query, ...more].join('?')) ?? [];
+  // The path appears in error messages, so it must not contain a token.
+  if (/taskd:\/\/|eyJ[\w-]*\.[\w-]+\./.test(file ?? ''))
+    return 'the path after ca= contains a token: was it pasted twice?';
   if (file !== undefined) return { servers, credentials: { token, authority: file } };
   return 'after the ? there must be ca=sha256: and 64 hexadecimal digits, ca=FILE or ca=system: was the end cut off?';
 }

@@ -328,3 +328,31 @@ t.test('in random runs, an enabled candidate is picked if there is one, and at m
   }
   t.end();
 });
+
+t.test('a disabled candidate does not take the trial slot', async (t) => {
+  const { balancer } = setUp();
+  balancer.pick(
+    undefined,
+    candidates(4, (i) => ({ isSuspect: i < 3 })),
+  );
+  t.same(
+    chosen(
+      balancer,
+      candidates(4, (i) => ({ isSuspect: i < 3, isDisabled: i === 0 })),
+    ),
+    ['c1', 'c2', 'c3'],
+  );
+});
+
+t.test('pickAll tries unhealthy candidates in a panic', async (t) => {
+  const all: Picker = { pick: () => undefined, pickAll: (_key, list) => usable(list) };
+  for (const picker of [new Watching(), all]) {
+    const balancer = new Balancer(picker, new ManualClock());
+    const list = candidates(3, (i) => ({ isSuspect: i > 0 }));
+    const picked = Array.from({ length: 50 }, () => balancer.pickAll(undefined, list)).flat();
+    t.same(
+      picked.filter(({ isSuspect }) => isSuspect),
+      list.slice(1),
+    );
+  }
+});

@@ -110,7 +110,7 @@ t.test('a damaged file is ignored with a warning and replaced', async (t) => {
   t.equal(world.warnings.length, 1);
 });
 
-t.test('a failing disk is logged once until it works again', async (t) => {
+t.test('a failing disk is logged once, and the write is retried until it works again', async (t) => {
   const world = new World();
   const open = world.files.open.bind(world.files);
   const cache = world.open();
@@ -122,7 +122,6 @@ t.test('a failing disk is logged once until it works again', async (t) => {
   }
   t.same(world.warnings, ['the discovery cache could not be written']);
   world.files.open = open;
-  cache.put(target, list('b'));
   await world.clock.advance(6_000);
   t.equal(world.writes, 1);
   world.files.open = () => Promise.reject(new FileError('EACCES', path));

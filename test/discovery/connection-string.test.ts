@@ -14,7 +14,14 @@ t.test('a formatted connection string is parsed into the same parts', (t) => {
     { host: 'one.example', port: 7400 },
     { host: '::1', port: 7402 },
   ];
-  for (const ca of [undefined, authority, '/etc/ssl/our authority.pem', 'C:\\ca.pem', 'ca.pem']) {
+  for (const ca of [
+    undefined,
+    authority,
+    '/etc/ssl/our authority.pem',
+    'C:\\ca.pem',
+    'ca.pem',
+    '/home/me@corp/ca.pem',
+  ]) {
     const entry = { servers, credentials: { token, authority: ca } };
     const text = formatConnectionString(entry);
     t.ok(isConnectionString(text));
@@ -50,6 +57,8 @@ t.test('the error for a damaged connection string gives the reason but does not 
     [`taskd://${token}@one:7400?ca=sha256:0a0a`]: /64 hexadecimal/,
     [`taskd://${token}@one:7400?ca=`]: /64 hexadecimal/,
     [`taskd://${token}@one:7400?ca=0a0a`]: /64 hexadecimal/,
+    [`taskd://${token}@one?ca=ca.pemtaskd://${token}@one`]: /pasted twice/,
+    [`taskd://${token}@one?ca=${token}@one`]: /contains a token/,
     [`taskd://${token} x@one:7400`]: /characters/,
   };
   for (const [text, reason] of Object.entries(wrong)) {
