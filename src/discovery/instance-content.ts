@@ -111,7 +111,8 @@ function fieldsOf(given: NewInstance): InstanceFields {
 function textOf(value: unknown, what: string): string {
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
   if (typeof value !== 'string') throw invalid(`${what} is ${shown(value)}: give a string`);
-  if (/\p{Cs}/u.test(value)) throw invalid(`${what} contains a lone surrogate: it was truncated`);
+  if (/\p{Cs}/u.test(value))
+    throw invalid(`${what} contains a lone surrogate: check whether the string was cut in the middle of a character`);
   return value;
 }
 

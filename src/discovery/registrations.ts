@@ -352,7 +352,8 @@ export class Registrations {
     this.#wanted.delete(entry.name);
     const { namespace, group, service, instanceId } = entry.content.current;
     entry.content.end(endedError(instanceId));
-    entry.reject(closedError());
+    const message = `the registration of ${instanceId} was closed before a name server confirmed it`;
+    entry.reject(this.#isClosed ? closedError() : new TaskdError(ErrorCode.CANCELLED, message));
     // The instance was never sent to a name server, so there is nothing to remove.
     if (!entry.wasSent) return Promise.resolve();
     return new Promise((resolve) => {

@@ -35,12 +35,12 @@ export class ShardWarnings {
     const shard = this.#shard;
     const dropped = core.deadLettersDroppedTotal;
     if (this.#dropped.reached(dropped)) {
-      const text = 'the oldest dead letters were dropped for newer ones: replay dead letters before there are too many';
+      const text = 'the dead letter limit was reached, so the oldest were dropped: replay dead letters sooner';
       this.#logger.warn({ shard, dropped }, text);
     }
     const { forbidden } = core.voided;
     if (this.#forbidden.reached(forbidden)) {
-      const text = 'ignored records in the log because their senders must not write those record types';
+      const text = 'ignored log records of a type that their sender is not allowed to write';
       this.#logger.warn({ shard, forbidden }, text);
     }
   }
@@ -61,7 +61,8 @@ export class ShardWarnings {
   }
 
   unplannable(appId: number, job: string, problem: string): void {
-    const text = 'a job does not fire: its next time cannot be computed here. Put the job again, or update Node.js';
+    const text =
+      'a job is not firing because this scheduler cannot compute its schedule: put the job again, or update Node.js';
     this.#logger.error({ shard: this.#shard, appId, job, problem }, text);
   }
 }

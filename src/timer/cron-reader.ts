@@ -91,7 +91,7 @@ export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRu
   const texts = splitCron(expression);
   if (texts.length === 5) {
     if (dialect === 'quartz')
-      refuseCron(expression, 'it has 5 fields; Quartz takes 6 or 7, with the second first: add "0 "');
+      refuseCron(expression, 'it has 5 fields; Quartz takes 6 or 7, starting with seconds: put "0 " in front');
     texts.unshift('0');
   }
   const [seconds, minutes, hours, days, months, weekdays] = texts as [string, string, string, string, string, string];
@@ -160,6 +160,7 @@ function valuesOf(expression: string, field: Field, text: string): number[] {
 function numberOf(expression: string, field: Field, text: string, word: string): number {
   const named = field.names.indexOf(word.toUpperCase());
   const value = named >= 0 ? field.min + named : Number(word);
+  if (Number.isNaN(value)) refuseField(expression, field, text, `${word} is not a known name`);
   if (!(value >= field.min && value <= field.max)) refuseField(expression, field, text, `${word} is out of range`);
   return value;
 }

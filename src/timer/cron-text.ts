@@ -65,7 +65,7 @@ export function splitCron(expression: string): string[] {
   if (words.length < 5 || words.length > 7) {
     refuseCron(
       expression,
-      `it has ${words.length} fields; write 5 (minute hour day-of-month month day-of-week), 6 (second first) or 7 (year last)`,
+      `it has ${words.length} fields; write 5 (minute hour day-of-month month day-of-week), 6 (starting with seconds) or 7 (also ending with a year)`,
     );
   }
   return words;

@@ -85,6 +85,8 @@ export function readZone(zone: string): NamedZone {
 
   const abbreviation = text.toUpperCase();
   if (/^[A-Z]{3,4}$/.test(abbreviation) && !shortNames.has(abbreviation)) {
+    const city = cityNames().find(([name]) => name === text.toLowerCase());
+    if (city !== undefined) refuse(zone, `is not a full zone name; write ${city[1]}`);
     const meant = abbreviations.get(abbreviation) ?? 'a name such as Europe/Berlin, or an offset such as +08:00';
     refuse(zone, `is an abbreviation, not a place; write ${meant}`);
   }

@@ -202,7 +202,7 @@ t.test('an error names the problem and the remedy', (t) => {
     ['cron', '0 0 0 29 2 ? 2027', /can never fire.*year/],
     ['cron', '0 0 0 1 1 * 2002-2005', /can never fire: year "2002-2005" is in the past; write later years/],
     ['quartz', '0 15 10 ? * 6L 2002-2005', /year "2002-2005" is in the past/],
-    ['quartz', '0 9 * * ?', /5 fields; Quartz takes 6 or 7, with the second first: add "0 "/],
+    ['quartz', '0 9 * * ?', /5 fields; Quartz takes 6 or 7, starting with seconds: put "0 " in front/],
     ['quartz', '0 0 9 * * *', /write "\?" in exactly one of day-of-month and day-of-week/],
     ['quartz', '0 0 9 ? * ?', /write "\?" in exactly one of day-of-month and day-of-week: Quartz requires it/],
     ['quartz', '0 0 9 ? * 0', /day-of-week "0".*1-7 \(1 is Sunday\)/],

@@ -93,7 +93,7 @@ t.test('a processor from a file runs in the worker itself', async (t) => {
 
 t.test('invalid options are refused', async (t) => {
   const cases: [object, RegExp][] = [
-    [{ file: './resize.js' }, /file is "\.\/resize\.js": give new URL/],
+    [{ file: './resize.js' }, /file "\.\/resize\.js" is not an absolute path: give new URL/],
     [{ file: '/absent.js' }, /there is no file \/absent\.js/],
     [{ file, runIn: 'worker' }, /runIn is "worker"/],
     [{ file, runIn: 'thread', slots: 0 }, /slots is 0/],

@@ -59,10 +59,11 @@ function decode(bytes: Buffer, path: string): string {
   if (first !== 0x30) {
     throw new Error(`${path} has no line with "-----BEGIN": it must be a certificate or key in PEM format`);
   }
+  const openssl = (command: string): string => `"openssl ${command} -in ${path} -out NEW.pem"`;
   const how = isCertificate(bytes)
-    ? 'x509 -inform der'
-    : 'pkcs12 -nodes" for .p12 and .pfx, or "openssl pkey -inform der';
-  throw new Error(`${path} has a binary format (DER), not PEM: convert it with "openssl ${how}"`);
+    ? openssl('x509 -inform der')
+    : `${openssl('pkcs12 -nodes')} for .p12 and .pfx, or ${openssl('pkey -inform der')} for a key`;
+  throw new Error(`${path} has a binary format (DER), not PEM: convert it with ${how}`);
 }
 
 function isCertificate(bytes: Buffer): boolean {

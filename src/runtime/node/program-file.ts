@@ -11,7 +11,7 @@ export function programFile(file: string | URL): string {
   const text = String(file);
   const path = text.startsWith('file:') ? fileURLToPath(text) : text;
   const remedy = "give new URL('./name.js', import.meta.url), or an absolute path";
-  if (!isAbsolute(path)) throw new Error(`file is ${JSON.stringify(text)}: ${remedy}`);
+  if (!isAbsolute(path)) throw new Error(`file ${JSON.stringify(text)} is not an absolute path: ${remedy}`);
   if (!existsSync(path)) throw new Error(`there is no file ${path}: ${remedy}`);
   return pathToFileURL(path).href;
 }

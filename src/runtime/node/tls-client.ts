@@ -144,7 +144,8 @@ function handshake(
     const secured = tls.connect({ ...options, socket, minVersion: 'TLSv1.3', ALPNProtocols: alpnProtocols });
     const timeout = setTimeout(() => {
       secured.destroy();
-      reject(noTls(address, `no answer to the TLS handshake within ${timeoutMs} ms`));
+      const problem = `did not answer the TLS handshake within ${timeoutMs} ms`;
+      reject(handshakeFailed(address, `${problem}: check the network and the server's load; ${withoutTls}`));
     }, timeoutMs);
     secured.once('error', (error: NodeJS.ErrnoException) => {
       clearTimeout(timeout);
@@ -163,7 +164,11 @@ function explain(address: Address, error: NodeJS.ErrnoException): Error {
   const { code = '' } = error;
   if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
     const state = code === 'CERT_HAS_EXPIRED' ? 'has expired' : 'is not valid yet';
-    return foreign(address, `its certificate ${state}: compare the clocks of both machines`);
+    return foreign(
+      address,
+      `its certificate ${state}`,
+      'compare the clocks of both machines, or renew the certificate',
+    );
   }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     const names = certificateNames((error as { cert?: tls.PeerCertificate }).cert);
@@ -182,27 +187,29 @@ function explain(address: Address, error: NodeJS.ErrnoException): Error {
     return foreign(address, why, 'give the server a file with the whole chain, or set the authority with ca=FILE');
   }
   if (/CERT|SIGNATURE|ISSUER/.test(code)) return foreign(address, `its certificate is refused (${code})`);
-  if (code === 'ECONNRESET' || code.startsWith('ERR_SSL') || code === 'EPROTO') return noTls(address, code);
+  if (code === 'ECONNRESET' || code.startsWith('ERR_SSL') || code === 'EPROTO')
+    return handshakeFailed(address, `does not speak TLS (${code}): ${withoutTls}`);
   return toNetError(`connect to ${formatAddress(address)}`, error);
 }
 
 /** The names and addresses in a certificate, for error messages. */
 function certificateNames(certificate: tls.PeerCertificate | undefined): string {
   const { subjectaltname = '', subject } = certificate ?? {};
-  const names = subjectaltname.replace(/(?:DNS|IP Address):/g, '') || String(subject?.CN ?? 'nobody');
+  const names = subjectaltname.replace(/(?:DNS|IP Address):/g, '') || String(subject?.CN ?? 'no host');
   return names.length > 200 ? `${names.slice(0, 200)}…` : names;
 }
 
+const withoutTls = 'if it listens only on loopback, use host:port';
 const printed = 'the connection string that this cluster printed';
 
 function foreign(address: Address, why: string, remedy = `use ${printed}`): TaskdError {
   return new TaskdError(
     ErrorCode.UNAUTHENTICATED,
-    `${formatAddress(address)} is not a server of your cluster: ${why}; ${remedy}`,
+    `${formatAddress(address)} could not be verified: ${why}; ${remedy}`,
   );
 }
 
-function noTls(address: Address, why: string): TaskdError {
-  const text = `${formatAddress(address)} does not speak TLS (${why}): if it listens only on loopback, use host:port`;
+function handshakeFailed(address: Address, problem: string): TaskdError {
+  const text = `${formatAddress(address)} ${problem}`;
   return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
 }

@@ -52,7 +52,11 @@ t.test('files that can not be used are refused with the cause and the remedy', a
   const cases: [string | Uint8Array, string | Uint8Array, RegExp][] = [
     ['', good.key, /cert.pem is empty: copy/],
     ['hello', good.key, /cert.pem has no line with "-----BEGIN"/],
-    [der, good.key, /cert.pem has a binary format \(DER\), not PEM: convert it with "openssl x509 -inform der"/],
+    [
+      der,
+      good.key,
+      /cert.pem has a binary format \(DER\), not PEM: convert it with "openssl x509 -inform der -in .*cert.pem -out/,
+    ],
     [good.key, good.chain, /cert.pem has no certificate: are --tls-cert and --tls-key swapped/],
     [good.chain, good.chain, /key.pem has no private key/],
     [good.chain.slice(0, -40), good.key, /cert.pem is incomplete/],
