@@ -3,6 +3,8 @@ import type { Command, Option } from 'commander';
 
 type Gather = (text: string, before: never) => unknown;
 const gatherers = new WeakSet<object>();
+/** Matches the placeholders of flags that take a comma-separated list. */
+const listFlag: RegExp = /<(?:list|rates|roles|terms|.*,.*)>/;
 
 /**
  * Marks `parse` as the parser of a flag that may be repeated. Commander calls `parse` once per value and passes the
@@ -50,9 +52,8 @@ export function checkFlags(program: Command, argv: readonly string[], mayRepeat:
     const before = given.get(option);
     if (before !== undefined && before !== text && !mayRepeat(option)) {
       const [one, two] = [JSON.stringify(before), JSON.stringify(text)];
-      command.error(
-        `error: ${flag} is given twice, as ${one} and as ${two}: give it once, with commas between several values`,
-      );
+      const hint = listFlag.test(option.flags) ? ', with commas between the values' : '';
+      command.error(`error: ${flag} is given twice, as ${one} and as ${two}: give it once${hint}`);
     }
     given.set(option, text);
   }

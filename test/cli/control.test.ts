@@ -8,7 +8,7 @@ import { control } from '../../src/cli/control.js';
 import type { ControlClient } from '../../src/cli/control-client.js';
 import { formatAddress } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
-import { fakeClient, job, lines, nowMs, stats } from '../support/fake-control-client.js';
+import { fakeClient, job, lines, nowMs, run, stats } from '../support/fake-control-client.js';
 import { noNameServers } from '../support/fake-name-servers.js';
 
 const { files } = nodeRuntime(silentLogger);
@@ -143,11 +143,18 @@ t.test('each command calls the client with the values of its flags', async (t) =
     [['runs', 'cancel', '3:17'], [['runs.cancel', '3:17']]],
     [['dlq', 'ls', 'mail'], [['dead.list', 'mail', 50]]],
     [['dlq', 'show', '3:17'], [['dead.get', '3:17']]],
+    [
+      ['dlq', 'replay', '3:17', '--dry-run'],
+      [
+        ['dead.get', '3:17'],
+        ['dead.list', 'mail', Infinity],
+      ],
+    ],
     [['dlq', 'replay', '3:17'], [['dead.replay', '3:17']]],
     [
       ['dlq', 'replay', '--all', 'mail'],
       [
-        ['dead.list', 'mail', 10_000],
+        ['dead.list', 'mail', Infinity],
         ['dead.replay', '3:17'],
       ],
     ],
@@ -285,6 +292,8 @@ t.test('wrong arguments cause a one-line error and exit code 2, and nothing is s
     [['runs', 'get', '17'], /a run id must be shard:offset, such as 3:1742/],
     [['runs', 'ls', 'mail', '--state', 'broken'], /states are SCHEDULED/],
     [['runs', 'list', 'mail'], /unknown command 'list'/],
+    [['dlq', 'replay', '3:17', '--all', 'mail'], /but not both/],
+    [['dlq', 'ls', 'mail', '--limit=1', '--limit=2'], /give it once$/m],
     [['dlq', 'replay'], /give the id of a dead letter, --all <app>, or --group <group>/],
     [['topics', 'create', 'orders'], /required option '--partitions <n>'/],
     [['topics', 'create', 'orders', '--partitions', '0'], /a whole number from 1 to 1024/],
@@ -445,4 +454,23 @@ t.test('alarms are shown with their receivers, and can do nothing to a terminal'
   t.match(out, /^dead +4s ago +run 3:17 of processor send in app mail: Error: no\ufffd\[31m such host +at send$/m);
   t.match(out, /^noWorker .* processor pack in app mail: 7 runs are ready, the oldest since 2029-/m);
   t.match(out, /^chat +0 +ok\nhook +2 +failing since 2029-.*: the server answered with the HTTP status 500$/m);
+});
+
+t.test('dlq replay --all skips conflicts, pauses, and prints what it replayed before an error', async (t) => {
+  t.capture(performance, 'now', () => 0);
+  const client = fakeClient([]);
+  let hasPaused = false;
+  client.dead.list = async () => ['3:1', '3:2', '3:3'].map((id) => ({ ...run, id }));
+  client.dead.replay = async (id) => {
+    setImmediate(() => (hasPaused = true));
+    t.equal(hasPaused, id === '3:3');
+    if (id === '3:2') return { id: '3:9' };
+    throw new TaskdError(id === '3:1' ? ErrorCode.CONFLICT : ErrorCode.STORAGE_FULL, 'refused');
+  };
+  let text = '';
+  const add = (part: string) => void (text += part);
+  const world = { nowMs, environment: {}, lines, files, onStop: () => {}, nameServers: noNameServers };
+  const argv = ['dlq', 'replay', '--all=mail', '--per-second=2'];
+  t.not(await control(argv, { ...world, sink: { out: add, err: add }, connect: async () => client }), 0);
+  t.match(text, /skipped 3:1: refused\nRUN +REPLAYS\n3:9 +3:2\n.*refused/);
 });

@@ -49,7 +49,7 @@ export async function* lines(): AsyncGenerator<string> {
 export const nowMs: number = Date.UTC(2030, 0, 1);
 const bytes = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 
-const run: UnsuccessfulRun = {
+export const run: UnsuccessfulRun = {
   id: '3:17',
   app: 'mail',
   job: '',

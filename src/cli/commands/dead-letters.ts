@@ -1,5 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Command, InvalidArgumentError } from 'commander';
-import { ExitCode } from '../exit-codes.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ExitCode, exitCodeOf } from '../exit-codes.js';
 import { parseCount, parseRunId } from '../quantities.js';
 import {
   addFilter,
@@ -13,7 +15,7 @@ import {
   showDeadRecord,
 } from './dead-records.js';
 import { runColumns, runFields, runJson } from './runs.js';
-import type { WithSession } from './session.js';
+import type { Session, WithSession } from './session.js';
 
 /**
  * Adds the commands for dead letters. An app's dead letters are runs, and a consumer group's dead letters are records.
@@ -65,8 +67,8 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
       .command('replay')
       .addArgument(letterArgument('[id]'))
       .option('--all <app>', 'replay all dead letters of this app')
-      .option('--per-second <n>', 'maximum number of records per second', parseCount(1, 100_000), 100)
-      .option('--dry-run', 'only show which records would be replayed'),
+      .option('--per-second <n>', 'maximum number of dead letters per second', parseCount(1, 100_000), 100)
+      .option('--dry-run', 'only show which dead letters would be replayed'),
   )
     .description(
       'replay dead letters: start new runs, or send records back to their group; a dead letter is replayed only once',
@@ -83,7 +85,8 @@ Examples:
     .action(async (id: string | undefined, flags: DeadFlags & { readonly all?: string }, command: Command) => {
       const { all } = flags;
       const group = oneOf(command, id ?? all, flags, 'the id of a dead letter, --all <app>');
-      if (id !== undefined && all !== undefined) command.error('error: give the id of a dead letter, or --all <app>');
+      if (id !== undefined && all !== undefined)
+        command.error('error: give the id of a dead letter or --all <app>, but not both');
       await withSession(async (session) => {
         if (group !== undefined) return replayDeadRecords(session, group, filterOf(session, flags), flags);
         if (id !== undefined && isDeadRecordId(id)) {
@@ -91,9 +94,9 @@ Examples:
           return replayDeadRecords(session, owner, { ids: [id] }, flags);
         }
         const { client, output } = session;
-        const ids = id === undefined ? (await client.dead.list(all!, 10_000)).map((run) => run.id) : [id];
+        const ids = id === undefined ? (await client.dead.list(all!, Infinity)).map((run) => run.id) : [id];
         if (flags.dryRun) {
-          if (id !== undefined) await client.runs.get(id);
+          if (id !== undefined) await checkReplayable(session, id);
           output.list(
             ids,
             [['WOULD REPLAY', (dead) => dead]],
@@ -102,17 +105,7 @@ Examples:
           );
           return ExitCode.OK;
         }
-        const replayed: { readonly run: string; readonly replayOf: string }[] = [];
-        for (const dead of ids) {
-          const run = await client.dead.replay(dead);
-          replayed.push({ run: run.id, replayOf: dead });
-        }
-        const columns = [
-          ['RUN', (item: { readonly run: string }) => item.run],
-          ['REPLAYS', (item: { readonly replayOf: string }) => item.replayOf],
-        ] as const;
-        output.list(replayed, columns, (item) => item, `no dead letters in ${all}`);
-        return ExitCode.OK;
+        return replayRuns(session, ids, flags);
       });
     });
 
@@ -141,12 +134,59 @@ Examples:
     });
 }
 
+/** Rejects unless the run is a listed dead letter. Its state is not enough, because a replayed run stays DEAD. */
+async function checkReplayable({ client }: Session, id: string): Promise<void> {
+  const run = await client.dead.get(id);
+  if ((await client.dead.list(run.app, Infinity)).some((each) => each.id === run.id)) return;
+  throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed, or is no longer listed`);
+}
+
+/**
+ * Replays dead runs and prints the new runs, even if an error stops it partway. With --all, skips runs that are no
+ * longer dead letters, for example because another client replayed them.
+ */
+async function replayRuns(
+  { client, output }: Session,
+  ids: readonly string[],
+  { all, perSecond = 100 }: DeadFlags & { readonly all?: string },
+): Promise<ExitCode> {
+  const replayed: { readonly run: string; readonly replayOf: string }[] = [];
+  let exitCode: ExitCode = ExitCode.OK;
+  let secondEndsMs = 0;
+  try {
+    for (const [index, id] of ids.entries()) {
+      if (index % perSecond === 0) {
+        const waitMs = secondEndsMs - performance.now();
+        if (waitMs > 0) await sleep(waitMs);
+        secondEndsMs = performance.now() + 1_000;
+      }
+      try {
+        replayed.push({ run: (await client.dead.replay(id)).id, replayOf: id });
+      } catch (error) {
+        if (all === undefined || !isTaskdError(error, ErrorCode.CONFLICT, ErrorCode.NOT_FOUND)) throw error;
+        output.note(`skipped ${id}: ${error.message}`);
+        exitCode = exitCodeOf(error);
+      }
+    }
+  } finally {
+    const columns = [
+      ['RUN', (item: { readonly run: string }) => item.run],
+      ['REPLAYS', (item: { readonly replayOf: string }) => item.replayOf],
+    ] as const;
+    if (replayed.length > 0 || ids.length === 0)
+      output.list(replayed, columns, (item) => item, `no dead letters in ${all}`);
+  }
+  return exitCode;
+}
+
 /**
  * Checks that the user gave exactly one of two things: --group, or an app name or dead letter id (passed in `other`).
  * The parameter `what` is the name of the second choice in the usage error. Returns the value of --group, if given.
  */
 function oneOf(command: Command, other: string | undefined, flags: DeadFlags, what: string): string | undefined {
-  if ((other === undefined) === (flags.group === undefined)) command.error(`error: give ${what}, or --group <group>`);
+  if ((other === undefined) === (flags.group === undefined)) {
+    command.error(`error: give ${what}, or --group <group>${other === undefined ? '' : ', but only one of them'}`);
+  }
   if (flags.group === undefined && hasFilter(flags)) {
     command.error('error: --topic, --error, --since and --before can only be used with --group');
   }
