@@ -235,3 +235,17 @@ t.test('if the file of accepted gaps is damaged, the log is read-only', async (t
   }
   await store.close();
 });
+
+t.test('suggested commands quote the folder', async (t) => {
+  const { out } = await taskctl('log', 'inspect', await stopped("Jo's data", rot(1)));
+  t.match(out, `log repair '${base}/Jo'\\''s data' --partition`);
+});
+
+t.test('an intact internal log needs no repair', async (t) => {
+  const folder = join(base, 'internal');
+  const store = await LogStore.open(runtime, folder, {});
+  await store.create(0, 0);
+  await store.close();
+  t.match((await taskctl('log', 'inspect', folder)).out, '__cluster');
+  t.match((await taskctl('log', 'repair', folder, '--partition', '0/0')).err, /nothing to repair/);
+});

@@ -1,4 +1,4 @@
-import { closeSync, openSync, writeSync } from 'node:fs';
+import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -143,8 +143,12 @@ const inShort = (log: ExaminedLog): string => verdicts[log.verdict];
 const isReplayed = ({ topic }: ExaminedLog): boolean => topic.startsWith('__') || topic.startsWith('taskd.');
 
 const noRepair =
-  'taskd rebuilds its own state from this log, so it must be complete; restore the whole folder from a ' +
-  'copy made while taskd was stopped, or move it away and start with an empty one; "taskctl log export" saves what can be read';
+  'restore the whole folder from a copy made while taskd was stopped. This log cannot be repaired, because taskd ' +
+  'needs all its records to rebuild its state. If you have no copy, save the readable records with ' +
+  '"taskctl log export", move the folder away, and start with an empty one';
+
+/** Quotes `word` for a POSIX shell, if needed. */
+const shellWord = (word: string): string => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
 /** Lines that describe the problems of a log and what to do about them. Empty if the log is good. */
 function details(log: ExaminedLog, folder: string): string[] {
@@ -163,7 +167,7 @@ function details(log: ExaminedLog, folder: string): string[] {
   if (verdict === 'damaged' && isReplayed(log)) {
     lines.push(`  What to do: ${noRepair}.`);
   } else if (verdict === 'damaged') {
-    const command = `${folder} --partition ${nameOf(log)}`;
+    const command = `${shellWord(folder)} --partition ${nameOf(log)}`;
     lines.push(
       '  What to do: copy the whole folder first. If you have an older, good copy, restore it. Otherwise:',
       `    save what can be read:       taskctl log export ${command} --out ${log.topicId}-${log.partition}.jsonl`,
@@ -215,7 +219,7 @@ async function exportLog(
   const target = out === undefined ? undefined : openTarget(resolve(out));
   const write = (piece: string | Uint8Array): void => {
     if (target === undefined) sink.out(String(piece));
-    else writeSync(target, Buffer.from(piece));
+    else writeFileSync(target, piece); // Unlike writeSync, this continues after a short write.
   };
   let count = 0;
   let skipped = 0;
@@ -287,7 +291,9 @@ async function repair(
   const log = await one(offline, folder, stopped, flags.partition);
   const { examination } = log;
   if (examination === undefined) throw new TaskdError(ErrorCode.STORAGE_FAILED, log.error);
-  if (isReplayed(log)) throw new TaskdError(ErrorCode.INVALID, `${nameOf(log)} is ${log.topic}: ${noRepair}`);
+  const isIntact = log.verdict === 'good' || log.verdict === 'torn';
+  if (isReplayed(log) && !isIntact)
+    throw new TaskdError(ErrorCode.INVALID, `${nameOf(log)} is ${log.topic}: ${noRepair}`);
   const decision: Decision | undefined = flags.keep ? 'keep' : flags.cut ? 'cut' : undefined;
   if (decision === undefined) {
     const keep = planRepair(examination, 'keep');
