@@ -7,8 +7,8 @@ export interface Problem {
   readonly why: string;
 }
 
-const quotesProblem = 'typographic quotes would be part of the text: type plain ones';
-const commentProblem = 'a comment begins with #';
+const quotesProblem = 'typographic quotes would become part of the value: use straight quotes';
+const commentProblem = 'a comment begins with #, not with // or /*';
 
 /** Finds text that is valid YAML, but probably doesn't mean what its author wanted. */
 export function misreading(document: Document, text: string): Problem | undefined {
@@ -18,9 +18,14 @@ export function misreading(document: Document, text: string): Problem | undefine
     found = { offset: offset ?? 0, why };
     return visit.BREAK;
   };
+  // Track anchors here, because `Alias.resolve` would scan the whole document for each alias.
+  const anchors = new Set<string | undefined>();
   visit(document, {
+    Collection(_, { anchor }) {
+      anchors.add(anchor);
+    },
     Alias(_, node) {
-      if (node.resolve(document) !== undefined) return undefined;
+      if (anchors.has(node.source)) return undefined;
       const offset = node.range?.[0] ?? 0;
       return stop(offset, usualReason(text, offset) ?? `there is no anchor &${node.source}`);
     },
@@ -29,7 +34,8 @@ export function misreading(document: Document, text: string): Problem | undefine
       const why = keyProblem(pair, isCollection(parent) && parent.flow === true);
       return why === undefined ? undefined : stop(offsetOf(pair.key), why);
     },
-    Scalar(key, { type, source = '', range }, path) {
+    Scalar(key, { type, source = '', range, anchor }, path) {
+      anchors.add(anchor);
       if (type !== Scalar.PLAIN) return undefined;
       if (/^[\u201c-\u201f]/.test(source)) return stop(range?.[0], quotesProblem);
       // Detect JavaScript-style comments. YAML would read them as text and join them with the next line.
@@ -44,7 +50,8 @@ export function misreading(document: Document, text: string): Problem | undefine
 }
 
 function keyProblem({ key, value }: Pair, isFlow: boolean): string | undefined {
-  if (isCollection(key)) return 'a name must be text: fill in the template, or put quotes around its braces';
+  if (isCollection(key))
+    return 'YAML reads this as a key that is a mapping or a list: fill in the template, or put quotes around its braces';
   if (!isFlow || value !== null || !isScalar(key)) return undefined;
   const name = String(key.source ?? key.value);
   if (/^\/[/*]/.test(name)) return commentProblem;
@@ -62,12 +69,12 @@ function offsetOf(node: unknown): number | undefined {
  * programs may not.
  */
 export function doubtAbout(source: string): string | undefined {
-  const asText = `${source} is the text "${source}"`;
+  const asText = `${source} is read as the string "${source}"`;
   if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a boolean, or add quotes`;
   if (/^(?:None|nil|undefined)$/.test(source)) return `${asText}: write null for no value, or add quotes`;
   if (/^\d{1,3}(?:_\d{3})+$/.test(source)) return `${asText}: leave out the underscores for a number, or add quotes`;
   const isQuoted = /^[\u2018-\u201b].*[\u2018-\u201b]$/.test(source);
-  return isQuoted ? `${source} keeps its typographic quotes: type plain ones` : undefined;
+  return isQuoted ? `${source} has typographic quotes, which become part of the value: use straight quotes` : undefined;
 }
 
 /**

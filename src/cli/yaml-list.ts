@@ -59,7 +59,7 @@ export function readYamlList(text: string, path: string, kind: EntryKind): ListE
     throw new InvalidArgumentError(`${path}:${lineAt(problem.offset)} is not valid YAML: ${problem.why}`);
   }
   keepSources(document);
-  const value: unknown = document.toJS({ maxAliasCount: 100 }) ?? [];
+  const value = expand(document, path) ?? [];
   // The file may also be a single entry without a list, as "taskctl jobs get --json" prints it.
   const isSingle = isMapping(value);
   const entries = isSingle ? [value] : value;
@@ -72,8 +72,35 @@ export function readYamlList(text: string, path: string, kind: EntryKind): ListE
       const node = document.getIn(place, true) ?? document.getIn(place.slice(0, 1), true);
       return isNode(node) && node.range != null ? lineAt(node.range[0]) : 1;
     };
+    if (isSingle) refuseWrappedList(value, path, kind);
     return readEntry(entry, at, path, kind, lineOf);
   });
+}
+
+/** Maximum uses of one anchor. Without a limit, nested aliases could expand a small file until memory runs out. */
+const aliasesMax = 1_000;
+
+/** Returns the document's value, with aliases and merge keys (`<<`) resolved. */
+function expand(document: Document, path: string): unknown {
+  try {
+    // The library counts the anchor itself as one use.
+    return document.toJS({ maxAliasCount: aliasesMax + 1 });
+  } catch (error) {
+    throw new InvalidArgumentError(
+      error instanceof ReferenceError
+        ? `${path} uses an anchor more than ${aliasesMax} times (nested aliases multiply): define more anchors, or write the values out`
+        : `${path} is not valid YAML: ${(error as Error).message}`,
+    );
+  }
+}
+
+/** Rejects a file whose list is nested under a key, such as `jobs:`. */
+function refuseWrappedList(top: Record<string, unknown>, path: string, { noun, readers, required }: EntryKind): void {
+  if (required.some((key) => Object.hasOwn(top, key))) return;
+  for (const [key, value] of Object.entries(top)) {
+    if (Object.hasOwn(readers, key) || !Array.isArray(value) || !value.every(isMapping)) continue;
+    throw new InvalidArgumentError(`${path}: leave out "${key}:", so that the file is only the list of ${noun}s`);
+  }
 }
 
 function readEntry(
@@ -96,9 +123,6 @@ function readEntry(
     if (ignored.includes(key)) continue;
     const place = `${path}:${lineOf(key)}, ${name}`;
     const reader = Object.hasOwn(readers, key) ? readers[key] : undefined;
-    if (reader === undefined && Array.isArray(value)) {
-      throw new InvalidArgumentError(`${path}: leave out "${key}:", so that the file is only the list of ${noun}s`);
-    }
     if (reader === undefined) {
       throw new InvalidArgumentError(
         `${place}: there is no setting ${JSON.stringify(key)}; valid settings: ${Object.keys(readers).join(', ')}`,

@@ -12,6 +12,15 @@ import { job as exampleJob, fakeClient } from '../support/fake-control-client.js
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const jobIn = (text: string): JobDefinition => parseJobFile(text, 'f')[0]!.job;
 
+t.test('an anchor may be used 1,000 times', async (t) => {
+  const file = (length: number): string =>
+    ['- &d { app: a, name: b, processor: c }', ...Array.from({ length }, (_, n) => `- { <<: *d, name: j${n} }`)].join(
+      '\n',
+    );
+  t.equal(parseJobFile(file(1_000), 'f').length, 1_001);
+  t.throws(() => parseJobFile(file(1_001), 'f'), /f uses an anchor more than 1000 times/);
+});
+
 t.test('names and arguments keep their spelling in the file', async (t) => {
   const text = `
 - app: reports
@@ -82,6 +91,8 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     [`${entry}arguments: {a:1}`, /^f:4 .*write a space after the colon/],
     [`${entry}arguments: { price: 1,50 }`, /^f:4 .*put quotes around the whole value if the comma/],
     ['- app: a\n  name: {{ name }}', /^f:2 .*fill in the template, or put quotes around its braces/],
+    [`${entry}tag: [a]`, /there is no setting "tag"/],
+    [`${entry}<<: 1`, /^f is not valid YAML/],
     ['jobs:\n- { app: a, name: b, processor: c }', /^f: leave out "jobs:"/],
     ['[{"app":"a","name":"b","processor":"c" /* why */ }]', /^f:1 .*a comment begins with #/],
     ['// jobs\n[{"app": "a"}]', /^f:1 .*a comment begins with #/],
@@ -98,7 +109,7 @@ t.test('an ambiguous value is accepted with a note', async (t) => {
   const notes = (value: string): readonly string[] =>
     parseJobFile(`- { app: a, name: b, processor: c, arguments: { x: ${value} } }`, 'f')[0]!.notes;
   t.strictSame(notes('yes'), [
-    'f:1, job a/b: arguments: yes is the text "yes": write true or false for a boolean, or add quotes',
+    'f:1, job a/b: arguments: yes is read as the string "yes": write true or false for a boolean, or add quotes',
   ]);
   t.match(notes('None'), [/write null for no value/]);
   t.match(notes('1_000'), [/leave out the underscores/]);
