@@ -37,6 +37,8 @@ export interface DaemonConfig {
   readonly join?: ClusterEntry;
   /** Absolute path. */
   readonly dataFolder: string;
+  /** False for a scheduler-only process without --data, which must not use `dataFolder`. */
+  readonly hasFolder: boolean;
   /**
    * All name servers of the cluster. A name server need not list its own address, and runs alone if the list is empty.
    */
@@ -209,6 +211,7 @@ export function readConfig(
   const environment = withoutServiceLinks(allVariables);
   const faults: string[] = [];
   const raw: Partial<Record<SettingName, string>> = {};
+  const invalid = new Set<string>();
   const origin = new Map<SettingName, string>();
   for (const name of Object.keys(settings) as SettingName[]) {
     const setting = settings[name];
@@ -231,6 +234,7 @@ export function readConfig(
     const key = flag === undefined ? setting.env : flagOf(name);
     if (value.trim() === '') {
       faults.push(`${key} is ${JSON.stringify(value)}: ${emptyProblem}`);
+      invalid.add(name);
       continue;
     }
     raw[name] = value;
@@ -258,10 +262,14 @@ export function readConfig(
   if (!checked.success) {
     for (const issue of checked.error.issues) {
       const name = issue.path[0] as SettingName;
+      invalid.add(name);
       faults.push(`${origin.get(name)} is ${JSON.stringify(raw[name])}: ${issue.message}`);
     }
   }
-  const values = checked.data ?? {};
+  const values =
+    checked.data ?? partial.parse(Object.fromEntries(Object.entries(raw).filter(([name]) => !invalid.has(name))));
+  // Skip checks that depend on an invalid setting. They would see its default and report false errors.
+  const areValid = (...names: SettingName[]): boolean => !names.some((name) => invalid.has(name));
   const roles: readonly Role[] =
     command === 'standalone' ? roleNames : roleNames.filter((role) => values.role?.includes(role));
   if (command === 'roles' && raw.role === undefined) {
@@ -276,13 +284,15 @@ export function readConfig(
   const listen = values.listen ?? { host: '127.0.0.1', port: values.port ?? 7_400 };
   const { security = 'auto' } = values;
   const isProtected = security === 'on' || (security === 'auto' && !isLoopback(listen.host));
-  if (isProtected && values.join === undefined && !roles.includes('nameserver')) {
+  const isUnprotected = !isProtected && areValid('security', 'listen');
+  const lacks = (role: Role): boolean => roles.length > 0 && !roles.includes(role);
+  if (isProtected && areValid('security', 'join') && values.join === undefined && lacks('nameserver')) {
     faults.push(
       'this server requires TLS and tokens (--security), and no name server runs in it: say which cluster it belongs ' +
         'to, with --join and a connection string for nodes ("taskctl tokens add NAME --node")',
     );
   }
-  if (!isProtected && values.join !== undefined) {
+  if (isUnprotected && values.join !== undefined) {
     faults.push(
       security === 'off'
         ? `--join (${settings.join.env}) is given, but the cluster requires TLS and tokens: leave out --security off`
@@ -294,14 +304,14 @@ export function readConfig(
     ['tlsCert', 'tlsKey', 'private key'],
     ['tlsKey', 'tlsCert', 'certificate'],
   ] as const) {
-    if (raw[given] === undefined || raw[missing] !== undefined) continue;
+    if (raw[given] === undefined || raw[missing] !== undefined || !areValid(missing)) continue;
     faults.push(
       `${origin.get(given)} is given without ${flagOf(missing)} (${settings[missing].env}): name the file with the ` +
         `${what} too, even if it is the same file`,
     );
   }
   const certificate = origin.get('tlsCert') ?? origin.get('tlsKey');
-  if (certificate !== undefined && !isProtected) {
+  if (certificate !== undefined && isUnprotected) {
     faults.push(
       security === 'off'
         ? `${certificate} is given, but --security off turns TLS off: leave out one of them`
@@ -309,7 +319,7 @@ export function readConfig(
             'or --security on, or leave it out',
     );
   }
-  if (values.advertise !== undefined && !isProtected && isLoopback(listen.host)) {
+  if (values.advertise !== undefined && isUnprotected && isLoopback(listen.host)) {
     faults.push(
       `${origin.get('advertise')} is ${JSON.stringify(raw.advertise)}, but taskd only listens on ${listen.host}: ` +
         'add --listen 0.0.0.0:7400, or leave it out',
@@ -317,16 +327,16 @@ export function readConfig(
   }
   const nameServers = values.nameServers ?? values.join?.servers ?? [];
   const cluster = roles.includes('nameserver') ? 1 + otherNameServers(nameServers, listen).length : 0;
-  if (values.onPeerLoss !== undefined && cluster !== 2) {
+  if (values.onPeerLoss !== undefined && cluster !== 2 && areValid('role', 'nameServers', 'join', 'listen', 'port')) {
     faults.push(
       `${origin.get('onPeerLoss')} is ${JSON.stringify(raw.onPeerLoss)}: it is only for clusters with two name servers, and ` +
         `${cluster === 0 ? 'this process is not a name server' : `this one has ${cluster}`}; leave it out`,
     );
   }
-  if (values.staticInstances !== undefined && !roles.includes('nameserver')) {
+  if (values.staticInstances !== undefined && lacks('nameserver')) {
     faults.push(`${origin.get('staticInstances')} is for a name server: leave it out, or add nameserver to --role`);
   }
-  if (values.alarms !== undefined && !roles.includes('scheduler')) {
+  if (values.alarms !== undefined && lacks('scheduler')) {
     faults.push(`${origin.get('alarms')} is for a scheduler: leave it out, or add scheduler to --role`);
   }
   const looksUp = command === 'roles' && roles.some((role) => role !== 'nameserver');
@@ -334,7 +344,11 @@ export function readConfig(
     faults.push(`${origin.get('discoveryCache')} is for a broker or a scheduler: leave it out, or add one to --role`);
   }
   const adminListen = values.adminListen ?? { host: '127.0.0.1', port: values.adminPort ?? 7_401 };
-  if (adminListen.port !== 0 && adminListen.port === listen.port) {
+  if (
+    adminListen.port !== 0 &&
+    adminListen.port === listen.port &&
+    areValid('listen', 'port', 'adminListen', 'adminPort')
+  ) {
     faults.push(
       `the admin port is ${adminListen.port}, where taskd itself listens: choose another one with --admin-port ` +
         `(${settings.adminPort.env}) or --admin-listen, or --admin-port 0 for none`,
@@ -361,6 +375,7 @@ export function readConfig(
           },
         }),
     dataFolder: resolve(workingDirectory, data),
+    hasFolder,
     nameServers,
     shards: values.shards ?? 16,
     nodeId: values.nodeId,

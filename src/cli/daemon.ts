@@ -124,7 +124,7 @@ export class Daemon {
       {
         listen: formatAddress(this.#roles.address),
         admin: config.adminListen === undefined ? 'off' : `http://${formatAddress(config.adminListen)}`,
-        dataFolder: config.roles.some((role) => role !== 'scheduler') ? config.dataFolder : 'none',
+        dataFolder: config.hasFolder ? config.dataFolder : 'none',
         roles: config.roles,
         nodeId: this.#roles.nodeId,
         pid: process.pid,
@@ -165,7 +165,7 @@ export class Daemon {
    * - undefined if security is off.
    */
   async #joinOrCreate(runtime: Runtime): Promise<ClusterKeeper | ClusterMember | undefined> {
-    const { listen, isProtected, dataFolder, join, roles, nodeId, discoveryCacheFile } = this.#config;
+    const { listen, isProtected, dataFolder, join, roles, nodeId, hasFolder } = this.#config;
     if (!isProtected) {
       if (!isLoopback(listen.host)) {
         this.#log.warn(
@@ -176,11 +176,6 @@ export class Daemon {
       if (roles.includes('nameserver')) await new SecurityFolder(dataFolder).remove('admin');
       return undefined;
     }
-    // A scheduler-only process has a data folder only if --data was given. `dataFolder` is always set, so it can't tell
-    // us. Look at the discovery cache instead: with --data, the cache defaults to a file in `dataFolder`.
-    const hasFolder =
-      roles.some((role) => role !== 'scheduler') ||
-      (discoveryCacheFile !== undefined && dirname(discoveryCacheFile) === dataFolder);
     const hasCreated = join !== undefined && hasFolder && (await hasCreatedCluster(dataFolder, join, roles));
     if (hasCreated) this.#log.warn({ dataFolder }, '--join (TASKD_JOIN) is ignored: this server created the cluster');
     if (join === undefined || hasCreated) return ClusterKeeper.open(dataFolder, () => runtime.clock.wallMs());

@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { FileError } from '../runtime/files.js';
-import { NetError } from '../runtime/net.js';
+import { formatAddress, NetError } from '../runtime/net.js';
 import type { DaemonConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
 import { CertificateError } from './security/own-certificate.js';
@@ -24,8 +24,8 @@ export class ZeroCopyError extends Error {
 export function explainStart(error: unknown, config: DaemonConfig): StartFailure {
   const { listen } = config;
   if (error instanceof AdminPortError) {
-    const remedy = 'choose another one with --admin-port or --admin-listen, or --admin-port 0 for none';
-    return { exitCode: ExitCode.ADDRESS, line: `${error.message}: ${systemCode(error.cause)}; ${remedy}` };
+    const problem = listenProblem(systemCode(error.cause), '--admin-listen', '--admin-port');
+    return { exitCode: ExitCode.ADDRESS, line: `${error.message}: it ${problem}, or use --admin-port 0 for none` };
   }
   if (error instanceof ZeroCopyError) {
     const line = `--zero-copy (TASKD_ZERO_COPY) is on, but sendfile does not work here: ${error.message}; use auto`;
@@ -33,11 +33,9 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
   }
   if (error instanceof CertificateError) return { exitCode: ExitCode.USAGE, line: error.message };
   if (error instanceof NetError) {
-    const why = error.code === 'EADDRINUSE' ? 'is in use by another process' : `cannot be used (${error.code})`;
-    return {
-      exitCode: ExitCode.ADDRESS,
-      line: `${listen.host}:${listen.port} ${why}: stop that process, or choose another port with --listen or --port`,
-    };
+    // `NetError` has fewer codes than the operating system, so prefer the code of its cause.
+    const problem = listenProblem(systemCode(error.cause) ?? error.code, '--listen', '--port');
+    return { exitCode: ExitCode.ADDRESS, line: `${formatAddress(listen)} ${problem}` };
   }
   if (error instanceof FileError) {
     return {
@@ -60,7 +58,23 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
   return { exitCode: ExitCode.FAILED, line: `could not start: ${error instanceof Error ? error.message : error}` };
 }
 
-function systemCode(error: unknown): string {
-  const code = (error as { code?: unknown } | undefined)?.code;
-  return code === 'EADDRINUSE' ? 'it is in use by another process' : `the system says ${code ?? error}`;
+function systemCode(error: unknown): string | undefined {
+  return (error as { code?: string } | undefined)?.code;
+}
+
+/** Says why listening failed and what to do. The caller puts the address before this text. */
+function listenProblem(code: string | undefined, addressFlag: string, portFlag: string): string {
+  switch (code) {
+    case 'EADDRINUSE':
+      return `is in use by another process: stop that process, or choose another port with ${addressFlag} or ${portFlag}`;
+    case 'EADDRNOTAVAIL':
+      return `is not an address of this machine (${code}): give one of its addresses with ${addressFlag}`;
+    case 'EACCES':
+      return `needs privileges that taskd lacks (${code}): choose a port above 1023 with ${addressFlag} or ${portFlag}`;
+    case 'ENOTFOUND':
+    case 'EAI_AGAIN':
+      return `cannot be resolved (${code}): correct the host name, or give an IP address with ${addressFlag}`;
+    default:
+      return `cannot be used (${code ?? 'unknown error'}): choose another address with ${addressFlag}`;
+  }
 }

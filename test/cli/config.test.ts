@@ -17,6 +17,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     listen: { host: '127.0.0.1', port: 7400 },
     isProtected: false,
     dataFolder: '/home/me/taskd-data',
+    hasFolder: true,
     nameServers: [],
     shards: 16,
     nodeId: undefined,
@@ -241,4 +242,17 @@ t.test('TLS and tokens are used if other machines can reach the server, or with 
   const off = { ...apart, join: 'taskd://token@10.0.0.1:7400', security: 'off' };
   t.match(faults('roles', off), [/leave out --security off/]);
   t.end();
+});
+
+t.test('an invalid setting causes no errors about valid ones', async (t) => {
+  const valid = { role: 'nameserver,scheduler', listen: '0.0.0.0:7400', tlsCert: 'c', tlsKey: 'k', alarms: 'a' };
+  for (const wrong of [{ shards: 'x' }, { listen: 'x:y' }, { listen: '' }, { role: 'x' }]) {
+    t.equal(faults('roles', { ...valid, ...wrong }).length, 1);
+  }
+});
+
+t.test('a scheduler has a data folder only with --data, wherever its discovery cache is', async (t) => {
+  const flags = { role: 'scheduler', nameServers: '127.0.0.1:1', discoveryCache: '/taskd-data/cache' };
+  t.equal(readConfig('roles', flags, {}, '/').hasFolder, false);
+  t.equal(readConfig('roles', { ...flags, data: '/other' }, {}, '/').hasFolder, true);
 });

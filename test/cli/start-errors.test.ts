@@ -11,7 +11,9 @@ t.test('a failed start is explained in one line with a remedy', async (t) => {
   const config = readConfig('standalone', {}, {}, '/');
   const cases: [unknown, ExitCode, RegExp][] = [
     [new NetError('EADDRINUSE', 'listen'), ExitCode.ADDRESS, /^127.0.0.1:7400 is in use.*--listen or --port$/],
-    [new NetError('EACCES', 'listen'), ExitCode.ADDRESS, /\(EACCES\)/],
+    [new NetError('EACCES', 'listen'), ExitCode.ADDRESS, /\(EACCES\): choose a port above 1023/],
+    [new NetError('OTHER', 'listen', { code: 'EADDRNOTAVAIL' }), ExitCode.ADDRESS, /not an address of this machine/],
+    [new AdminPortError('x', { cause: { code: 'ENOTFOUND' } }), ExitCode.ADDRESS, /host name.*--admin-listen/],
     [
       new AdminPortError("the admin port can't be 127.0.0.1:7401", { cause: { code: 'EADDRINUSE' } }),
       ExitCode.ADDRESS,
