@@ -1,13 +1,17 @@
+import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { request as httpsRequest } from 'node:https';
+import { connect } from 'node:net';
 import { isLoopback } from '../../runtime/net.js';
 import type { AlarmMessage } from '../../scheduler/alarms/alarm-rules.js';
 import { linesOf, titleOf } from './alarm-text.js';
 import { type HttpMessage, httpMessage, refusalIn } from './http-formats.js';
 import { type MailReceiver, type Receiver, withoutSecretsOf } from './receiver.js';
 
-/** Time limit for one delivery. */
+/** Time limit for an HTTP request, or for one step of sending a mail. */
 const timeoutMs = 15_000;
+/** Time limit for all steps of sending a mail. */
+const mailTimeoutMs = 60_000;
 const answerBytesMax = 2_048;
 const mailLengthMax = 50_000;
 
@@ -22,10 +26,14 @@ export async function deliver(receiver: Receiver, message: AlarmMessage): Promis
     const refusal = refusalIn(receiver, status, text);
     if (refusal !== undefined) throw new Error(refusal);
   } catch (error) {
-    const { name, message: why } = error as Error;
-    const reason = name === 'TimeoutError' ? `no answer within ${timeoutMs / 1_000} s` : why;
-    throw new Error(withoutSecretsOf(receiver, reason));
+    throw new Error(withoutSecretsOf(receiver, reasonOf(error as Error)));
   }
+}
+
+function reasonOf(error: Error): string {
+  // If all addresses of a host fail, Node.js throws an AggregateError with an empty message.
+  if (error instanceof AggregateError) return error.errors.map(reasonOf).join('; ');
+  return error.name === 'TimeoutError' ? `no answer within ${timeoutMs / 1_000} s` : error.message;
 }
 
 /** Doesn't follow redirects, because they would let the receiver make taskd post the message to any address. */
@@ -56,7 +64,12 @@ function post({ url, headers, body }: HttpMessage): Promise<{ status: number; te
 /** Sends plain text, so that no mail program interprets users' text as HTML. */
 async function sendMail({ server, user, password, from, to }: MailReceiver, message: AlarmMessage): Promise<void> {
   const { createTransport } = await import('nodemailer');
+  // Open the socket here, because nodemailer can't abort a mail that it is sending.
+  const signal = AbortSignal.timeout(mailTimeoutMs);
+  const connection = connect({ host: server.host, port: server.port, signal });
+  const failed = new Promise<never>((_, reject) => connection.on('error', reject));
   const transport = createTransport({
+    connection,
     host: server.host,
     port: server.port,
     secure: server.port === 465,
@@ -70,9 +83,13 @@ async function sendMail({ server, user, password, from, to }: MailReceiver, mess
     disableUrlAccess: true,
   });
   try {
+    await Promise.race([once(connection, 'connect'), failed]);
     const text = `${linesOf(message, mailLengthMax, (line) => line.length).join('\n')}\n`;
-    await transport.sendMail({ from, to: [...to], subject: titleOf(message), text });
+    await Promise.race([transport.sendMail({ from, to: [...to], subject: titleOf(message), text }), failed]);
+  } catch (error) {
+    throw signal.aborted ? new Error(`the server did not accept the mail within ${mailTimeoutMs / 1_000} s`) : error;
   } finally {
     transport.close();
+    connection.destroy();
   }
 }

@@ -1,4 +1,6 @@
 import { createHmac } from 'node:crypto';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, Socket } from 'node:net';
 import t from 'tap';
 import { deliver } from '../../../src/cli/alarms/deliver.js';
 import type { MailReceiver } from '../../../src/cli/alarms/receiver.js';
@@ -160,4 +162,26 @@ t.test('a connection that fails is an error with a reason', async (t) => {
   server.answer = [0, ''];
   const receiver = { type: 'slack', url: new URL(`${server.url}/s3cret`) } as const;
   await t.rejects(deliver(receiver, messageOf(1)), { message: 'socket hang up' });
+});
+
+t.test('if all addresses of a host fail, the error gives each reason', async (t) => {
+  const { url } = await openHttpReceiver(t);
+  t.capture(Socket.prototype, 'connect', () => {
+    throw new AggregateError([new Error('first'), new Error('second')]);
+  });
+  await t.rejects(deliver({ type: 'slack', url: new URL(url) }, messageOf(1)), { message: 'first; second' });
+});
+
+t.test('the time limit of a mail closes its connection', async (t) => {
+  const limit = new AbortController();
+  t.capture(AbortSignal, 'timeout', () => limit.signal);
+  const server = createServer((socket) => socket.on('data', () => limit.abort()).write('220 hello\r\n'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const receiver: MailReceiver = {
+    ...{ type: 'mail', server: { host: '127.0.0.1', port }, user: undefined, password: undefined },
+    ...{ from: 'taskd@example.org', to: ['ops@example.org'] },
+  };
+  await t.rejects(deliver(receiver, messageOf(1)), { message: /did not accept the mail within/ });
+  await once(server.close(), 'close');
 });
