@@ -16,7 +16,7 @@ export interface Health {
 
 const connectionsMax = 512;
 const noTokens =
-  'no token can be checked. Either taskd is still starting, or it has no tokens because it listens only on loopback: then use --admin-listen 127.0.0.1:7401';
+  'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
 const notEncrypted =
   'the HTTP API is not encrypted, so it answers only on loopback addresses: use an SSH tunnel, or a proxy with TLS on the machine of taskd';
 
@@ -89,7 +89,7 @@ export class AdminServer {
     if (path === '/api' || path?.startsWith('/api/') === true) {
       this.#answerApi(request, response);
     } else if (request.method !== 'GET' && request.method !== 'HEAD') {
-      answer(response, 405, 'text/plain', 'only GET\n');
+      answer(response, 405, 'text/plain', 'only GET and HEAD are allowed\n');
     } else if (path === '/metrics') {
       this.#answerMetrics(request, response).catch((error: unknown) => {
         answer(response, 500, 'text/plain', `${error}\n`);

@@ -90,8 +90,15 @@ function fieldsFrom(groups: Readonly<Record<string, string | undefined>>): Field
   const date = { year: Number(year), month: Number(month), day: Number(day) };
   if (Number.isNaN(date.month)) date.month = 1 + numberOf(months, month);
   if (date.month === 0) return undefined;
-  const dayOfWeek = new Date(Date.UTC(date.year, date.month - 1, date.day)).getUTCDay();
-  if (weekday !== undefined && numberOf(weekdays, weekday) !== dayOfWeek) return undefined;
+  if (weekday !== undefined) {
+    const midnight = new Date(Date.UTC(date.year, date.month - 1, date.day));
+    // If the date doesn't exist, `instantOf` reports that instead.
+    if (midnight.getUTCDate() === date.day && numberOf(weekdays, weekday) !== midnight.getUTCDay()) {
+      throw new InvalidArgumentError(
+        `${day} ${month} ${year} is a ${weekdays[midnight.getUTCDay()]}, not "${weekday}": correct the date or the weekday.`,
+      );
+    }
+  }
   if (hour === undefined) return date;
   const { minute, second = '0', fraction = '0', half } = groups;
   const isTwelve = half !== undefined;
@@ -133,8 +140,8 @@ function instantOf({ year, month, day, clock, offset }: Fields, plain: string): 
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   throw new InvalidArgumentError(
     matches.length === 0
-      ? `${zone} has no ${plain}: its clocks are set forward then. Give another time, or one with an offset.`
-      : `${zone} has ${plain} twice, as its clocks are set back: write ${matches
+      ? `${plain} does not exist in ${zone}, because the clocks are set forward past it. Give another time, or one with an offset.`
+      : `${plain} occurs twice in ${zone}, because the clocks are set back: write ${matches
           .sort((a, b) => a - b)
           .map((at) => isoInstant(at))
           .join(' or ')}.`,

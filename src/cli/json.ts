@@ -73,7 +73,8 @@ function checkedJson(text: string, where: string): Uint8Array {
   } catch (error) {
     const message = (error as Error).message.replace(/ at position \d+$/, '');
     const position = Number(/at position (\d+)$/.exec((error as Error).message)?.[1] ?? json.length);
-    const before = json.slice(0, position).split('\n');
+    const leadingSpace = text.length - text.trimStart().length;
+    const before = text.slice(0, leadingSpace + position).split('\n');
     const place = `line ${before.length}, column ${before.at(-1)!.length + 1}`;
     throw new InvalidArgumentError(`${where}it is not JSON: ${message} (${place}); ${remedy(json, position, where)}.`);
   }

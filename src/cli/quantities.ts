@@ -63,7 +63,9 @@ function refuseUnclear(plain: string, thousands: RegExp): void {
   if (number === undefined) return;
   const decimal = number.replace(',', '.');
   if (/^[1-9]\d{0,2}\.\d{3}$/.test(decimal)) {
-    const [more, less] = [decimal.replace('.', ''), Number(decimal)];
+    const more = decimal.replace('.', '');
+    // Never suggest exactly three decimals, which would be rejected again.
+    const less = decimal.endsWith('0') ? Number(decimal) : `${decimal}0`;
     throw new InvalidArgumentError(`${number} may be ${more} or ${less}: write the one you mean.`);
   }
   throw new InvalidArgumentError(`${number} has a comma: write decimals with a point, as in ${decimal}.`);

@@ -23,7 +23,7 @@ export function readTextFile(path: string, bytesMax: number): string {
 }
 
 function tooLarge(name: string, bytesMax: number): string {
-  return `${name} has over ${bytesMax} bytes: split it`;
+  return `${name} is too large: the limit is ${bytesMax} bytes`;
 }
 
 /**

@@ -92,8 +92,11 @@ export class TokenClient implements TokenManager {
     if (others.length === failures.length) return failures[0]!;
     const where = asked.join(', ');
     if (this.#cluster.credentials === undefined) {
-      const text = `tokens are only for servers that other machines can reach, and only this machine can reach ${where}`;
-      return new TaskdError(ErrorCode.INVALID, `${text}: to change that, start taskd with --listen 0.0.0.0:7400`);
+      const text = `security is off at ${where}, so there are no tokens`;
+      return new TaskdError(
+        ErrorCode.INVALID,
+        `${text}: start taskd with --security on; for other machines, add --listen 0.0.0.0:7400`,
+      );
     }
     const text = `only the server that created the cluster manages tokens, and it was not found (asked: ${where})`;
     return new TaskdError(ErrorCode.NOT_SENT, `${text}: start it, or specify it with --server`, { retry: Retry.OTHER });

@@ -72,7 +72,7 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
     ['1764120000', /write @1764120000 for seconds/],
     ['2030-01-31 08:00 CET', /zones are written as offsets/],
     ['2030-01-31 08:00 Europe/Berlin', /zones are written as offsets/],
-    ['Mon, 31 Jan 2030', /write 2030/],
+    ['Mon, 31 Jan 2030 08:00 GMT', /is a Thursday, not "Mon"/],
     ['31 Janvier 2030', /write 2030/],
     ['2030-01-31 13:00 PM', /write 2030/],
     ['2030-01-31 08:00 UTC+8', /disagree on the sign of such an offset: write \+08:00 or -08:00/],
@@ -85,7 +85,7 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
   ];
   for (const [text, message] of cases) t.throws(() => parseInstant(text), message, text);
   inZone('Europe/Berlin', () => {
-    t.throws(() => parseInstant('2030-03-31 02:30'), /has no 2030-03-31 02:30: its clocks are set forward/);
+    t.throws(() => parseInstant('2030-03-31 02:30'), /2030-03-31 02:30 does not exist in Europe/);
     t.throws(
       () => parseInstant('2030-10-27 02:30'),
       /twice.*write 2030-10-27T00:30:00.000Z or 2030-10-27T01:30:00.000Z/,

@@ -25,6 +25,7 @@ t.test('arguments are sent exactly as typed', async (t) => {
 t.test('the error for invalid JSON gives the position and the reason', async (t) => {
   const cases: [string, RegExp][] = [
     ['{to:me}', /line 1, column 2\); write it as '\{"to":"me"\}': without the single quotes/],
+    ['\n\n  {to:me}', /line 3, column 4/],
     ['{“to”:1}', /plain double quotes/],
     ['{"a":1', /line 1, column 7/],
     ['{"a":1,"a":2}', /Duplicate key 'a'/],

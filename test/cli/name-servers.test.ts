@@ -106,7 +106,11 @@ t.test('the error for an unknown service or instance lists the existing ones, wi
       ['instances', 'shop'],
       /no service "shop"; available: billing; there is one in the namespace taskd and the group blue/,
     ],
-    [['instances', 'x', '--namespace', 'y'], /no service "x" in the namespace y; there is none/],
+    [['instances', 'x', '--namespace', 'y'], /no service "x" in the namespace y; available: none/],
+    [
+      ['instances', 'billing', '--group', 'y', '--selector', 'a=b'],
+      /there is one in the namespace \w+, without a group/,
+    ],
   ];
   for (const [argv, reason] of cases) {
     const ended = await taskctl(['ns', ...argv]);

@@ -54,6 +54,7 @@ t.test('durations are parsed, and ambiguous ones are refused with the reason', a
     ['1,5h', /write decimals with a point, as in 1\.5/],
     ['5M', /M may mean months: write 5m/],
     ['1,000ms', /1,000 may be 1000 or 1: write/],
+    ['1.125h', /may be 1125 or 1\.1250:/],
     ['1.500h', /1\.500 may be 1500 or 1\.5/],
     ['30m1h', /from the largest to the smallest/],
     ['1m1m', /each only once/],

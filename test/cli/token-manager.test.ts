@@ -63,7 +63,7 @@ t.test('a token is issued and listed, and is revoked immediately or later', asyn
 
 t.test('if the creator of the cluster can not be asked, the error gives the reason', async (t) => {
   const cases: [ErrorCode, boolean, { code: ErrorCode; message: string | RegExp }][] = [
-    [ErrorCode.UNKNOWN_METHOD, false, { code: ErrorCode.INVALID, message: /only this machine can reach 127.0.0.1/ }],
+    [ErrorCode.UNKNOWN_METHOD, false, { code: ErrorCode.INVALID, message: /security is off at 127.0.0.1/ }],
     [ErrorCode.UNKNOWN_METHOD, true, { code: ErrorCode.NOT_SENT, message: /asked: 127.0.0.1:7400, 10.0.0.2:7400/ }],
     [ErrorCode.NOT_SENT, true, { code: ErrorCode.NOT_SENT, message: 'not here' }],
     [ErrorCode.DEADLINE, true, { code: ErrorCode.DEADLINE, message: 'not here' }],

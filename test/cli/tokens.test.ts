@@ -89,7 +89,7 @@ t.test('a wrong command is refused with a remedy', async (t) => {
   const cases: [string[], number, RegExp][] = [
     [['add', 'x'], 2, /say what the token allows, with one or more of --admin, --node, --view, --manage/],
     [['add', 'x', '--submit', 'a:b'], 2, /without colons/],
-    [['add', 'x', '--submit', '*a'], 2, /\* only at the end/],
+    [['add', 'x', '--submit', '*a'], 2, /\* is allowed only at the end/],
     [['add', 'x', '--submit', ''], 2, /empty/],
     [['add', 'x', '--view', '--expires', '90'], 2, /has no unit/],
     [['add', 'web', '--view'], 5, /there is already a token "web" \(id-web\): .*rotate/],

@@ -190,9 +190,11 @@ async function noService(names: NameServers, scope: Required<ScopeFlags>, servic
   const all = (await names.services('')).items;
   const others = all.filter((each) => each.namespace === scope.namespace && each.group === scope.group);
   const what = `there is no service ${JSON.stringify(service)}${place(scope)}`;
-  const elsewhere = all.filter((each) => each.service === service).map((each) => place(each).trim());
+  const elsewhere = all
+    .filter((each) => each.service === service)
+    .map((each) => place(each).trim() || `in the namespace ${defaultNamespace}, without a group`);
   const hint = elsewhere.length === 0 ? '' : `; there is one ${elsewhere.join(', and one ')}`;
-  const there = others.length === 0 ? 'there is none' : `available: ${listed(others.map((each) => each.service))}`;
+  const there = others.length === 0 ? 'available: none' : `available: ${listed(others.map((each) => each.service))}`;
   return new TaskdError(ErrorCode.NOT_FOUND, `${what}; ${there}${hint}`);
 }
 

@@ -131,7 +131,9 @@ async function produceLines(
     producer.send(topic, recordOf(flags, line)).then(stored, failed);
   }
   await producer.flush();
-  if (failure instanceof Error && records > 0) failure.message = `after ${records} records: ${failure.message}`;
+  if (failure instanceof Error && records > 0) {
+    failure.message = `stopped after storing ${records} ${records === 1 ? 'record' : 'records'}: ${failure.message}`;
+  }
   if (failure !== undefined) throw failure;
   const partitions = [...shares.values()].sort((a, b) => a.partition - b.partition);
   output.done(`${records} ${records === 1 ? 'record' : 'records'} stored in ${topic}`, { topic, records, partitions });

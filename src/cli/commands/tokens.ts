@@ -46,7 +46,7 @@ function addAdd(tokens: Command, withNameServers: WithNameServers): void {
     .addHelpText(
       'after',
       `
-A name may end with *, which stands for any characters. Put quotes around such a name.
+An app, topic or service name may end with the wildcard *. Quote it, so that the shell doesn't expand it.
 
 Examples:
   taskctl tokens add web --submit mail --submit reports --expires 90d
@@ -103,7 +103,7 @@ function addRevoke(tokens: Command, withNameServers: WithNameServers): void {
 function addRotate(tokens: Command, withNameServers: WithNameServers): void {
   tokens
     .command('rotate <name>')
-    .description('issue a new token with the rights of an old one, which stays valid until it is revoked')
+    .description('issue a new token with the rights of an old one; the old one stays valid until it is revoked')
     .option('--expires <duration>', 'lifetime of the new token (default: that of the old token)', parsePeriod)
     .option('--revoke-old-after <duration>', 'revoke the old token after this time, such as 1h', parsePeriod)
     .addHelpText('after', '\nExample:\n  taskctl tokens rotate web --revoke-old-after 1h')
@@ -150,7 +150,7 @@ export async function issueAgain(
     .sort((a, b) => b.issuedMs - a.issuedMs);
   const [last] = old;
   if (last === undefined) {
-    const remedy = '"taskctl tokens ls" lists them, and "taskctl tokens add" issues one';
+    const remedy = '"taskctl tokens ls" lists the tokens, and "taskctl tokens add" issues one';
     throw new TaskdError(ErrorCode.NOT_FOUND, `there is no valid token "${name}": ${remedy}`);
   }
   periodMs ??= last.expiresMs === undefined ? undefined : last.expiresMs - last.issuedMs;
@@ -162,7 +162,7 @@ function parseRight(verb: Verb): (text: string, before?: readonly string[]) => s
   return (text, before = []) => {
     const right = `${verb}:${text}`;
     if (!isRight(right)) {
-      throw new InvalidArgumentError('it must be a name, with a * only at the end, and without colons.');
+      throw new InvalidArgumentError('it must be a name without colons; the wildcard * is allowed only at the end.');
     }
     const problem = uselessRight(right);
     if (problem !== undefined) throw new InvalidArgumentError(`${problem}.`);

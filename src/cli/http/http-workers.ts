@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { nameLengthMax } from '../../base/limits.js';
 import { checkName } from '../../client/job-definition.js';
 import type { WorkerDriver } from '../../worker/worker-driver.js';
 import { HttpWorker } from './http-worker.js';
@@ -48,7 +49,12 @@ export class HttpWorkers {
     const { app, name, processors, slots } = profile;
     checkName(app, 'the app');
     for (const processor of processors) checkName(processor, 'a processor');
-    const id = `${name}-${randomBytes(8).toString('hex')}`;
+    const suffix = `-${randomBytes(8).toString('hex')}`;
+    const [bytes, bytesMax] = [Buffer.byteLength(name), nameLengthMax - suffix.length];
+    if (bytes > bytesMax) {
+      throw new TaskdError(ErrorCode.INVALID, `the name has ${bytes} bytes; at most ${bytesMax} are allowed`);
+    }
+    const id = name + suffix;
     checkName(id, 'the name');
     const slotsUsed = [...this.#entries.values()].reduce((sum, each) => sum + each.slots, 0);
     if (this.#entries.size >= workersMax || slotsUsed + slots > slotsMax) {

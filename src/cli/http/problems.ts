@@ -54,5 +54,5 @@ function textOf(issue: z.core.$ZodIssue): string {
   const field = issue.path.join('.');
   if (issue.code === 'unrecognized_keys') return `there is no field ${issue.keys.join(' or ')}`;
   if (issue.code === 'invalid_type' && issue.input === undefined && field !== '') return `${field} is missing`;
-  return `${field === '' ? 'it' : field}: ${issue.message}`;
+  return field === '' ? issue.message : `${field}: ${issue.message}`;
 }

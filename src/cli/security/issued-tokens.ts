@@ -13,7 +13,10 @@ export interface IssuedToken extends TokenClaims {
   readonly isRevoked?: boolean;
 }
 
-/** Maximum length of the list, including revoked tokens. A token counts until `keptMs` after it expires. */
+/**
+ * Maximum length of the list. A token counts until `keptMs` after it expires, even if it is revoked: dropping it earlier
+ * would make it valid again. The limit also bounds the revocation list that other servers poll.
+ */
 const tokensMax = 10_000;
 /** Tokens are listed for this long after they expire. */
 const keptMs = 30 * 86_400_000;
@@ -63,7 +66,9 @@ export class IssuedTokens {
     if (kept.length >= tokensMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `${tokensMax} tokens have been issued, which is the limit: issue future tokens with an expiry`,
+        `the cluster has reached its limit of ${tokensMax} tokens. A token counts until ${keptMs / 86_400_000} days after it expires, ` +
+          'even if it is revoked, and forever if it has no expiry. Wait for expired tokens to drop out, or replace ' +
+          'all keys, which invalidates every token (see docs/security.md)',
       );
     }
     const token = { ...claims, revokedMs: undefined };

@@ -149,12 +149,13 @@ export class ClusterKeeper {
     checkName(name);
     const wrong = rights.find((right) => !isRight(right));
     if (wrong !== undefined || rights.length === 0) {
-      const what = wrong === undefined ? 'a token without rights' : `the right ${JSON.stringify(wrong)}`;
-      throw new TaskdError(ErrorCode.INVALID, `${what} can't be issued: give admin, view, or one such as submit:mail`);
+      const what =
+        wrong === undefined ? 'a token needs at least one right' : `${JSON.stringify(wrong)} is not a valid right`;
+      throw new TaskdError(ErrorCode.INVALID, `${what}: use admin, node, view, or VERB:NAME, such as submit:mail`);
     }
     const now = this.#now();
     if (expiresMs !== undefined && expiresMs <= now) {
-      throw new TaskdError(ErrorCode.INVALID, 'the token would have expired already: choose a later time');
+      throw new TaskdError(ErrorCode.INVALID, "the token's expiry time has already passed: choose a later time");
     }
     const { token, claims } = await this.#issuer.issue(name, rights, now, expiresMs);
     return { token, issued: await this.#tokens.add(claims, now) };

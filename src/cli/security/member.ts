@@ -67,7 +67,10 @@ export class ClusterMember {
   ): Promise<ClusterMember> {
     const { credentials } = entry;
     if (credentials === undefined) {
-      throw new TaskdError(ErrorCode.INVALID, '--join needs a connection string (taskd://…) with a token for nodes');
+      throw new TaskdError(
+        ErrorCode.INVALID,
+        '--join needs a connection string (taskd://…) with a node token: "taskctl tokens add NAME --node" prints one',
+      );
     }
     const folder = dataFolder === undefined ? undefined : new SecurityFolder(dataFolder);
     const kept = await keptAdmission(folder);
@@ -169,7 +172,7 @@ async function callKeeper<Q, A, QIn, AIn>(
   }
   if (!isTaskdError(failure, ErrorCode.UNKNOWN_METHOD)) throw failure;
   const text =
-    'a server can join only through the server that created the cluster, which is not listed: add its address to the connection string';
+    'the --join connection string does not list the server that created the cluster: add that address, because only that server can admit others';
   throw new TaskdError(ErrorCode.NOT_FOUND, text, { cause: failure });
 }
 

@@ -69,7 +69,10 @@ export class OwnCertificate {
     const own = new OwnCertificate(files, host, logger, now, loaded);
     const dates = datesFault(loaded.leaf, files, now());
     if (dates !== undefined)
-      logger.warn({}, `${dates}. Until then, clients that check the host name refuse to connect`);
+      logger.warn(
+        {},
+        `${dates}. While the certificate is not valid, clients that check the host name refuse to connect`,
+      );
     return own;
   }
 

@@ -1,5 +1,6 @@
 /** Manages the certificates and token checks of a running server that other hosts can reach. */
 import type { MetricSet } from '../../base/counters.js';
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
 import type { AccessControl } from '../../rpc/access.js';
 import type { ServiceRegistry } from '../../rpc/service.js';
@@ -25,6 +26,14 @@ const warningMs = 14 * dayMs;
  * the warning also waits until less than this fraction of the certificate's lifetime remains.
  */
 const warningShare = 0.25;
+
+/** The warning to log when a periodic task fails. */
+const failures = {
+  renewal: "could not renew this server's certificate",
+  files: 'could not reload --tls-cert and --tls-key',
+  expiry: "could not check when this server's certificate expires",
+  revocations: 'could not update the list of revoked tokens',
+} as const;
 
 export class Protection {
   readonly #cluster: ClusterKeeper | ClusterMember;
@@ -130,7 +139,7 @@ export class Protection {
     );
   }
 
-  #repeat(what: string, everyMs: number, work: () => Promise<void>): void {
+  #repeat(what: keyof typeof failures, everyMs: number, work: () => Promise<void>): void {
     const logged = new LoggedReasons();
     const next = (): void => {
       if (!this.#isStopped) this.#timers.set(what, this.#runtime.clock.timer(everyMs, run));
@@ -142,11 +151,10 @@ export class Protection {
           next();
         },
         (error: unknown) => {
+          const isUnanswered = isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
+          const why = isUnanswered ? ': the server that created the cluster does not answer' : '';
           if (logged.add(String(error)))
-            this.#runtime.logger.warn(
-              { what, error: String(error) },
-              'certificates and revoked tokens are not up to date: the server that created the cluster does not answer',
-            );
+            this.#runtime.logger.warn({ what, error: String(error) }, failures[what] + why);
           next();
         },
       );

@@ -25,6 +25,11 @@ async function login(t: Test, app: string, profile: object = {}, { ask }: HttpSe
   };
 }
 
+t.test('the error for a long name does not count the suffix of the id', async (t) => {
+  const { body } = await ask('POST', '/apps/shop/workers', { body: { processors: ['p'], name: 'n'.repeat(112) } });
+  t.equal(body.error.message, 'the name has 112 bytes; at most 111 are allowed');
+});
+
 t.test('a worker takes runs by HTTP and reports their ends', async (t) => {
   const { path, post, take, report } = await login(t, 'shop', { name: 'host-1' });
   t.match(path, /^\/workers\/host-1-/);

@@ -111,7 +111,7 @@ t.test('refused calls and changes by administrators are logged', async (t) => {
   t.match(log.lines, [
     {
       level: 'warn',
-      fields: { ...call, token: 'view', result: 'FORBIDDEN', reason: /needs admin: .* without TASKD_SERVER/ },
+      fields: { ...call, token: 'view', result: 'FORBIDDEN', reason: /needs admin: .* unset TASKD_SERVER/ },
     },
     { level: 'info', fields: { ...call, token: 'admin', result: 'ok' } },
   ]);

@@ -74,3 +74,15 @@ t.test("the operator's certificate is read again, and announced when it should h
   t.match(log.lines, [{ level: 'warn', fields: { remedy: /^renew \/etc\/cert.pem/ }, message: /expires soon/ }]);
   protection.stop();
 });
+
+t.test('a local failure is not blamed on the server that created the cluster', async (t) => {
+  const log = new MemoryLogger();
+  const clock = new ManualClock();
+  const identity = await createAuthority(clock.wallMs());
+  const cluster = { identity, renewed: async () => undefined, refresh: () => Promise.reject(new Error('ENOSPC')) };
+  const protection = new Protection({ ...nodeRuntime(log), clock }, cluster as unknown as ClusterMember);
+  protection.start(() => {});
+  await clock.settle();
+  protection.stop();
+  t.match(log.lines, [{ message: /^could not update the list of revoked tokens$/, fields: { error: /ENOSPC/ } }]);
+});
