@@ -234,7 +234,7 @@ t.test('room() counts records that wait for the lookup of their topic', async (t
 });
 
 t.test('headers may be a Map or Headers', (t) => {
-  for (const headers of [new Map([['kind', 'x']]), new Headers({ kind: 'x' })]) {
+  for (const headers of [new Map([['kind', 'x']]), new Headers({ kind: 'x' })] as never[]) {
     t.same(newRecord({ headers }), newRecord({ headers: { kind: 'x' } }));
   }
   t.throws(() => newRecord({ headers: new Map([[1, 'x']]) as never }), { code: ErrorCode.INVALID });
