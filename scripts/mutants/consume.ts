@@ -43,8 +43,8 @@ export const consumeMutants: MutantList = {
       edits: [
         [
           'client/consumer/handler-runner.js',
-          'await moveUp(record, reason, verdict);',
-          'moveUp(record, reason, verdict).catch(() => {});',
+          'await storeFailed(record, reason, verdict);',
+          'storeFailed(record, reason, verdict).catch(() => {});',
         ],
       ],
     },
@@ -62,7 +62,7 @@ export const consumeMutants: MutantList = {
     {
       name: 'a member without a stream starts more handlers',
       seeds: 150,
-      edits: [['client/consumer/member-core.js', 'nowMs > this.#lostMs + strandedMs', 'false']],
+      edits: [['client/consumer/member-core.js', 'nowMs > this.#lostMs + disconnectGraceMs', 'false']],
     },
     {
       name: 'a member that misses a release deadline is removed immediately',

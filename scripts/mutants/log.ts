@@ -15,7 +15,7 @@ export const logMutants: MutantList = {
       edits: [
         [
           'log/group-writer.js',
-          "segment.handle = await this.#files.open(segment.path, this.#isThrough ? 'through' : 'write');",
+          "segment.handle = await this.#files.open(segment.path, this.#usesDsync ? 'through' : 'write');",
           "segment.handle = await this.#files.open(segment.path, 'write');",
         ],
       ],

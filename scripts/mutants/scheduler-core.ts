@@ -208,12 +208,12 @@ export const schedulerCoreMutants: MutantList = {
       name: 'worker: repeated leases are recognised by their token',
       coveredBy:
         'an owner repeats only what the claim of that session did not list, and pushes of older sessions are dropped',
-      edits: [[worker, "if (this.#here.byToken.has(lease.token))\n            return 'repeat';", '']],
+      edits: [[worker, "if (this.#currentFolder.byToken.has(lease.token))\n            return 'repeat';", '']],
     },
     {
       name: 'worker: a lower epoch is returned',
       coveredBy: 'a session belongs to one epoch, and pushes of older sessions are dropped',
-      edits: [[worker, 'epoch < this.#here.epochMax || ', '']],
+      edits: [[worker, 'epoch < this.#currentFolder.epochMax || ', '']],
     },
     {
       name: 'worker: nothing starts before the claim is answered',

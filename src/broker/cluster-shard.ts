@@ -77,7 +77,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   readonly #byName = new Map<string, TopicInfo>();
   #topicCount = 0;
   #partitionCount = 0;
-  #hasNewTopics = false;
+  #haveTopicsChanged = false;
   #caughtUp: { readonly resolve: () => void; readonly reject: (error: TaskdError) => void } | undefined;
 
   /** Number of existing topics whose names don't begin with `__`. */
@@ -138,8 +138,8 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   }
 
   replayed(): void {
-    if (!this.#hasNewTopics) return;
-    this.#hasNewTopics = false;
+    if (!this.#haveTopicsChanged) return;
+    this.#haveTopicsChanged = false;
     this.onTopics();
   }
 
@@ -189,7 +189,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     this.#byId.delete(topicId);
     this.#byName.delete(topic.name);
     this.#count(topic.name, -1, -topic.partitions);
-    this.#hasNewTopics = true;
+    this.#haveTopicsChanged = true;
     return undefined;
   }
 
@@ -202,7 +202,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   #put(topic: TopicInfo): void {
     this.#byId.set(topic.topicId, topic);
     this.#byName.set(topic.name, topic);
-    this.#hasNewTopics = true;
+    this.#haveTopicsChanged = true;
   }
 
   #producerIdsTaken({ first, count }: taskd.ProducerIdsTaken): ClusterVerdict {

@@ -230,7 +230,7 @@ export class FetchService {
       return;
     }
     if (fetch.call.peer.queuedBytes > peerQueuedBytesMax) {
-      this.#fail(fetch, tooMuchWaits());
+      this.#fail(fetch, sendQueueFull());
       return;
     }
     const answer = new Answer(fetch.bytesMax);
@@ -283,7 +283,7 @@ export class FetchService {
     const { peer } = fetch.call;
     const reserved = fetch.isChecked ? fetch.bytesMax : 0;
     if (fetch.isChecked && !this.#owned.begin(peer, reserved)) {
-      this.#fail(fetch, tooMuchRead());
+      this.#fail(fetch, checkedMemoryFull());
       return;
     }
     this.#coldReads++;
@@ -293,7 +293,7 @@ export class FetchService {
       if (answer instanceof TaskdError) this.#fail(fetch, answer);
       else if (fetch.call.peer.queuedBytes > peerQueuedBytesMax) {
         answer.drop();
-        this.#fail(fetch, tooMuchWaits());
+        this.#fail(fetch, sendQueueFull());
       } else this.#reply(answer, fetch);
       this.#answerQueued();
     });
@@ -364,12 +364,12 @@ function endOf(pieces: readonly Piece[]): number | undefined {
   return last instanceof LogRegion ? last.end : undefined;
 }
 
-function tooMuchWaits(): TaskdError {
+function sendQueueFull(): TaskdError {
   const message = `more than ${peerQueuedBytesMax} bytes of earlier answers are still queued for this connection: read them first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 
-function tooMuchRead(): TaskdError {
+function checkedMemoryFull(): TaskdError {
   const message =
     'the memory for answers with checked batches is full, for this connection or for the whole broker: read earlier answers first, and send fewer fetches in parallel';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });

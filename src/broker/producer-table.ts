@@ -56,7 +56,7 @@ export interface AppendedBatch extends SequencedBatch {
   readonly appendTimestamp: number;
 }
 
-export type Verdict =
+export type SequenceCheck =
   | MoverVerdict
   /** Already appended, at `baseOffset`. Answer once the high watermark has reached `endOffset`. */
   | {
@@ -91,7 +91,7 @@ interface SeenBatch extends AppendedBatch {
   readonly seenMs: number;
 }
 
-const append: Verdict = { kind: 'append' };
+const append: SequenceCheck = { kind: 'append' };
 
 export class ProducerTable {
   /** Movers never expire and do not count as producers. */
@@ -121,7 +121,7 @@ export class ProducerTable {
   }
 
   /** Checks a batch that is about to be appended at the end of the log, at the time `nowMs`. Changes nothing. */
-  check(batch: SequencedBatch, nowMs: number = this.#lastMs): Verdict {
+  check(batch: SequencedBatch, nowMs: number = this.#lastMs): SequenceCheck {
     if (batch.producerId === 0) return append;
     if (isMoverId(batch.producerId)) {
       return this.movers.check(batch.producerId, batch.baseSequence, batch.lastSequence);
@@ -215,7 +215,7 @@ export class ProducerTable {
     for (const [id, mover] of state.movers) this.movers.commit(id, mover);
   }
 
-  #checkUnknown(batch: SequencedBatch, nowMs: number): Verdict {
+  #checkUnknown(batch: SequencedBatch, nowMs: number): SequenceCheck {
     if (batch.baseSequence > 0) {
       return refuse(
         ErrorCode.UNKNOWN_PRODUCER,
@@ -304,13 +304,13 @@ function advance(before: ProducerState | undefined, batch: SeenBatch): KnownProd
   return { epoch: batch.producerEpoch, window: [...window, next], seenMs };
 }
 
-function outOfOrder(batch: SequencedBatch, expected: string): Verdict {
+function outOfOrder(batch: SequencedBatch, expected: string): SequenceCheck {
   return refuse(
     ErrorCode.OUT_OF_ORDER_SEQUENCE,
     `producer ${batch.producerId}, epoch ${batch.producerEpoch}: sequences ${batch.baseSequence} to ${batch.lastSequence} are out of order; ${expected}`,
   );
 }
 
-function refuse(code: ErrorCode, message: string): Verdict {
+function refuse(code: ErrorCode, message: string): SequenceCheck {
   return { kind: 'refuse', error: new TaskdError(code, message) };
 }

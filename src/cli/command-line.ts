@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander';
 import type { Flags } from './config.js';
 import { checkFlags } from './flag-rules.js';
-import { type Command as CommandName, partsOfClusters, type SettingName, settings } from './settings.js';
+import { type Command as CommandName, clusterOnlySettings, type SettingName, settings } from './settings.js';
 import { version } from './version.js';
 
 const epilogue = `
@@ -33,7 +33,7 @@ export function parseCommandLine(
   let parsed: { command: CommandName; flags: Flags } | undefined;
   const prepare = (command: Command, name: CommandName): Command => {
     for (const [key, { flag, help, commands }] of Object.entries(settings)) {
-      const isRefused = !commands.includes(name) && partsOfClusters.has(key as SettingName);
+      const isRefused = !commands.includes(name) && clusterOnlySettings.has(key as SettingName);
       if (commands.includes(name) || isRefused) command.addOption(new Option(flag, help).hideHelp(isRefused));
     }
     return command

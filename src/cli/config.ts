@@ -21,7 +21,15 @@ import { parseBytes, parseCount, parsePeriod, parseRate, parseShareOrBytes } fro
 import { parseQuota } from './quota-rates.js';
 import type { CertificateFiles } from './security/own-certificate.js';
 import { isEveryAddress } from './security/reachable.js';
-import { type Command, flagOf, partsOfClusters, type Role, roleNames, type SettingName, settings } from './settings.js';
+import {
+  type Command,
+  clusterOnlySettings,
+  flagOf,
+  type Role,
+  roleNames,
+  type SettingName,
+  settings,
+} from './settings.js';
 import { emptyProblem, parseChoice, parseSwitch, plainText } from './typed-text.js';
 import { type Environment, unknownVariables, withoutServiceLinks } from './variables.js';
 
@@ -220,7 +228,7 @@ export function readConfig(
       // environment. TASKD_JOIN is the exception and is reported as an error.
       const isVariable = name === 'join' && Boolean(environment[setting.env]?.trim());
       const given = flags[name] !== undefined ? flagOf(name) : isVariable ? setting.env : undefined;
-      if (given !== undefined && partsOfClusters.has(name)) {
+      if (given !== undefined && clusterOnlySettings.has(name)) {
         faults.push(
           `${given} is given, but "taskd standalone" runs all roles in a cluster of its own: leave it out, or start ` +
             'a part of another cluster with "taskd --role=…"',

@@ -17,13 +17,17 @@ import type { Rivals } from './rivals.js';
 export class Membership {
   readonly #runtime: Runtime;
   readonly #registry: Registry;
-  readonly #rivals: Pick<Rivals, 'refuse' | 'refuseOlder' | 'watch' | 'gone'>;
+  readonly #rivals: Pick<Rivals, 'refuse' | 'assertNoOlderRival' | 'watch' | 'gone'>;
   readonly #displaced = new Set<string>();
   /** True if a list of other servers came from the discovery cache. */
   #usedCache = false;
   #isStopped = false;
 
-  constructor(runtime: Runtime, registry: Registry, rivals: Pick<Rivals, 'refuse' | 'refuseOlder' | 'watch' | 'gone'>) {
+  constructor(
+    runtime: Runtime,
+    registry: Registry,
+    rivals: Pick<Rivals, 'refuse' | 'assertNoOlderRival' | 'watch' | 'gone'>,
+  ) {
     this.#runtime = runtime;
     this.#registry = registry;
     this.#rivals = rivals;
@@ -49,7 +53,7 @@ export class Membership {
   async enter(instance: NewInstance): Promise<void> {
     const { service } = instance;
     const isOffline = !this.#registry.isConnected;
-    const registered = this.#registerAlone(instance);
+    const registered = this.#registerUnlessRival(instance);
     if (isOffline) {
       const text = 'no name server answers: using the last known servers, and registering as soon as one answers';
       this.#runtime.logger.warn({ service }, text);
@@ -77,11 +81,11 @@ export class Membership {
     this.#isStopped = true;
   }
 
-  async #registerAlone(instance: NewInstance): Promise<void> {
+  async #registerUnlessRival(instance: NewInstance): Promise<void> {
     const { service } = instance;
-    if (this.#usedCache) await this.#rivals.refuseOlder(this.#registry, service);
+    if (this.#usedCache) await this.#rivals.assertNoOlderRival(this.#registry, service);
     await this.register(instance);
-    await this.#rivals.refuseOlder(this.#registry, service);
+    await this.#rivals.assertNoOlderRival(this.#registry, service);
   }
 
   async #registerAgain(instance: NewInstance): Promise<void> {

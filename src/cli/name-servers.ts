@@ -47,7 +47,7 @@ export interface Listed<T> {
 }
 
 /** A change to an instance's override: the mode and weight that an operator has set for the instance. */
-export interface Word {
+export interface OverrideChange {
   readonly namespace: string;
   readonly group: string;
   readonly service: string;
@@ -74,7 +74,7 @@ export interface NameServers {
   instances(scope: Required<WatchScope>, service: string): Promise<Listed<RegisteredInstance>>;
   overrides(namespace: string): Promise<readonly InstanceOverride[]>;
   /** Changes an override. The change is on the disk of one name server when this resolves. */
-  override(word: Word): Promise<InstanceOverride>;
+  override(word: OverrideChange): Promise<InstanceOverride>;
   watch(
     service: string,
     scope: WatchScope,
@@ -169,7 +169,7 @@ export class NameServerClient implements NameServers {
     return items;
   }
 
-  async override(word: Word): Promise<InstanceOverride> {
+  async override(word: OverrideChange): Promise<InstanceOverride> {
     const { mode, ...rest } = word;
     const request = mode === undefined ? rest : { ...rest, mode: overrideModes[mode] };
     const { override } = await this.#first((address) => this.#call(address, setOverride, request));
@@ -250,7 +250,7 @@ export class NameServerClient implements NameServers {
         if (!('isFrozen' in answer) || answer.isFrozen !== true) return answer;
         frozen ??= answer;
       } catch (error) {
-        if (!isWorthAnother(error)) throw error;
+        if (!shouldTryNextServer(error)) throw error;
         failure ??= error;
       }
     }
@@ -291,7 +291,7 @@ export class NameServerClient implements NameServers {
  * True if taskctl should ask another name server after this error. Retrying a request is safe, even if the first name
  * server has carried it out.
  */
-function isWorthAnother(error: unknown): boolean {
+function shouldTryNextServer(error: unknown): boolean {
   const passing = [ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE, ErrorCode.DRAINING] as const;
   return isTaskdError(error, ...passing) || (isTaskdError(error) && error.retry === Retry.OTHER);
 }

@@ -10,7 +10,7 @@ import { type ReplicaState, replicaFolder } from '../log/replica-state.js';
 import type { Files } from '../runtime/files.js';
 
 /** The possible states of a log, from best to worst. If several apply, the log gets the worst one. */
-export type Verdict = 'good' | 'torn' | 'gaps' | 'damaged' | 'unreadable';
+export type LogCondition = 'good' | 'torn' | 'gaps' | 'damaged' | 'unreadable';
 
 export interface ExaminedLog {
   readonly topicId: number;
@@ -18,14 +18,14 @@ export interface ExaminedLog {
   /** The topic's name. Empty if the name could not be read from the log of `__cluster`. */
   readonly topic: string;
   readonly folder: string;
-  readonly verdict: Verdict;
+  readonly verdict: LogCondition;
   /** Undefined if the log could not be read at all; `error` says why. */
   readonly examination: Examination | undefined;
   readonly error: string;
 }
 
 /** Locks the data folder, calls the function `use`, and then unlocks the folder. */
-export async function withQuietFolder<T>(
+export async function withLockedFolder<T>(
   files: Files,
   folder: string,
   use: (stopped: StoppedFolder) => Promise<T>,
@@ -82,7 +82,7 @@ async function examine(
   }
 }
 
-function verdictOf({ problem, faults, torn }: Examination): Verdict {
+function verdictOf({ problem, faults, torn }: Examination): LogCondition {
   if (problem !== undefined) return 'unreadable';
   if (faults.some((fault) => !fault.isRecorded)) return 'damaged';
   if (torn !== undefined) return 'torn';

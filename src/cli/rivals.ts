@@ -69,7 +69,7 @@ export class Rivals {
   }
 
   /** Like `refuse`, but never uses the cached list, and ignores rivals that started after this server. */
-  async refuseOlder(registry: Registry, service: string): Promise<void> {
+  async assertNoOlderRival(registry: Registry, service: string): Promise<void> {
     const { nodeId, incarnation } = this.#self;
     const isOlder = (other: ServerInfo): boolean =>
       other.incarnation < incarnation || (other.incarnation === incarnation && other.nodeId < nodeId);
@@ -80,7 +80,7 @@ export class Rivals {
   async watch(registry: Registry, service: string): Promise<void> {
     for (let i = 0; i < checks; i++) {
       await this.#pause(checkMs);
-      await this.refuseOlder(registry, service);
+      await this.assertNoOlderRival(registry, service);
     }
   }
 

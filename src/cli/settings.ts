@@ -235,7 +235,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
  * Settings that only apply to members of a cluster. `taskd standalone` rejects them. If it ignored them, a user who
  * meant to join a cluster would silently start a new one.
  */
-export const partsOfClusters: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers']);
+export const clusterOnlySettings: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers']);
 
 /** The flag of a setting without its argument, such as `--name-servers`. */
 export function flagOf(name: SettingName): string {

@@ -76,7 +76,7 @@ export class TokenClient implements TokenManager {
         try {
           return await this.#ask(address, method, request);
         } catch (error) {
-          if (!isTaskdError(error) || !isFromAnother(error)) throw error;
+          if (!isTaskdError(error) || !shouldTryNextServer(error)) throw error;
           failures.push(error);
         }
       }
@@ -104,7 +104,7 @@ export class TokenClient implements TokenManager {
 }
 
 /** True if another server may be able to answer. */
-function isFromAnother(error: TaskdError): boolean {
+function shouldTryNextServer(error: TaskdError): boolean {
   const { UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING } = ErrorCode;
   return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING);
 }

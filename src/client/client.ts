@@ -174,7 +174,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const caller = callingHandler();
     const consumers = [...this.#consumers];
     const closed = this.#closeAll();
-    await Promise.race([closed, ...consumers.flatMap((consumer) => consumer.othersEnd(caller) ?? [])]);
+    await Promise.race([closed, ...consumers.flatMap((consumer) => consumer.waitForOthers(caller) ?? [])]);
   }
 
   async #closeAll(): Promise<void> {

@@ -2,7 +2,7 @@ import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { Caller } from '../rpc/caller.js';
 import { dataReplaced } from './data-replaced.js';
 import { confirmMarks, type LogMark } from './log-mark.js';
-import { outcomeIsOpen } from './send-outcome.js';
+import { mayBeStored } from './send-outcome.js';
 
 /**
  * Keeps a partition's batches out of a log that was restored from an older copy.
@@ -76,7 +76,7 @@ async function confirmedStart(caller: Caller, marks: readonly LogMark[]): Promis
     try {
       if (!(await confirmMarks(caller, unchecked.length > 0 ? unchecked : distinct))) throw dataReplaced();
     } catch (error) {
-      if (!isTaskdError(error) || !outcomeIsOpen(error)) throw error;
+      if (!isTaskdError(error) || !mayBeStored(error)) throw error;
       // The check's outcome is unknown, but the batch itself was never sent, so report NOT_SENT.
       throw new TaskdError(ErrorCode.NOT_SENT, error.message, { retry: Retry.OTHER, cause: error });
     }

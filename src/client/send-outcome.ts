@@ -1,7 +1,7 @@
 import { ErrorCode, errorCodeName, Retry, TaskdError } from '../base/errors.js';
 
 /** True if the broker may have stored the batch although the attempt failed. */
-export function outcomeIsOpen(error: TaskdError): boolean {
+export function mayBeStored(error: TaskdError): boolean {
   switch (error.code) {
     case ErrorCode.CONNECTION_LOST:
     case ErrorCode.DEADLINE:
@@ -16,7 +16,7 @@ export function outcomeIsOpen(error: TaskdError): boolean {
 
 /** True if the broker has not stored the batch, and a retry can't succeed. */
 export function isFinal(error: TaskdError): boolean {
-  return error.retry === Retry.NEVER && error.code !== ErrorCode.NOT_SENT && !outcomeIsOpen(error);
+  return error.retry === Retry.NEVER && error.code !== ErrorCode.NOT_SENT && !mayBeStored(error);
 }
 
 /** The error for records that may have been stored. `cause` is why the producer has stopped trying. */
@@ -37,7 +37,7 @@ export function timedOut(timeoutMs: number, problem: TaskdError | undefined): Ta
   if (problem === undefined) return new TaskdError(ErrorCode.DEADLINE, message, { retry: Retry.SAME });
   const { retry, retryAfterMs } = problem;
   const text = `${message}: ${problem.message}`;
-  if (!outcomeIsOpen(problem)) return new TaskdError(problem.code, text, { retry, retryAfterMs, cause: problem });
+  if (!mayBeStored(problem)) return new TaskdError(problem.code, text, { retry, retryAfterMs, cause: problem });
   if (problem.hint === errorCodeName(ErrorCode.STORAGE_FULL)) {
     return new TaskdError(ErrorCode.STORAGE_FULL, text, { retry, retryAfterMs, cause: problem });
   }
@@ -61,7 +61,7 @@ export function refusedBefore(error: TaskdError): TaskdError {
 }
 
 /** The error for records whose sequence number the broker rejected, although it acknowledged all earlier records. */
-export function outOfStep(error: TaskdError): TaskdError {
+export function producerStateLost(error: TaskdError): TaskdError {
   const message = `the broker has lost its state for this producer: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });
 }

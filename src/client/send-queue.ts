@@ -37,9 +37,9 @@ import type { NewRecord } from '../batch/record.js';
 import type { Random } from '../runtime/random.js';
 import {
   isFinal,
-  outcomeIsOpen,
+  mayBeStored,
   outcomeUnknown,
-  outOfStep,
+  producerStateLost,
   refusedBefore,
   timedOut,
   timedOutBefore,
@@ -227,14 +227,14 @@ export class SendQueue<T> {
   refused(batch: QueuedBatch<T>, error: TaskdError, nowMs: number): Failure<T>[] {
     if (batch.state !== 'inFlight') return [];
     batch.state = 'waiting';
-    if (outcomeIsOpen(error)) batch.maybeAppended = true;
+    if (mayBeStored(error)) batch.maybeAppended = true;
     const failures: Failure<T>[] = [];
     if (error.code === ErrorCode.PRODUCER_FENCED) return this.#fenced(error, nowMs);
     const isFollowUp = error.code === ErrorCode.OUT_OF_ORDER_SEQUENCE || error.code === ErrorCode.UNKNOWN_PRODUCER;
     if (!isFollowUp) batch.problem = error;
     if (isFollowUp) {
       batch.retryAtMs = nowMs + outOfOrderRetryMs;
-      if (this.#sent[0] === batch) this.#resetting ??= outOfStep(error);
+      if (this.#sent[0] === batch) this.#resetting ??= producerStateLost(error);
     } else if (isFinal(error)) {
       failures.push({ batch, error: batch.maybeAppended ? outcomeUnknown(error) : error });
       this.#settle(batch, nowMs);

@@ -7,7 +7,7 @@ export const waitMsMax = 2_000;
  * A session that ends within this time counts as short. From the second short session in a row, each one doubles the
  * upper bound of the backoff.
  */
-const usefulMs = 10_000;
+const shortSessionMs = 10_000;
 /** A server that has failed within this time is tried after the others. */
 const failedMs = 30_000;
 
@@ -75,7 +75,7 @@ export class ServerOrder {
   lost(server: number, nowMs: number): void {
     this.#left = server;
     this.#round = [];
-    this.#shortSessions = nowMs - this.#reachedMs >= usefulMs ? 0 : this.#shortSessions + 1;
+    this.#shortSessions = nowMs - this.#reachedMs >= shortSessionMs ? 0 : this.#shortSessions + 1;
   }
 
   /** Returns all servers except `server`, in random order. */

@@ -1,4 +1,4 @@
-import { SlotQueue } from '../base/slot-queue.js';
+import { PrioritySemaphore } from '../base/priority-semaphore.js';
 
 /**
  * Maximum number of concurrent syncs across all logs of a `LogStore`. Each sync occupies a thread of Node's thread
@@ -6,9 +6,9 @@ import { SlotQueue } from '../base/slot-queue.js';
  */
 export const syncsMax = 24;
 
-/** Limits concurrent syncs on the disk that all logs of a store share. `SlotQueue` decides which sync runs next. */
+/** Limits concurrent syncs on the disk that all logs of a store share. `PrioritySemaphore` chooses the next one. */
 export class Device {
-  readonly #queue = new SlotQueue<() => void>(syncsMax);
+  readonly #queue = new PrioritySemaphore<() => void>(syncsMax);
 
   get syncsRunning(): number {
     return this.#queue.running;

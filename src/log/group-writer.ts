@@ -79,7 +79,7 @@ export class GroupWriter {
   /** Writing of the first group has begun. */
   #isBegun = false;
   /** The first group is written with O_DSYNC, so no separate sync follows. */
-  #isThrough = true;
+  #usesDsync = true;
   /** The first group accepts no more batches. */
   #isSealed = false;
   #busy: Promise<void> | undefined;
@@ -219,7 +219,7 @@ export class GroupWriter {
           this.#events.full(undefined);
           break;
         }
-        if (!this.#isThrough) await this.#device.sync(this.isUrgent, () => group.segment.handle!.dataSync());
+        if (!this.#usesDsync) await this.#device.sync(this.isUrgent, () => group.segment.handle!.dataSync());
       } catch (error) {
         if (!this.#failed) {
           this.stop();
@@ -244,7 +244,7 @@ export class GroupWriter {
    */
   async #writeAll(group: WriteGroup): Promise<boolean> {
     const dueMs = this.#clock.monotonicMs() + this.#flushIntervalMs;
-    this.#isThrough = this.#flushIntervalMs === 0;
+    this.#usesDsync = this.#flushIntervalMs === 0;
     for (;;) {
       this.#isSealed = this.#isDue(dueMs);
       if (group.hasMore) {
@@ -334,8 +334,8 @@ export class GroupWriter {
    */
   async #handleOf(segment: Segment): Promise<FileHandle> {
     const handle = segment.handle ?? (await this.#createFile(segment));
-    if (handle.isThrough === this.#isThrough) return handle;
-    segment.handle = await this.#files.open(segment.path, this.#isThrough ? 'through' : 'write');
+    if (handle.isThrough === this.#usesDsync) return handle;
+    segment.handle = await this.#files.open(segment.path, this.#usesDsync ? 'through' : 'write');
     await handle.close();
     return segment.handle;
   }

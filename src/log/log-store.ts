@@ -114,7 +114,7 @@ export class LogStore {
     journal.onFailed = (error) => this.#fail(error);
     journal.makeRoom = () => space.makeJournalRoom();
     journal.onRoomUsed = () => space.journalWritten();
-    journal.isPatient = true;
+    journal.waitsForSpace = true;
     for (const state of journal.states()) this.#replicas.set(`${state.topicId}/${state.partition}`, state);
   }
 
@@ -221,7 +221,7 @@ export class LogStore {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#journal.isPatient = false;
+    this.#journal.waitsForSpace = false;
     this.#timer?.cancel();
     await this.space.stop();
     await Promise.allSettled(this.#logs.values());

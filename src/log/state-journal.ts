@@ -86,7 +86,7 @@ export class StateJournal {
   /** Called after the sync of a write that first found the disk full. */
   onRoomUsed: () => void = () => {};
   /** If true, a write on a full disk waits for space instead of failing. */
-  isPatient = false;
+  waitsForSpace = false;
   /** Called once at the first write error. */
   onFailed: (error: TaskdError) => void = () => {};
   readonly #clock: Clock;
@@ -226,9 +226,9 @@ export class StateJournal {
         'taskd is shutting down; repair the disk, then restart taskd',
         error,
       );
-      // During shutdown, `isPatient` is false, so a full disk makes the write fail. Don't pass that to `onFailed`: the
+      // During shutdown, `waitsForSpace` is false, so a full disk makes the write fail. Don't pass that to `onFailed`: the
       // next start simply recovers as it would from a crash.
-      if (this.isPatient || shortageOf(error) === undefined) this.onFailed(this.#failed);
+      if (this.waitsForSpace || shortageOf(error) === undefined) this.onFailed(this.#failed);
       throw this.#failed;
     }
   }
@@ -303,7 +303,7 @@ export class StateJournal {
       } catch (error) {
         if (shortageOf(error) !== 'the disk is full') throw error;
         if (await this.makeRoom()) continue;
-        if (!this.isPatient) throw error;
+        if (!this.waitsForSpace) throw error;
         await new Promise<void>((resolve) => this.#clock.timer(fullRetryMs, resolve));
       }
     }

@@ -155,7 +155,7 @@ export class TailCache {
     for (let room = bytesMax; at < slabs.length; at++, batch = 0) {
       const slab = slabs[at]!;
       const from = slab.positions[batch] ?? slab.length;
-      const to = this.#endOfRun(slab, batch, from + room, chunks.length === 0);
+      const to = this.#endOfRead(slab, batch, from + room, chunks.length === 0);
       if (to > from) {
         slab.isLent = true;
         chunks.push(slab.bytes.subarray(from, to));
@@ -175,7 +175,7 @@ export class TailCache {
       const slab = slabs[at]!;
       const batch = Math.max(0, above(slab.bases, offset) - 1);
       const from = slab.positions[batch] ?? slab.length;
-      bytes += Math.max(0, this.#endOfRun(slab, batch, Number.POSITIVE_INFINITY, false) - from);
+      bytes += Math.max(0, this.#endOfRead(slab, batch, Number.POSITIVE_INFINITY, false) - from);
       if (slab.bases.length > 0 && slab.bases[0]! <= offset) break;
     }
     return bytes;
@@ -186,7 +186,7 @@ export class TailCache {
    * whole, synced batches as fit before position `limit`. If `atLeastOne` is true, the first batch is taken even if it
    * doesn't fit.
    */
-  #endOfRun(slab: Slab, batch: number, limit: number, atLeastOne: boolean): number {
+  #endOfRead(slab: Slab, batch: number, limit: number, atLeastOne: boolean): number {
     const { positions, bases } = slab;
     // Number of synced batches in the slab. A sync always ends at a batch boundary.
     const synced = slab.end <= this.#syncedEnd ? bases.length : above(bases, this.#syncedEnd - 1);

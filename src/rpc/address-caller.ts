@@ -32,7 +32,7 @@ const backoffFirstMs = 50;
 const backoffMaxMs = 1_000;
 const dialTimeoutMs = 5_000;
 /** A connection that lasted this long resets the backoff. */
-const usefulMs = 10_000;
+const shortSessionMs = 10_000;
 const sweepMsMin = 5;
 
 export class AddressCaller implements Caller {
@@ -166,7 +166,7 @@ export class AddressCaller implements Caller {
     if (this.#connection !== connection || this.#state === 'closed') return;
     this.#connection = undefined;
     const livedMs = this.#runtime.clock.monotonicMs() - this.#connectedMs;
-    if (livedMs >= usefulMs) this.#backoff.succeeded();
+    if (livedMs >= shortSessionMs) this.#backoff.succeeded();
     if (error !== undefined)
       this.#runtime.logger.debug({ server: this.#address, error: error.message }, 'disconnected');
     this.#wait();

@@ -6,7 +6,7 @@ import { errorCodeName, isTaskdError, type TaskdError } from '../base/errors.js'
 import { nameLengthMax } from '../base/limits.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { createTopic, joinCluster, type Method } from '../wire/methods.js';
-import { SeldomLog } from './seldom-log.js';
+import { RateLimitedLog } from './seldom-log.js';
 import type { Peer } from './service.js';
 
 /** A method is administrative if it requires the `admin` permission (`Method.role`), or if it is listed here. */
@@ -32,11 +32,11 @@ export type Subject = Readonly<Partial<Record<(typeof naming)[number], unknown>>
 
 export class AuditLog {
   readonly #runtime: Runtime;
-  readonly #refusals: SeldomLog;
+  readonly #refusals: RateLimitedLog;
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
-    this.#refusals = new SeldomLog(runtime);
+    this.#refusals = new RateLimitedLog(runtime);
   }
 
   /** Returns the request fields to pass to `done()`, or undefined if the call isn't administrative. */

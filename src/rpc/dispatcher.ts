@@ -39,7 +39,7 @@ const spareCredits = 1_000;
 const faultBurst = 200;
 const faultsPerSecond = 7;
 /** To save time, the clock is read only once per this many requests, and again for each new chunk of input. */
-const requestsPerLook = 32;
+const requestsPerClockRead = 32;
 const busyRetryMs = 100;
 const tooMuchUnread =
   `more than ${unreadAnswerBytesMax} bytes of answers are queued for this peer ` +
@@ -139,7 +139,7 @@ export class Dispatcher extends Handler {
       return;
     }
     this.#unreadBytes = 0;
-    this.channel.readOn();
+    this.channel.resumeReading();
     for (const stream of [...this.#streams]) stream.wake();
   }
 
@@ -265,7 +265,7 @@ export class Dispatcher extends Handler {
     const { method } = route;
     if (this.#looksLeft === 0) {
       this.#nowMs = this.clock.monotonicMs();
-      this.#looksLeft = requestsPerLook;
+      this.#looksLeft = requestsPerClockRead;
       if (this.#isNewChunk) this.#arrivedMs = this.#nowMs;
       this.#isNewChunk = false;
     }

@@ -21,7 +21,7 @@ export class InboundStream implements ServerStream<unknown> {
   /**
    * True if `push` returned false. In that case, `wake` calls the `onWritable` callback once pushing is possible again.
    */
-  #isWanting = false;
+  #isBlocked = false;
   #onWritable: (() => void) | undefined;
   #onClose: (() => void) | undefined;
 
@@ -44,7 +44,7 @@ export class InboundStream implements ServerStream<unknown> {
   push(message: unknown, payload?: readonly Uint8Array[]): boolean {
     if (!this.#isOpen) return false;
     if (this.#credit === 0 || !this.#dispatcher.isWritable) {
-      this.#isWanting = true;
+      this.#isBlocked = true;
       return false;
     }
     this.#dispatcher.push(this, message, payload);
@@ -75,8 +75,8 @@ export class InboundStream implements ServerStream<unknown> {
 
   /** Called when pushing may be possible again. */
   wake(): void {
-    if (!this.#isWanting || !this.#isOpen || this.#credit === 0 || !this.#dispatcher.isWritable) return;
-    this.#isWanting = false;
+    if (!this.#isBlocked || !this.#isOpen || this.#credit === 0 || !this.#dispatcher.isWritable) return;
+    this.#isBlocked = false;
     this.#onWritable?.();
   }
 

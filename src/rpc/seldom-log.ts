@@ -5,7 +5,7 @@ const burst = 100;
 const perSecond = 1;
 
 /** Limits the rate of warnings that can be frequent, so that they don't fill the disk. */
-export class SeldomLog {
+export class RateLimitedLog {
   readonly #runtime: Runtime;
   readonly #bucket = new TokenBucket(burst, perSecond);
   /** Warnings omitted since the last one that was logged. */

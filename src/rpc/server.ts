@@ -17,7 +17,7 @@ import { Dispatcher } from './dispatcher.js';
 import { HelloServer, type NodeIdentity } from './hello-server.js';
 import { PeerConnection } from './peer-connection.js';
 import { Routes } from './routes.js';
-import { SeldomLog } from './seldom-log.js';
+import { RateLimitedLog } from './seldom-log.js';
 import type { Peer, ServerCall, ServerStream, ServiceRegistry } from './service.js';
 import { RpcStats } from './stats.js';
 import { UnreadBudget } from './unread-budget.js';
@@ -25,7 +25,7 @@ import { UnreadBudget } from './unread-budget.js';
 export type { NodeIdentity } from './hello-server.js';
 
 /** Minimum interval between wrong-protocol warnings for the same host. */
-const guessLogMs = 60_000;
+const wrongProtocolLogMs = 60_000;
 /** Maximum number of hosts for which the time of the last wrong-protocol warning is remembered. */
 const guessPeersMax = 1_024;
 
@@ -46,7 +46,7 @@ export class RpcServer implements ServiceRegistry {
   readonly #pending = new ByHost<Channel>();
   readonly #guessed = new Map<string, number>();
   /** Warnings about closed and refused connections. */
-  readonly #cuts: SeldomLog;
+  readonly #cuts: RateLimitedLog;
   readonly #audit: AuditLog | undefined;
   readonly #whenEmpty: (() => void)[] = [];
   #listener: Listener | undefined;
@@ -65,7 +65,7 @@ export class RpcServer implements ServiceRegistry {
   ) {
     this.#access = access;
     this.#audit = access === undefined ? undefined : new AuditLog(runtime);
-    this.#cuts = new SeldomLog(runtime);
+    this.#cuts = new RateLimitedLog(runtime);
     this.#connectionsMax = connections;
     this.#runtime = runtime;
     this.#identity = identity;
@@ -99,10 +99,10 @@ export class RpcServer implements ServiceRegistry {
   /**
    * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port. A
    * server without access control may listen only on loopback, and rejects other addresses with INVALID.
-   * `isForEveryone` lifts this restriction.
+   * `allowsUnauthenticated` lifts this restriction.
    */
-  async listen(address: Address, isForEveryone: boolean = false): Promise<Address> {
-    if (this.#access === undefined && !isForEveryone && !isLoopback(address.host)) {
+  async listen(address: Address, allowsUnauthenticated: boolean = false): Promise<Address> {
+    if (this.#access === undefined && !allowsUnauthenticated && !isLoopback(address.host)) {
       throw new TaskdError(
         ErrorCode.INVALID,
         `listening on ${address.host} would let any host connect without authentication; use --listen 127.0.0.1:${address.port}`,
@@ -170,7 +170,7 @@ export class RpcServer implements ServiceRegistry {
         },
         wrongProtocol: (guess) => {
           peer.isReported = true;
-          this.#logGuess(peer.address.host, guess);
+          this.#logWrongProtocol(peer.address.host, guess);
         },
       },
       this.#access,
@@ -228,11 +228,11 @@ export class RpcServer implements ServiceRegistry {
     this.#cuts.warn(() => ({ peer, reason }), 'a connection was refused');
   }
 
-  #logGuess(host: string, guess: string): void {
+  #logWrongProtocol(host: string, guess: string): void {
     this.stats.wrongProtocol++;
     const nowMs = this.#runtime.clock.monotonicMs();
     const lastMs = this.#guessed.get(host);
-    if (lastMs !== undefined && nowMs - lastMs < guessLogMs) return;
+    if (lastMs !== undefined && nowMs - lastMs < wrongProtocolLogMs) return;
     if (this.#guessed.size >= guessPeersMax) this.#guessed.clear();
     this.#guessed.set(host, nowMs);
     this.#runtime.logger.warn({ peer: host, guess }, `a peer does not speak taskd's protocol; it looks like ${guess}`);

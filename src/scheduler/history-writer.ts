@@ -149,7 +149,9 @@ export class HistoryWriter {
     if (batch.records.length === 0) return false;
     const { records, parts } = batch;
     if (parts.size > 0)
-      await this.#soon(Promise.all(Array.from(parts, ([driver, part]) => this.#fill(records, driver, part))));
+      await this.#withReadTimeout(
+        Promise.all(Array.from(parts, ([driver, part]) => this.#fill(records, driver, part))),
+      );
     const topicId = await this.#needTopic();
     if (this.#isStopped) return false;
     await this.#deps.taskLog(topicId, 0).append(records, BatchClass.OWNER);
@@ -213,7 +215,7 @@ export class HistoryWriter {
    * Rejects if the promise takes longer than `readMsMax`. An unavailable shard would otherwise block this round
    * forever. The next round skips the shard if it is no longer active.
    */
-  #soon<T>(reading: Promise<T>): Promise<T> {
+  #withReadTimeout<T>(reading: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const late = new TaskdError(ErrorCode.DEADLINE, 'timed out reading the log of a shard');
       const timer = this.#runtime.clock.timer(readMsMax, () => reject(late));

@@ -38,7 +38,7 @@ export class QueryService {
   }
 
   getJob(driver: ShardDriver, request: taskd.GetJobRequest, call: ServerCall<taskd.GetJobResponse.$Properties>): void {
-    this.checkSight(request.appId, call.peer);
+    this.checkMayView(request.appId, call.peer);
     const answer = (): void => {
       const job = driver.core.job(request.appId, request.name);
       if (job === undefined) call.fail(new TaskdError(ErrorCode.NOT_FOUND, `there is no job "${request.name}"`));
@@ -66,7 +66,7 @@ export class QueryService {
     request: taskd.ListJobsRequest,
     call: ServerCall<taskd.ListJobsResponse.$Properties>,
   ): void {
-    this.checkSight(request.appId, call.peer);
+    this.checkMayView(request.appId, call.peer);
     this.whenApplied(driver, undefined, call, () => {
       const max = Math.min(request.countMax || jobsPageMax, jobsPageMax);
       const app = this.#apps.nameOf(request.appId);
@@ -90,7 +90,7 @@ export class QueryService {
         call.fail(new TaskdError(ErrorCode.NOT_FOUND, message));
         return;
       }
-      this.checkSight(run.appId, call.peer);
+      this.checkMayView(run.appId, call.peer);
       const app = this.#apps.nameOf(run.appId);
       wholeRunView(driver.shard, app, run, (offset) => driver.records.at(offset)).then(
         (view) => call.reply({ run: view, applied: driver.core.nextOffset - 1 }),
@@ -99,7 +99,7 @@ export class QueryService {
     };
     this.whenApplied(driver, request.atLeast, call, () => {
       const run = driver.core.run(request.run);
-      if (run !== undefined) this.checkSight(run.appId, call.peer);
+      if (run !== undefined) this.checkMayView(run.appId, call.peer);
       if (!request.untilFinal || run === undefined || isFinal(run.state)) answer();
       else this.#ended(driver, request.run, call, answer);
     });
@@ -110,7 +110,7 @@ export class QueryService {
     request: taskd.ListRunsRequest,
     call: ServerCall<taskd.ListRunsResponse.$Properties>,
   ): void {
-    this.checkSight(request.appId, call.peer);
+    this.checkMayView(request.appId, call.peer);
     this.whenApplied(driver, undefined, call, () => {
       const { runs, nextBefore } = driver.core.runs({
         appId: request.appId,
@@ -130,7 +130,7 @@ export class QueryService {
     request: taskd.AppStatsRequest,
     call: ServerCall<taskd.AppStatsResponse.$Properties>,
   ): void {
-    this.checkSight(request.appId, call.peer);
+    this.checkMayView(request.appId, call.peer);
     this.whenApplied(driver, request.atLeast, call, () => {
       const { workers, earliestDueMs: _, ...counts } = driver.core.stats(request.appId);
       call.reply({
@@ -149,8 +149,8 @@ export class QueryService {
   }
 
   /** Throws FORBIDDEN if the client's token doesn't allow it to see this app. */
-  checkSight(appId: number, peer: Peer): void {
-    if (peer.principal !== undefined) checkSightOf(this.#apps.nameOf(appId), peer);
+  checkMayView(appId: number, peer: Peer): void {
+    if (peer.principal !== undefined) checkMayViewApp(this.#apps.nameOf(appId), peer);
   }
 
   // ---- waiting
@@ -183,7 +183,7 @@ export class QueryService {
 }
 
 /** Throws FORBIDDEN if the client's token doesn't allow it to see this app. */
-export function checkSightOf(app: string, { principal }: Peer): void {
+export function checkMayViewApp(app: string, { principal }: Peer): void {
   if (principal?.maySee(app) === false) {
     throw principal.forbidden(`viewing the app "${app}"`, `submit:${app} or view`);
   }

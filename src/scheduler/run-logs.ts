@@ -23,7 +23,7 @@ import type { Clock } from '../runtime/clock.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { AppDirectory } from './app-directory.js';
 import type { RunSnapshot } from './core/snapshots.js';
-import { checkSightOf, isFinal, type QueryService } from './query-service.js';
+import { checkMayViewApp, isFinal, type QueryService } from './query-service.js';
 import { readPage } from './run-log-page.js';
 import type { SchedulerDeps, TopicInfo } from './scheduler.js';
 import type { ShardDriver } from './shard-driver.js';
@@ -99,7 +99,7 @@ export class RunLogs {
   ): void {
     this.#queries.whenApplied(driver, request.run, call, () => {
       const run = driver.core.run(request.run);
-      if (run !== undefined) this.#queries.checkSight(run.appId, call.peer);
+      if (run !== undefined) this.#queries.checkMayView(run.appId, call.peer);
       if (this.#readers >= logReadersMax) {
         const options = { retry: Retry.AFTER, retryAfterMs: 1_000 };
         throw new TaskdError(ErrorCode.BUSY, `${logReadersMax} run logs are already being read`, options);
@@ -124,7 +124,7 @@ export class RunLogs {
     if (found === undefined) {
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no run ${id}, or it ended too long ago`);
     }
-    checkSightOf(found.app, peer);
+    checkMayViewApp(found.app, peer);
     return { ...found, run };
   }
 

@@ -14,7 +14,7 @@ export interface SchedulerProcess {
   readonly logReplaced: () => void;
   /**
    * Call this if the broker can't find a shard's log. If the broker has switched to a different data folder, the
-   * scheduler rebuilds its state. If the folder is unchanged, the scheduler calls the `isSameFolder` callback.
+   * scheduler rebuilds its state. If the folder is unchanged, the scheduler calls the `onSameFolder` callback.
    */
-  readonly logMissing: (isSameFolder: () => void) => void;
+  readonly logMissing: (onSameFolder: () => void) => void;
 }

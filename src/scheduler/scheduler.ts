@@ -285,7 +285,7 @@ export class Scheduler {
         this.#runtime.logger.error({}, 'the broker was restored from an older copy of its data: rereading all logs');
         this.#reopen(topics);
       },
-      logMissing: (isSameFolder) => void this.#lookAgain(isSameFolder),
+      logMissing: (onSameFolder) => void this.#checkDataFolder(onSameFolder),
     };
     const drivers: readonly ShardDriver[] = Array.from(
       { length: partitions },
@@ -322,16 +322,16 @@ export class Scheduler {
 
   /**
    * Called when the broker can't find a shard's log. If the broker's data folder has changed, rebuilds the state from
-   * the new folder. Otherwise calls `isSameFolder`.
+   * the new folder. Otherwise calls `onSameFolder`.
    */
-  async #lookAgain(isSameFolder: () => void): Promise<void> {
+  async #checkDataFolder(onSameFolder: () => void): Promise<void> {
     if (this.#isLooking) return;
     this.#isLooking = true;
     try {
       const { jobs } = this.#needParts().topics;
       const topics = await this.#findTopics();
       if (this.#isStopped) return;
-      if (topics.jobs.topicId === jobs.topicId) isSameFolder();
+      if (topics.jobs.topicId === jobs.topicId) onSameFolder();
       else {
         const text =
           'the broker now has a different data folder: this scheduler will use the jobs and runs in that folder. ' +

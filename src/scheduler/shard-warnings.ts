@@ -1,6 +1,6 @@
 import type { Logger } from '../base/logger.js';
 import { formatRunId } from '../client/run-id.js';
-import { SeldomLog } from '../rpc/seldom-log.js';
+import { RateLimitedLog } from '../rpc/seldom-log.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Notice } from './core/effects.js';
 import type { ShardCore } from './core/shard-core.js';
@@ -21,12 +21,12 @@ export class ShardWarnings {
   readonly #shard: number;
   readonly #dropped: Milestones = new Milestones(logEach);
   readonly #forbidden: Milestones = new Milestones(logEach);
-  readonly #notices: SeldomLog;
+  readonly #notices: RateLimitedLog;
   #isLogUnknown = false;
 
   constructor(runtime: Runtime, shard: number) {
     this.#logger = runtime.logger;
-    this.#notices = new SeldomLog(runtime);
+    this.#notices = new RateLimitedLog(runtime);
     this.#shard = shard;
   }
 

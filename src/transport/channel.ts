@@ -74,8 +74,8 @@ export class Channel implements ConnectionEvents {
   readonly #backlog: Backlog | undefined;
   /** Received bytes that `postpone` has kept for a later turn. The connection is paused until they are handled. */
   #rest: Uint8Array | undefined;
-  /** True while `#goOn` handles the postponed bytes. They are already a copy, so `postpone` needn't copy them again. */
-  #isGoingOn = false;
+  /** True while postponed bytes are handled. They are already a copy, so `postpone` needn't copy them again. */
+  #isHandlingPostponed = false;
   readonly #stall = new StallWatch();
   #handedBytes = 0;
   #turnMs: number | undefined;
@@ -117,7 +117,7 @@ export class Channel implements ConnectionEvents {
   get isReading(): boolean {
     return this.#isReading && this.#rest === undefined;
   }
-  get hasBacklog(): boolean {
+  get isTimeSliced(): boolean {
     return this.#backlog !== undefined;
   }
   /** True if a part of the last chunk was postponed. */
@@ -232,7 +232,7 @@ export class Channel implements ConnectionEvents {
     this.#mode = mode;
     this.#closeAtMs = this.clock.monotonicMs() + (mode === 'end' ? lingerMs : leaveMs);
     if (hadRest) this.#connection.resume();
-    this.readOn();
+    this.resumeReading();
     if (mode === 'end' || this.#hasPeerEnd) this.#connection.end();
   }
 
@@ -243,27 +243,27 @@ export class Channel implements ConnectionEvents {
     this.#connection.pause();
   }
 
-  readOn(): void {
+  resumeReading(): void {
     if (this.#isReading) return;
     this.#isReading = true;
     if (this.#rest === undefined) this.#connection.resume();
-    else this.#backlog!.add(this.#goOn);
+    else this.#backlog!.add(this.#handlePostponed);
   }
 
   /** Keeps `rest`, the unhandled part of a received chunk, for a later turn. The connection is paused until then. */
   postpone(rest: Uint8Array): void {
-    this.#rest = this.#isGoingOn ? rest : Buffer.from(rest);
+    this.#rest = this.#isHandlingPostponed ? rest : Buffer.from(rest);
     this.#connection.pause();
-    if (this.#isReading) this.#backlog!.add(this.#goOn);
+    if (this.#isReading) this.#backlog!.add(this.#handlePostponed);
   }
 
-  readonly #goOn = (): void => {
+  readonly #handlePostponed = (): void => {
     const rest = this.#rest;
     if (rest === undefined || !this.#isReading || this.#state !== 'active') return;
     this.#rest = undefined;
-    this.#isGoingOn = true;
+    this.#isHandlingPostponed = true;
     if (rest.length > 0) this.data(rest);
-    this.#isGoingOn = false;
+    this.#isHandlingPostponed = false;
     if (this.#rest === undefined && this.#isReading && this.#state === 'active') this.#connection.resume();
   };
 
@@ -285,7 +285,7 @@ export class Channel implements ConnectionEvents {
 
   data(chunk: Uint8Array): void {
     if (this.#state !== 'active') return;
-    if (!this.#isGoingOn && chunk.length >= bulkBytes && this.#backlog?.isBusy === true) {
+    if (!this.#isHandlingPostponed && chunk.length >= bulkBytes && this.#backlog?.isBusy === true) {
       this.postpone(chunk);
       return;
     }

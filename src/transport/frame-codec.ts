@@ -12,7 +12,7 @@ import { Handler, type Inbound } from './handler.js';
  * The codec reads the clock only every few frames to check whether a peer's time slice is used up. For each received
  * chunk, the interval starts at 1 frame and doubles up to this maximum.
  */
-const framesPerLookMax = 8;
+const framesPerClockReadMax = 8;
 
 /**
  * Decodes received bytes into frames, and encodes frames into the channel's output buffer. The lower size limits in
@@ -41,7 +41,7 @@ export class FrameCodec extends Handler {
   /** Frames until the clock is read again. */
   #framesLeft = 0;
   /** The value to which `#framesLeft` is reset at the next clock read. */
-  #framesPerLook = 0;
+  #framesPerClockRead = 0;
 
   constructor(budget?: GatherBudget) {
     super();
@@ -49,7 +49,7 @@ export class FrameCodec extends Handler {
     const take = (frame: Frame): void => {
       if (!this.channel.isActive) return;
       this.next.channelRead(frame);
-      if (this.channel.hasBacklog && this.#mustWait()) this.#decoder.halt();
+      if (this.channel.isTimeSliced && this.#mustWait()) this.#decoder.halt();
     };
     this.#decoder = new FrameDecoder(helloLimits, take, budget);
   }
@@ -74,9 +74,9 @@ export class FrameCodec extends Handler {
       }
     }
     this.#framesLeft = 1;
-    this.#framesPerLook = 1;
+    this.#framesPerClockRead = 1;
     // The first call of `turnMs` starts the peer's time slice. Call it before the first frame is handled.
-    if (this.channel.hasBacklog) this.channel.turnMs();
+    if (this.channel.isTimeSliced) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
     // After a large chunk, more data is probably waiting. Postpone reading that data if the peer's time slice is used
     // up.
@@ -108,14 +108,14 @@ export class FrameCodec extends Handler {
   #mustWait(): boolean {
     if (!this.channel.isReading) return true;
     if (--this.#framesLeft > 0) return false;
-    this.#framesLeft = this.#framesPerLook;
-    this.#framesPerLook = Math.min(framesPerLookMax, 2 * this.#framesPerLook);
+    this.#framesLeft = this.#framesPerClockRead;
+    this.#framesPerClockRead = Math.min(framesPerClockReadMax, 2 * this.#framesPerClockRead);
     return this.#hasUsedShare();
   }
 
   #hasUsedShare(): boolean {
     const { channel } = this;
-    return channel.hasBacklog && channel.clock.monotonicMs() - channel.turnMs() >= shareMs;
+    return channel.isTimeSliced && channel.clock.monotonicMs() - channel.turnMs() >= shareMs;
   }
 
   #isTooSlow(nowMs: number, wasPaused: boolean): boolean {

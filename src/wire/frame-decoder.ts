@@ -52,9 +52,9 @@ export class FrameDecoder {
   /** The bytes of an incomplete frame that have arrived so far. */
   readonly #gathered: GatherBuffer;
   #begun = 0;
-  /** Receives the parts of the current payload. `#partsLeft`: number of payload bytes that are still missing. */
+  /** Receives the parts of the current payload. `#payloadBytesLeft`: number of payload bytes that are still missing. */
   #takePart: TakePart | undefined;
-  #partsLeft = 0;
+  #payloadBytesLeft = 0;
   /** True if `openPayload` has decided that the gathered frame is passed on whole, not in parts. */
   #mustGather = false;
   #isStopped = false;
@@ -121,7 +121,7 @@ export class FrameDecoder {
       }
       const head = this.#head(buffer, at, total);
       if (head === 0 || end - at < head) break;
-      if (!this.#isOpened(buffer, at, head, total)) {
+      if (!this.#tryOpenPayload(buffer, at, head, total)) {
         this.#mustGather = true;
         break;
       }
@@ -156,7 +156,7 @@ export class FrameDecoder {
         return at;
       }
       if (length > headerBytes || length === this.#head(start, 0, total)) {
-        if (this.#isOpened(start, 0, length, total)) {
+        if (this.#tryOpenPayload(start, 0, length, total)) {
           this.#drop();
           return this.#passOn(chunk, at);
         }
@@ -189,7 +189,7 @@ export class FrameDecoder {
   }
 
   /** Asks `openPayload` whether to pass on the payload in parts. Returns true if so. */
-  #isOpened(buffer: Buffer, at: number, head: number, total: number): boolean {
+  #tryOpenPayload(buffer: Buffer, at: number, head: number, total: number): boolean {
     const frame = this.#frame;
     frame.kind = buffer[at + 4]!;
     frame.flags = buffer[at + 5]!;
@@ -199,16 +199,16 @@ export class FrameDecoder {
     frame.metaStart = at + headerBytes;
     frame.metaEnd = frame.payloadEnd = at + head;
     this.#takePart = this.openPayload!(frame, total - head);
-    this.#partsLeft = total - head;
+    this.#payloadBytesLeft = total - head;
     return this.#takePart !== undefined;
   }
 
   /** Passes on the payload bytes in `chunk`. Returns the position after them. */
   #passOn(chunk: Buffer, at: number): number {
     const take = this.#takePart!;
-    const to = Math.min(chunk.length, at + this.#partsLeft);
-    this.#partsLeft -= to - at;
-    const isLast = this.#partsLeft === 0;
+    const to = Math.min(chunk.length, at + this.#payloadBytesLeft);
+    this.#payloadBytesLeft -= to - at;
+    const isLast = this.#payloadBytesLeft === 0;
     if (isLast) this.#takePart = undefined;
     if (to > at || isLast) take(chunk.subarray(at, to), isLast);
     return to;

@@ -22,7 +22,7 @@ export class GatherBuffer {
   #length = 0;
   #capacity = 0;
   /** Bytes granted by the budget. */
-  #owed = 0;
+  #grantedBytes = 0;
 
   constructor(budget: GatherBudget | undefined) {
     this.#budget = budget;
@@ -83,9 +83,9 @@ export class GatherBuffer {
     this.#full.length = 0;
     this.#last = undefined;
     this.#lastHas = this.#length = this.#capacity = 0;
-    if (this.#owed === 0) return;
-    this.#budget!.giveBack(this.#owed);
-    this.#owed = 0;
+    if (this.#grantedBytes === 0) return;
+    this.#budget!.giveBack(this.#grantedBytes);
+    this.#grantedBytes = 0;
   }
 
   /** Makes room for more bytes. The new room may be smaller than `count`, but is at least one byte. */
@@ -101,7 +101,7 @@ export class GatherBuffer {
       : Math.min(gatherBlockBytes, lengthMax - this.#length);
     const kept = mustCopy ? 0 : this.#capacity;
     const capacity = kept + (spare?.length ?? size);
-    if (this.#budget !== undefined) this.#owed = this.#budget.grow(this.#owed, capacity);
+    if (this.#budget !== undefined) this.#grantedBytes = this.#budget.grow(this.#grantedBytes, capacity);
     this.#capacity = capacity;
     this.#last = spare ?? Buffer.allocUnsafe(size);
     if (mustCopy) old?.copy(this.#last, 0, 0, this.#lastHas);

@@ -133,7 +133,7 @@ export class LeaseCore<L extends HeldLease> {
   readonly #slots: number;
   /** Keyed by the topic id of taskd.jobs, which differs between data folders. */
   readonly #folders = new Map<number, FolderLeases<L>>();
-  #here = new FolderLeases<L>();
+  #currentFolder = new FolderLeases<L>();
   /**
    * The first queue holds leases subject only to the worker's slot limit. It is followed by one queue for each
    * processor with its own limit.
@@ -179,7 +179,7 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   get acknowledgedOffset(): number | undefined {
-    return this.#here.acknowledgedOffset;
+    return this.#currentFolder.acknowledgedOffset;
   }
 
   get isDraining(): boolean {
@@ -188,7 +188,7 @@ export class LeaseCore<L extends HeldLease> {
 
   /** The leases from the broker's current data folder. */
   get folder(): FolderLeases<L> {
-    return this.#here;
+    return this.#currentFolder;
   }
 
   /** True if no lease is running, waiting or unreported. */
@@ -197,17 +197,17 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   lease(token: number): L | undefined {
-    return this.#here.byToken.get(token);
+    return this.#currentFolder.byToken.get(token);
   }
 
   /** Switches to the leases of the data folder identified by `jobsTopicId`. Call this before each session. */
   follow(jobsTopicId: number): void {
     const here = this.#folders.get(jobsTopicId) ?? new FolderLeases<L>();
-    if (here === this.#here) return;
+    if (here === this.#currentFolder) return;
     this.#forgetAll(LeasePhase.QUEUED);
     this.#forgetAll(LeasePhase.BEGINNING);
     this.#folders.set(jobsTopicId, here);
-    this.#here = here;
+    this.#currentFolder = here;
   }
 
   /**
@@ -224,7 +224,7 @@ export class LeaseCore<L extends HeldLease> {
     this.#outbox = [];
     const running: number[] = [];
     const unreported: number[] = [];
-    for (const lease of [...this.#here.byToken.values()]) {
+    for (const lease of [...this.#currentFolder.byToken.values()]) {
       if (lease.phase === LeasePhase.UNREPORTED) {
         unreported.push(lease.token);
         this.#outbox.push(lease);
@@ -235,7 +235,7 @@ export class LeaseCore<L extends HeldLease> {
         this.#claimed.push(lease);
       }
     }
-    return { running, unreported, acknowledgedOffset: this.#here.acknowledgedOffset };
+    return { running, unreported, acknowledgedOffset: this.#currentFolder.acknowledgedOffset };
   }
 
   closed(): void {
@@ -251,7 +251,7 @@ export class LeaseCore<L extends HeldLease> {
   claimed(epoch: number, kept: readonly number[]): L[] {
     if (!this.#isOpen || this.#isClaimed) return [];
     this.#isClaimed = true;
-    if (epoch > this.#here.epochMax) this.#here.epochMax = epoch;
+    if (epoch > this.#currentFolder.epochMax) this.#currentFolder.epochMax = epoch;
     const keep = new Set(kept);
     const gone = this.#claimed.filter(({ token, phase }) => !keep.has(token) && phase === LeasePhase.RUNNING);
     this.#claimed = [];
@@ -277,12 +277,12 @@ export class LeaseCore<L extends HeldLease> {
 
   /** Handles a dispatch received on the current session. `lease` is kept only if the result is `start`. */
   dispatched(lease: L, epoch: number, nowMs: number): DispatchAction {
-    if (this.#here.byToken.has(lease.token)) return 'repeat';
-    if (this.#isDraining || epoch < this.#here.epochMax || !this.isValid(nowMs)) return 'return';
-    this.#here.epochMax = epoch;
-    this.#here.byToken.set(lease.token, lease);
-    lease.folder = this.#here;
-    lease.mark = this.#here.mark;
+    if (this.#currentFolder.byToken.has(lease.token)) return 'repeat';
+    if (this.#isDraining || epoch < this.#currentFolder.epochMax || !this.isValid(nowMs)) return 'return';
+    this.#currentFolder.epochMax = epoch;
+    this.#currentFolder.byToken.set(lease.token, lease);
+    lease.folder = this.#currentFolder;
+    lease.mark = this.#currentFolder.mark;
     this.#slotQueueOf(lease).push(lease);
     this.#queuedCount++;
     return 'start';
@@ -295,7 +295,7 @@ export class LeaseCore<L extends HeldLease> {
   next(nowMs: number): L | undefined {
     if (
       this.#runningCount >= this.#slots ||
-      this.#here.unreportedCount >= unreportedMax ||
+      this.#currentFolder.unreportedCount >= unreportedMax ||
       !this.#isClaimed ||
       !this.isValid(nowMs)
     ) {
@@ -359,7 +359,7 @@ export class LeaseCore<L extends HeldLease> {
     assert(folder !== undefined, 'only leases that were dispatched can be finished');
     folder.unreportedCount++;
     folder.finished.push(lease);
-    if (this.#isOpen && folder === this.#here) this.#outbox.push(lease);
+    if (this.#isOpen && folder === this.#currentFolder) this.#outbox.push(lease);
     return true;
   }
 
@@ -377,7 +377,7 @@ export class LeaseCore<L extends HeldLease> {
    * the log itself.
    */
   takeOverdue(nowMs: number, max: number): L[] {
-    const here = this.#here;
+    const here = this.#currentFolder;
     const taken: L[] = [];
     for (let i = here.finishedHead; i < here.finished.length && taken.length < max; i++) {
       const lease = here.finished[i]!;
@@ -404,7 +404,7 @@ export class LeaseCore<L extends HeldLease> {
 
   /** Forgets the leases in `tokens`, whose reports are now on disk. `offset` is the offset of the last report. */
   acknowledged(tokens: readonly number[], offset: number): void {
-    const here = this.#here;
+    const here = this.#currentFolder;
     for (const token of tokens) {
       const lease = here.byToken.get(token);
       if (lease === undefined || lease.phase !== LeasePhase.UNREPORTED) continue;
@@ -427,7 +427,7 @@ export class LeaseCore<L extends HeldLease> {
     if (nowMs - this.#ownerHeardMs < logHeartbeatMs || nowMs - this.#logHeartbeatSentMs < logHeartbeatMs)
       return undefined;
     const running: number[] = [];
-    for (const lease of this.#here.byToken.values())
+    for (const lease of this.#currentFolder.byToken.values())
       if (lease.phase !== LeasePhase.UNREPORTED) running.push(lease.token);
     if (running.length === 0) return undefined;
     this.#logHeartbeatSentMs = nowMs;
@@ -450,7 +450,7 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   #all(): Set<FolderLeases<L>> {
-    return new Set([this.#here, ...this.#folders.values()]);
+    return new Set([this.#currentFolder, ...this.#folders.values()]);
   }
 
   #sum(count: (folder: FolderLeases<L>) => number): number {
@@ -461,7 +461,7 @@ export class LeaseCore<L extends HeldLease> {
 
   #forgetAll(phase: LeasePhase): L[] {
     const found: L[] = [];
-    for (const lease of this.#here.byToken.values()) if (lease.phase === phase) found.push(lease);
+    for (const lease of this.#currentFolder.byToken.values()) if (lease.phase === phase) found.push(lease);
     for (const lease of found) this.#forgetUnstarted(lease);
     return found;
   }
@@ -470,7 +470,7 @@ export class LeaseCore<L extends HeldLease> {
     if (lease.phase === LeasePhase.QUEUED) this.#queuedCount--;
     else this.#freeSlot(lease);
     lease.phase = LeasePhase.FORGOTTEN;
-    this.#here.byToken.delete(lease.token);
+    this.#currentFolder.byToken.delete(lease.token);
   }
 
   /** Returns false if the lease had no slot. */

@@ -79,7 +79,7 @@ interface OpenSession {
   pushesTaken: number;
   pingDueMs: number;
   /** When to ask whether another scheduler owns the app; undefined if all pings are answered. */
-  lookDueMs: number | undefined;
+  ownerCheckDueMs: number | undefined;
   readonly signals: LoopSignals;
   /** Undefined until the owner has answered the claim. */
   logTarget: LogTarget | 'none' | undefined;
@@ -98,7 +98,7 @@ export class OwnerSession {
   #isConnecting = false;
   #isClosed = false;
   #failures = 0;
-  #hasWorked = false;
+  #hasHadSession = false;
   #retry: Timer | undefined;
 
   constructor(
@@ -167,8 +167,8 @@ export class OwnerSession {
     if (session.signals.isShut) this.renew();
     else if (this.#core.isSilent(now)) this.#lost(session, new Error('the scheduler does not answer'));
     else if (now >= session.pingDueMs) this.#ping(session, now);
-    if (session.lookDueMs !== undefined && now >= session.lookDueMs) {
-      session.lookDueMs = now + lookAgainMs;
+    if (session.ownerCheckDueMs !== undefined && now >= session.ownerCheckDueMs) {
+      session.ownerCheckDueMs = now + lookAgainMs;
       void this.#findNewOwner(session);
     }
   }
@@ -203,7 +203,7 @@ export class OwnerSession {
   #connectLater(error: unknown): void {
     if (this.#isClosed || this.#retry !== undefined) return;
     const isRefused = isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
-    if (isRefused && !this.#hasWorked) {
+    if (isRefused && !this.#hasHadSession) {
       this.#events.refused(error);
       return;
     }
@@ -241,7 +241,7 @@ export class OwnerSession {
       stream: undefined,
       pushesTaken: 0,
       pingDueMs: now,
-      lookDueMs: undefined,
+      ownerCheckDueMs: undefined,
       signals,
       logTarget: undefined,
       unwatch: undefined,
@@ -296,7 +296,7 @@ export class OwnerSession {
     }
     this.#noteMark(location, message);
     this.#failures = 0;
-    this.#hasWorked = true;
+    this.#hasHadSession = true;
     const { shard } = location;
     session.logTarget = message.takesLogs
       ? { shard, folder: this.#core.folder, store: (request) => connection.call(storeRunLogs, request) }
@@ -360,11 +360,11 @@ export class OwnerSession {
 
   #ping(session: OpenSession, now: number): void {
     session.pingDueMs = now + pingMs;
-    session.lookDueMs ??= now + answerLateMs;
+    session.ownerCheckDueMs ??= now + answerLateMs;
     session.connection.call(sessionPing, { shard: session.location.shard, sentMonotonicMs: now }).then(
       ({ message }) => {
         if (this.#session !== session) return;
-        session.lookDueMs = undefined;
+        session.ownerCheckDueMs = undefined;
         this.#core.pingAnswered(message.sentMonotonicMs, this.#runtime.clock.monotonicMs());
         this.#events.changed();
       },

@@ -48,7 +48,7 @@ export class RunLogs implements LogSink {
   readonly #waiting = new Set<AttemptLog>();
   #waitingBytes = 0;
   #unconfirmedBytes = 0;
-  #periodMs: number = Number.NEGATIVE_INFINITY;
+  #periodStartMs: number = Number.NEGATIVE_INFINITY;
   #periodBytes = 0;
   #timer: Timer | undefined;
   #hasEnded = false;
@@ -152,8 +152,8 @@ export class RunLogs implements LogSink {
 
   #send({ shard, folder, store }: LogTarget): void {
     const now = this.#clock.monotonicMs();
-    if (now - this.#periodMs >= logSendMs) {
-      this.#periodMs = now;
+    if (now - this.#periodStartMs >= logSendMs) {
+      this.#periodStartMs = now;
       this.#periodBytes = 0;
     }
     let room = Math.min(logSendBytesMax - this.#periodBytes, logUnconfirmedBytesMax - this.#unconfirmedBytes);

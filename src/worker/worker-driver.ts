@@ -269,7 +269,7 @@ export class WorkerDriver {
     this.#tick = this.#runtime.clock.timer(tickMs, () => {
       const now = this.#runtime.clock.monotonicMs();
       this.#session.tick(now);
-      this.#useLog(now);
+      this.#appendOverdueToLog(now);
       if (this.#state === 'stopped') return;
       this.#planTick();
       this.#planPump();
@@ -435,7 +435,7 @@ export class WorkerDriver {
   }
 
   /** Appends overdue reports and lease heartbeats directly to the log, as a fallback when the owner doesn't respond. */
-  #useLog(now: number): void {
+  #appendOverdueToLog(now: number): void {
     const { location } = this.#session;
     if (location === undefined) return;
     const { folder } = this.#core;

@@ -12,7 +12,7 @@ t.test('a displaced server registers again when the other one has gone', async (
   let leave: () => void = () => {};
   const rivals = {
     refuse: async () => {},
-    refuseOlder: async () => {},
+    assertNoOlderRival: async () => {},
     watch: async () => {},
     gone: () => new Promise<void>((resolve) => (leave = resolve)),
   };

@@ -13,7 +13,7 @@ const segmentBytes = 256 * 1024;
 const records = 200;
 
 /** Reads from `offset` until the end of the log, or until something is lost. */
-function readOn(client: ClientKit, topicId: number, offset: number, bytesMax: number) {
+function resumeReading(client: ClientKit, topicId: number, offset: number, bytesMax: number) {
   return new Promise<{ offsets: number[]; lost: TaskdError | undefined; troubles: number }>((resolve) => {
     const offsets: number[] = [];
     let troubles = 0;
@@ -74,18 +74,18 @@ for (const isZeroCopy of [true, false]) {
     t.teardown(() => node.stop());
     const client = new ClientKit(runtime, node.address);
     t.teardown(() => client.close());
-    const whole = await readOn(client, topicId, 0, 100_000);
+    const whole = await resumeReading(client, topicId, 0, 100_000);
     t.same(whole.offsets, offsets, 'all records can be read before the damage');
     writeFileSync(join(logFolder, name), bytes);
 
-    const before = await readOn(client, topicId, 0, 100_000);
+    const before = await resumeReading(client, topicId, 0, 100_000);
     t.match(before.lost, { code: ErrorCode.DATA_LOSS, hint: `${victim}-${next}` });
     t.same(
       before.offsets,
       offsets.filter((offset) => offset < victim),
     );
     t.equal(before.troubles, 1, 'the fetcher has asked for the damaged batch twice');
-    const after = await readOn(client, topicId, next, 100_000);
+    const after = await resumeReading(client, topicId, next, 100_000);
     t.equal(after.lost, undefined);
     t.same(
       after.offsets,

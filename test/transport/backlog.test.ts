@@ -61,7 +61,7 @@ t.test('the unread part of a chunk waits while reading is stopped', async (t) =>
   const before = peer.seen.length;
   await clock.settle();
   t.equal(peer.seen.length, before);
-  peer.embedded.channel.readOn();
+  peer.embedded.channel.resumeReading();
   t.ok(peer.embedded.isPaused, 'the unread part of the chunk comes before new bytes');
   await clock.settle();
   t.equal(peer.seen.length, 50);

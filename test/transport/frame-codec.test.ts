@@ -69,7 +69,7 @@ t.test('time in which this process did not read does not count', (t) => {
   t.notOk(side.pass(2 * unfinishedFrameMs, true), 'our own process was paused');
   side.embedded.channel.stopReading();
   t.notOk(side.pass(2 * unfinishedFrameMs));
-  side.embedded.channel.readOn();
+  side.embedded.channel.resumeReading();
   t.notOk(side.pass(tickMs));
   t.ok(side.pass(2 * tickMs), 'the time before the pause still counts');
   t.end();

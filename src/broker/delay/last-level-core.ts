@@ -61,7 +61,7 @@ export class LastLevelCore {
   /** Live Cancels in log order, keyed by the origin of their record (see `originOf`). */
   readonly #cancels = new Map<number, LiveCancel>();
   /** Keys of `#cancels` whose `cancelKeepMs` has passed. `dropCancels` drops each once its record can't arrive. */
-  #outlived: number[] = [];
+  #expiredCancels: number[] = [];
   /**
    * Records that were cancelled or fired before their due time, as measured by the log's timestamps. Keyed by origin,
    * and used to refuse later Cancels of these records. A record appears to fire early only if the clock was set back.
@@ -276,7 +276,7 @@ export class LastLevelCore {
       this.#busy.add(record.target);
     });
     this.#cancelWheel.advance(nowMs, (origin) => {
-      if (this.#isOutlived(origin)) this.#outlived.push(origin);
+      if (this.#isOutlived(origin)) this.#expiredCancels.push(origin);
     });
   }
 
@@ -368,8 +368,8 @@ export class LastLevelCore {
    * due by the given time.
    */
   dropCancels(hasPassed: (dueMs: number) => boolean): void {
-    if (this.#outlived.length === 0) return;
-    this.#outlived = this.#outlived.filter((origin) => {
+    if (this.#expiredCancels.length === 0) return;
+    this.#expiredCancels = this.#expiredCancels.filter((origin) => {
       // Meanwhile, another Cancel of the same record may have set a later due time.
       if (!this.#isOutlived(origin)) return false;
       if (!hasPassed(this.#cancels.get(origin)!.dueMs)) return true;

@@ -382,11 +382,11 @@ export class GroupCoordinator {
 
   #removeMember(session: MemberSession, reason: taskd.MemberOutReason): void {
     const { member } = session;
-    if (session.isOutPending) return;
-    session.isOutPending = true;
+    if (session.isRemovalPending) return;
+    session.isRemovalPending = true;
     const { group, memberId, joinEpoch } = member;
     this.#logFailure(this.write([memberOut({ group, memberId, reason, joinEpoch })]), () => {
-      session.isOutPending = false;
+      session.isRemovalPending = false;
     });
   }
 

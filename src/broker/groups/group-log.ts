@@ -37,7 +37,7 @@ interface HeldWrite {
 
 const rewriteBytes = 16 * 1024 * 1024;
 /** Minimum growth of the log between snapshots, as a multiple of the last snapshot's size. */
-const rewriteShare = 4;
+const snapshotGrowthFactor = 4;
 
 export class GroupLog {
   readonly #shard: GroupShard;
@@ -46,7 +46,7 @@ export class GroupLog {
   readonly #runtime: ShardRuntime<GroupVerdict>;
   readonly #rewriteBytes: number;
   /** Number of writes in flight. */
-  #open = 0;
+  #writesInFlight = 0;
   #isRewriting = false;
   /** True while new writes wait, because the pieces must be written first. */
   #isHolding = false;
@@ -73,10 +73,10 @@ export class GroupLog {
   /** Writes a snapshot if the log has grown enough. Must be called regularly by an active coordinator. */
   tidy(): void {
     const { bytes, pieceBytes } = this.#shard;
-    if (this.#isRewriting || bytes < Math.max(this.#rewriteBytes, rewriteShare * pieceBytes)) return;
+    if (this.#isRewriting || bytes < Math.max(this.#rewriteBytes, snapshotGrowthFactor * pieceBytes)) return;
     this.#isRewriting = true;
     this.#isHolding = true;
-    if (this.#open === 0) this.#rewrite();
+    if (this.#writesInFlight === 0) this.#rewrite();
   }
 
   /** Stops writing and reading. Writes that are waiting reject with `reason`. */
@@ -89,11 +89,11 @@ export class GroupLog {
   }
 
   #write(records: readonly NewRecord[]): Promise<readonly GroupVerdict[]> {
-    this.#open++;
+    this.#writesInFlight++;
     const written = this.#runtime.write(records, BatchClass.OWNER);
     const over = (): void => {
-      this.#open--;
-      if (this.#open === 0 && this.#isHolding) this.#rewrite();
+      this.#writesInFlight--;
+      if (this.#writesInFlight === 0 && this.#isHolding) this.#rewrite();
     };
     written.then(over, over);
     return written;

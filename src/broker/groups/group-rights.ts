@@ -50,7 +50,7 @@ export function joinedTopics(principal: Principal | undefined, topics: string[])
  * Returns a predicate that tells whether the caller may see a topic of a group. A server sees all topics, and so does a
  * token with the `view` right. Other tokens see only the topics that they may consume.
  */
-export function groupSight(principal: Principal | undefined): (topic: string) => boolean {
+export function topicVisibility(principal: Principal | undefined): (topic: string) => boolean {
   if (principal === undefined || principal.isServer || principal.rights.includes('view')) return () => true;
   return (topic) => mayUse(principal, 'consume', topic);
 }
@@ -71,7 +71,7 @@ export function isGroupShown(
     const topic = topics.byId(id);
     if (topic !== undefined) names.add(topic.name);
   }
-  return names.size === 0 || [...names][which](groupSight(principal));
+  return names.size === 0 || [...names][which](topicVisibility(principal));
 }
 
 function topicsProblem(principal: Principal, group: string, topics: readonly string[]): TaskdError | undefined {

@@ -32,7 +32,7 @@ import { noGroup } from './core/group-shard.js';
 import type { GroupLogOptions, GroupPartition } from './group-log.js';
 import { addGroupMetrics } from './group-metrics.js';
 import { describeGroup, groupSummary } from './group-report.js';
-import { groupSight, isGroupShown, joinedTopics, joinRefusal, memberRefusal } from './group-rights.js';
+import { isGroupShown, joinedTopics, joinRefusal, memberRefusal, topicVisibility } from './group-rights.js';
 import { groupNameProblem, joinProblem, listedGroupsMax, notReady, stopping } from './group-rules.js';
 import { OffsetService } from './offset-service.js';
 
@@ -165,7 +165,7 @@ export class Groups {
       if (group === undefined) throw noGroup(name);
       this.#checkShown(principal, group, 'some');
       const nowMs = this.#runtime.clock.monotonicMs();
-      return describeGroup(coordinator, group, this.#topics!, nowMs, request, groupSight(principal));
+      return describeGroup(coordinator, group, this.#topics!, nowMs, request, topicVisibility(principal));
     });
     this.#serve(services, movePartition, async (request) => {
       await this.#of(request.group).move(request);

@@ -26,7 +26,7 @@ export type MemberStream = ServerStream<taskd.GroupPush.$Properties>;
 export class MemberSession {
   readonly member: Member;
   /** True while the record that removes the member is being written. */
-  isOutPending = false;
+  isRemovalPending = false;
   /** True while the coordinator writes a record that says which partitions the member has released. */
   isReleasePending = false;
   /**
@@ -99,7 +99,7 @@ export class MemberSession {
   /** Notes a heartbeat and extends the member's lease. Sends at most one confirmation per half heartbeat interval. */
   heard(number: number, nowMs: number): void {
     // Don't extend the lease of a member that is about to be removed.
-    if (number <= this.#heard || this.isOutPending || this.#isDisconnected || this.isReleaseOverdue(nowMs)) return;
+    if (number <= this.#heard || this.isRemovalPending || this.#isDisconnected || this.isReleaseOverdue(nowMs)) return;
     this.#heard = number;
     this.#grantedMs = nowMs;
     if (nowMs - this.#echoedMs < this.#beatMs / 2) return;

@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { AppPlacement } from '../../client/apps.js';
 import { ExitCode } from '../exit-codes.js';
-import type { Session } from './session.js';
+import type { CommandContext } from './session.js';
 
 const unavailable = [
   ErrorCode.STORAGE_FAILED,
@@ -26,7 +26,7 @@ export interface AppByApp<T> {
  * If a shard doesn't answer, one error is printed and the shard's remaining apps are skipped.
  */
 export async function appByApp<T>(
-  { client, output }: Session,
+  { client, output }: CommandContext,
   ask: (app: AppPlacement) => Promise<T>,
 ): Promise<AppByApp<T>> {
   const apps = await client.apps.list();

@@ -8,7 +8,7 @@ import { parseInstant } from '../instants.js';
 import { parseCount, parseOffset, parsePartitions } from '../quantities.js';
 import { parseFormat, recordJson } from '../record-format.js';
 import { shownInstant } from '../shown-instants.js';
-import type { Session, WithSession } from './session.js';
+import type { CommandContext, WithSession } from './session.js';
 
 interface ConsumeFlags {
   readonly group?: string;
@@ -79,7 +79,7 @@ Examples:
  * an error.
  */
 async function printAll(
-  { client, output, nowMs, onStop }: Session,
+  { client, output, nowMs, onStop }: CommandContext,
   topic: string,
   flags: ConsumeFlags,
 ): Promise<ExitCode> {

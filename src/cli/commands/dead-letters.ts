@@ -15,7 +15,7 @@ import {
   showDeadRecord,
 } from './dead-records.js';
 import { runColumns, runFields, runJson } from './runs.js';
-import type { Session, WithSession } from './session.js';
+import type { CommandContext, WithSession } from './session.js';
 
 /**
  * Adds the commands for dead letters. An app's dead letters are runs, and a consumer group's dead letters are records.
@@ -135,7 +135,7 @@ Examples:
 }
 
 /** Rejects unless the run is a listed dead letter. Its state is not enough, because a replayed run stays DEAD. */
-async function checkReplayable({ client }: Session, id: string): Promise<void> {
+async function checkReplayable({ client }: CommandContext, id: string): Promise<void> {
   const run = await client.dead.get(id);
   if ((await client.dead.list(run.app, Infinity)).some((each) => each.id === run.id)) return;
   throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed, or is no longer listed`);
@@ -146,7 +146,7 @@ async function checkReplayable({ client }: Session, id: string): Promise<void> {
  * longer dead letters, for example because another client replayed them.
  */
 async function replayRuns(
-  { client, output }: Session,
+  { client, output }: CommandContext,
   ids: readonly string[],
   { all, perSecond = 100 }: DeadFlags & { readonly all?: string },
 ): Promise<ExitCode> {

@@ -7,7 +7,7 @@ import { parseInstant } from '../instants.js';
 import { type Column, cut } from '../output.js';
 import { bytesJson, headersJson } from '../record-format.js';
 import { distance, isoInstant, shownInstant } from '../shown-instants.js';
-import type { Session } from './session.js';
+import type { CommandContext } from './session.js';
 
 /** Flags of the commands for a group's dead letters. */
 export interface DeadFlags {
@@ -34,7 +34,7 @@ export function hasFilter({ topic, error, since, before }: DeadFlags): boolean {
 }
 
 /** Converts the flags to a filter. Also prints how taskctl interpreted --since and --before. */
-export function filterOf({ output, nowMs }: Session, { topic, error, since, before }: DeadFlags): DeadFilter {
+export function filterOf({ output, nowMs }: CommandContext, { topic, error, since, before }: DeadFlags): DeadFilter {
   if (since !== undefined) output.understood(`failed since ${shownInstant(since, nowMs)}`);
   if (before !== undefined) output.understood(`failed before ${shownInstant(before, nowMs)}`);
   return {
@@ -56,7 +56,7 @@ export function isDeadRecordId(text: string): boolean {
 }
 
 export async function listDeadRecords(
-  { client, output, nowMs }: Session,
+  { client, output, nowMs }: CommandContext,
   group: string,
   filter: DeadFilter,
   limit: number,
@@ -74,14 +74,14 @@ export async function listDeadRecords(
   return undefined;
 }
 
-export async function showDeadRecord({ client, output }: Session, id: string): Promise<undefined> {
+export async function showDeadRecord({ client, output }: CommandContext, id: string): Promise<undefined> {
   output.one(deadJson(await client.deadRecords.get(id)));
   return undefined;
 }
 
 /** Returns exit code 1 if some dead letters were skipped. */
 export async function replayDeadRecords(
-  { client, output }: Session,
+  { client, output }: CommandContext,
   group: string,
   filter: DeadFilter,
   { perSecond = 100, dryRun }: DeadFlags,
@@ -102,7 +102,7 @@ export async function replayDeadRecords(
 }
 
 export async function purgeDeadRecords(
-  { client, output }: Session,
+  { client, output }: CommandContext,
   group: string,
   filter: DeadFilter,
   { dryRun }: DeadFlags,
@@ -119,7 +119,7 @@ export async function purgeDeadRecords(
  * Called when no dead letters matched. If the user gave ids, rejects with CONFLICT, because those dead letters were
  * already replayed or purged. Otherwise checks that the group exists.
  */
-async function explainNothing(client: Session['client'], group: string, { ids }: DeadFilter): Promise<void> {
+async function explainNothing(client: CommandContext['client'], group: string, { ids }: DeadFilter): Promise<void> {
   if (ids === undefined) await client.groups.describe(group);
   else throw new TaskdError(ErrorCode.CONFLICT, `${ids.join(', ')} was already replayed or purged: nothing was done`);
 }

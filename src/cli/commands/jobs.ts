@@ -11,7 +11,7 @@ import { parseCount, parseDuration, parseDurationTo, parseRetryDelays } from '..
 import { orNone, parseChoice, parseCronText, parseZone } from '../typed-text.js';
 import { appByApp } from './app-by-app.js';
 import { argumentsHelp, showSubmitted } from './runs.js';
-import type { Session, WithSession } from './session.js';
+import type { CommandContext, WithSession } from './session.js';
 
 /** The flags of `jobs put`. The value `none` removes a setting. */
 interface PutFlags {
@@ -181,7 +181,7 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
 const parseVersion = parseCount(0, 999_999_999);
 
 async function putOne(
-  { client, output, nowMs }: Session,
+  { client, output, nowMs }: CommandContext,
   app: string,
   name: string,
   flags: PutFlags,

@@ -8,7 +8,7 @@ import { type Fault, goodBatches } from '../../log/examination.js';
 import { type Decision, planRepair, type RepairPlan, repairLog } from '../../log/repair.js';
 import type { Files } from '../../runtime/files.js';
 import { ExitCode } from '../exit-codes.js';
-import { type ExaminedLog, examineLogs, goodRecords, nameOf, withQuietFolder } from '../offline-logs.js';
+import { type ExaminedLog, examineLogs, goodRecords, nameOf, withLockedFolder } from '../offline-logs.js';
 import type { Output, Sink } from '../output.js';
 import { parsePath } from '../paths.js';
 import { plainText } from '../typed-text.js';
@@ -96,7 +96,7 @@ function withFolder(
   use: (path: string, stopped: StoppedFolder) => Promise<ExitCode>,
 ): Promise<ExitCode> {
   const path = resolve(folder);
-  return withQuietFolder(files, path, (stopped) => use(path, stopped));
+  return withLockedFolder(files, path, (stopped) => use(path, stopped));
 }
 
 async function one(offline: Offline, folder: string, stopped: StoppedFolder, partition: string): Promise<ExaminedLog> {

@@ -10,7 +10,7 @@ import {
   type RegisteredInstance,
   type ServiceCount,
 } from '../name-server-views.js';
-import type { Listed, NameServers, Word } from '../name-servers.js';
+import type { Listed, NameServers, OverrideChange } from '../name-servers.js';
 import type { Column, Output } from '../output.js';
 import { parseCount } from '../quantities.js';
 import { distance, isoInstant } from '../shown-instants.js';
@@ -153,7 +153,7 @@ export function registeredJson(said: ReadonlyMap<string, InstanceOverride>): (in
  * Changes an override. The instance must be registered, or have an override already. Otherwise the user has probably
  * mistyped the instance's name, and the call rejects with NOT_FOUND.
  */
-export async function overrideInstance(names: NameServers, word: Word): Promise<InstanceOverride> {
+export async function overrideInstance(names: NameServers, word: OverrideChange): Promise<InstanceOverride> {
   const { namespace, group, service, instanceId } = word;
   const { items } = await names.instances({ namespace, group, selector: '' }, service);
   if (!items.some((each) => each.instanceId === instanceId)) {
@@ -169,7 +169,7 @@ export async function overrideInstance(names: NameServers, word: Word): Promise<
 }
 
 /** Changes an override and prints the result. */
-function say(withNameServers: WithNameServers, word: Word, sentence: () => string): Promise<void> {
+function say(withNameServers: WithNameServers, word: OverrideChange, sentence: () => string): Promise<void> {
   return withNameServers(async ({ names, output }) => {
     const { service, instanceId } = word;
     const override = await overrideInstance(names, word);

@@ -8,7 +8,7 @@ import { parsePath } from '../paths.js';
 import { parseCount, parsePeriod } from '../quantities.js';
 import { shownInstant } from '../shown-instants.js';
 import { undamaged } from '../typed-text.js';
-import type { Session, WithSession } from './session.js';
+import type { CommandContext, WithSession } from './session.js';
 
 interface ProduceFlags {
   readonly key?: string;
@@ -88,7 +88,11 @@ function recordOf({ key, header, partition, delay, at }: ProduceFlags, value: st
   };
 }
 
-async function produceOne({ client, output, nowMs }: Session, topic: string, record: OutgoingRecord): Promise<void> {
+async function produceOne(
+  { client, output, nowMs }: CommandContext,
+  topic: string,
+  record: OutgoingRecord,
+): Promise<void> {
   const { partition, offset, appendTimestampMs, delayedId } = await client.producer().send(topic, record);
   if (delayedId !== undefined) {
     const isDue = record.deliverAtMs !== undefined && record.deliverAtMs <= nowMs;
@@ -104,7 +108,7 @@ async function produceOne({ client, output, nowMs }: Session, topic: string, rec
 
 /** Stores each line as a record. Stops at the first error. The error message then says how many records were stored. */
 async function produceLines(
-  { client, output }: Session,
+  { client, output }: CommandContext,
   topic: string,
   flags: ProduceFlags,
   lines: AsyncIterable<string | Uint8Array>,

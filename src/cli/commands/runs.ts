@@ -11,7 +11,7 @@ import { duration, parseCount, parseDuration, parseDurationTo, parseRetryDelays,
 import { distance, isoInstant, pastDistance, shownInstant } from '../shown-instants.js';
 import { plainText } from '../typed-text.js';
 import { addRunLogs } from './run-logs.js';
-import { type RetryFlags, retryOf, type Session, type WithSession } from './session.js';
+import { type CommandContext, type RetryFlags, retryOf, type WithSession } from './session.js';
 
 export const runStates: readonly RunState[] = [
   'SCHEDULED',
@@ -151,7 +151,7 @@ export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON
 
 /** Prints the id of a new run. With `--wait`, waits until the run has ended and prints all its details. */
 export async function showSubmitted(
-  { client, output, nowMs }: Session,
+  { client, output, nowMs }: CommandContext,
   id: string,
   wait: number | true | undefined,
 ): Promise<ExitCode | undefined> {

@@ -3,7 +3,7 @@ import type { ExitCode } from '../exit-codes.js';
 import type { Output } from '../output.js';
 
 /** The context passed to a command that needs a server. */
-export interface Session {
+export interface CommandContext {
   readonly client: ControlClient;
   readonly output: Output;
   readonly nowMs: number;
@@ -12,7 +12,7 @@ export interface Session {
 }
 
 /** Connects, runs a command and disconnects. The command returns its exit code; undefined means 0. */
-export type WithSession = (command: (session: Session) => Promise<ExitCode | undefined>) => Promise<void>;
+export type WithSession = (command: (session: CommandContext) => Promise<ExitCode | undefined>) => Promise<void>;
 
 export interface RetryFlags {
   readonly attempts?: number;

@@ -87,14 +87,14 @@ export class HttpWorker {
         resolve();
       };
       gone.addEventListener('abort', poll.end, { once: true });
-      if (gone.aborted || this.#lostWhy !== undefined || this.#new().length > 0) poll.end();
+      if (gone.aborted || this.#lostWhy !== undefined || this.#undelivered().length > 0) poll.end();
       else this.#driver.wake();
     });
     gone.removeEventListener('abort', poll.end);
     if (this.#poll !== poll) return [];
     this.#poll = undefined;
     if (gone.aborted) return [];
-    const runs = this.#new();
+    const runs = this.#undelivered();
     for (const run of runs) run.isGiven = true;
     return runs;
   }
@@ -105,21 +105,21 @@ export class HttpWorker {
   }
 
   log(token: number, text: string, progress: number | undefined): void {
-    const { context } = this.#given(token);
+    const { context } = this.#requireRun(token);
     if (progress === undefined) context.log(text);
     else context.progress(progress, text);
   }
 
   /** Throws TOO_LARGE if the result is too large; the run then continues. */
   succeeded(token: number, result: Uint8Array): void {
-    const run = this.#given(token);
+    const run = this.#requireRun(token);
     const bytes = encodePayload(result, 'the results');
     this.#runs.delete(token);
     run.resolve(bytes);
   }
 
   failed(token: number, { error, isFinal, retryAfterMs }: HttpFailure): void {
-    const run = this.#given(token);
+    const run = this.#requireRun(token);
     this.#runs.delete(token);
     const report: Report = { outcome: taskd.Outcome.OUTCOME_FAILED, error: error.slice(0, errorTextMax) };
     if (isFinal) report.nonRetryable = true;
@@ -142,11 +142,11 @@ export class HttpWorker {
     await this.#driver.drain();
   }
 
-  #new(): HeldRun[] {
+  #undelivered(): HeldRun[] {
     return [...this.#runs.values()].filter(({ isGiven }) => !isGiven);
   }
 
-  #given(token: number): HeldRun {
+  #requireRun(token: number): HeldRun {
     const run = this.#runs.get(token);
     if (run !== undefined) return run;
     const text = `the worker has no run with the lease token ${token}: the run was already reported, stopped or lost`;

@@ -55,7 +55,7 @@ export class OwnCertificate {
     this.#logger = logger;
     this.#now = now;
     this.#loaded = loaded;
-    this.#announceDoubts();
+    this.#warnIfClientsMayRefuse();
   }
 
   /** `host` is the advertised host name, if any. Rejects with a `CertificateError`. */
@@ -123,12 +123,12 @@ export class OwnCertificate {
     this.#fault = undefined;
     this.#loaded = next;
     this.#logger.info({ file: this.path, ends: new Date(this.endsMs).toISOString() }, 'a new certificate is in use');
-    this.#announceDoubts();
+    this.#warnIfClientsMayRefuse();
     return true;
   }
 
   /** Warns about a certificate that some clients may refuse. */
-  #announceDoubts(): void {
+  #warnIfClientsMayRefuse(): void {
     const { leaf, others } = this.#loaded;
     if (this.#host !== undefined && !isFor(leaf, this.#host)) {
       const names = leaf.subjectAltName?.replace(/(?:DNS|IP Address):/g, '') ?? leaf.subject;

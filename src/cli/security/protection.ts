@@ -14,7 +14,7 @@ import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
 /** Interval between renewal checks. Kept short, because a clock correction can make a certificate expire suddenly. */
-const renewalLookMs = 5_000;
+const renewalCheckMs = 5_000;
 const refreshMs = 2_000;
 /** Interval for reloading the certificate and key that the operator supplied (`--tls-cert`, `--tls-key`). */
 const reloadMs = 20_000;
@@ -92,7 +92,7 @@ export class Protection {
   start(renew: (identity: ServerIdentity) => void): void {
     const cluster = this.#cluster;
     this.#renew = renew;
-    this.#repeat('renewal', renewalLookMs, async () => {
+    this.#repeat('renewal', renewalCheckMs, async () => {
       if ((await cluster.renewed()) !== undefined) renew(this.identity);
     });
     if (this.#own !== undefined) {

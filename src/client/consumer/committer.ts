@@ -78,8 +78,8 @@ export class Committer {
       // A leftover note would look like a crash to the next consumer (see `crash-guard.ts`). Normally the note is
       // cleared when the offset advances and is committed. If no records are left to handle, the offset won't advance.
       // In that case, commit the same offset again to clear the note.
-      const isNoteOver = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
-      if (offset === partition.committedEnd && !isNoteOver) continue;
+      const mustClearNote = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
+      if (offset === partition.committedEnd && !mustClearNote) continue;
       moved.push({ partition, offset });
       if (moved.length < commitPartitionsMax) continue;
       await this.#send(moved, deadlineMs);

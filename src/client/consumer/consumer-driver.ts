@@ -117,10 +117,10 @@ export class ConsumerDriver {
         call: (handling) => this.#call(handling),
         mayStart: (nowMs) => this.#session === undefined || this.#core.mayStart(nowMs),
         finished: (work) => this.#consumption.finished(work),
-        moveUp:
+        storeFailed:
           retries === undefined
             ? undefined
-            : async (record, reason, verdict) => void (await retries.moveUp(record, reason, verdict)),
+            : async (record, reason, verdict) => void (await retries.storeFailed(record, reason, verdict)),
         failed: (thrown) => this.#fail(thrown),
         trouble: (message, record, cause) => {
           const where = `${record.topic}/${record.partition} at ${record.offset}`;

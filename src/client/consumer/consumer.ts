@@ -6,7 +6,7 @@ import { type ConsumerOptions, type ConsumerSettings, consumerSettings } from '.
 import type { ConsumerRecord } from './consumer-record.js';
 import {
   type BatchHandler,
-  GatheredContext,
+  BatchHandlerContext,
   type Handling,
   type RecordHandler,
   SingleContext,
@@ -83,7 +83,7 @@ export class Consumer {
   runBatch(handler: BatchHandler): Promise<void> {
     return this.#run(true, (handling) => {
       // Pass a copy, because the program may change the array.
-      return handler([...handling.records], new GatheredContext(handling));
+      return handler([...handling.records], new BatchHandlerContext(handling));
     });
   }
 
@@ -200,7 +200,7 @@ export class Consumer {
   async close(): Promise<void> {
     const caller = callingHandler();
     const closed = this.closeAll();
-    await Promise.race([closed, this.othersEnd(caller) ?? closed]);
+    await Promise.race([closed, this.waitForOthers(caller) ?? closed]);
   }
 
   /**
@@ -218,9 +218,9 @@ export class Consumer {
    * also called `close`. Returns undefined if `caller` is not a running handler of this consumer.
    * @internal
    */
-  othersEnd(caller: object | undefined): Promise<void> | undefined {
+  waitForOthers(caller: object | undefined): Promise<void> | undefined {
     const runner = this.#driver?.runner;
-    return runner?.isRunning(caller) === true ? runner.othersEnd(caller) : undefined;
+    return runner?.isRunning(caller) === true ? runner.waitForOthers(caller) : undefined;
   }
 
   #run(batches: boolean, call: (handling: Handling) => unknown): Promise<void> {

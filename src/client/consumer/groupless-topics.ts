@@ -55,7 +55,7 @@ export class GrouplessTopics {
    * while the broker runs with a different data folder. When the original folder is back, the topic returns with the
    * same id, and reading resumes at these offsets.
    */
-  readonly #left = new Map<number, number>();
+  readonly #resumeOffsets = new Map<number, number>();
 
   constructor(
     network: BrokerNetwork,
@@ -105,7 +105,7 @@ export class GrouplessTopics {
     if (!this.#events.isRunning()) return;
     const gone = [...this.#consumption.partitions].filter((each) => each.topicId === topicId);
     for (const partition of gone) {
-      if (partition.work !== undefined) this.#left.set(keyOf(partition), partition.work.doneEnd);
+      if (partition.work !== undefined) this.#resumeOffsets.set(keyOf(partition), partition.work.doneEnd);
       this.#consumption.forget(partition, 'lost');
     }
     this.#events.lost(gone);
@@ -171,7 +171,7 @@ export class GrouplessTopics {
       this.#ends.set(partition, await offsetOf(this.#leaders, partition, 'latest', positionsMs));
     }
     const from = isNew ? 'earliest' : await this.#from.in(partition.topic);
-    return this.#left.get(keyOf(partition)) ?? offsetOf(this.#leaders, partition, from, positionsMs);
+    return this.#resumeOffsets.get(keyOf(partition)) ?? offsetOf(this.#leaders, partition, from, positionsMs);
   }
 }
 

@@ -1,7 +1,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
-import type { Verdict } from './retry-topics.js';
+import type { FailureAction } from './retry-topics.js';
 import type { Task } from './work-queue.js';
 
 /** Why a handler's signal was aborted. */
@@ -49,7 +49,7 @@ export type RecordHandler = (record: ConsumerRecord, context: HandlerContext) =>
 export type BatchHandler = (records: readonly ConsumerRecord[], context: BatchContext) => unknown;
 
 export interface Ruling {
-  readonly verdict: Verdict;
+  readonly verdict: FailureAction;
   readonly reason: string;
 }
 
@@ -93,7 +93,7 @@ export class Handling {
     this.#controller?.abort(new HandlingStopped(cause));
   }
 
-  rule(record: ConsumerRecord, verdict: Verdict, reason: unknown): void {
+  rule(record: ConsumerRecord, verdict: FailureAction, reason: unknown): void {
     if (!this.records.includes(record)) {
       const call = verdict === 'retry' ? 'retry' : 'deadLetter';
       const message = `context.${call} was not given a record of this batch: write context.${call}(record, reason)`;
@@ -127,7 +127,7 @@ export class SingleContext implements HandlerContext {
 }
 
 /** The context of a `runBatch` handler. */
-export class GatheredContext implements BatchContext {
+export class BatchHandlerContext implements BatchContext {
   readonly #handling: Handling;
 
   constructor(handling: Handling) {

@@ -18,7 +18,7 @@ import { Timers } from '../../timer/timers.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
 import { type AbortCause, Handling, type Ruling } from './handler-context.js';
-import type { Verdict } from './retry-topics.js';
+import type { FailureAction } from './retry-topics.js';
 import { elapse } from './waiting.js';
 import type { PartitionWork, Task, WorkQueue } from './work-queue.js';
 
@@ -34,11 +34,11 @@ export interface RunnerEvents {
   /** A handler for this partition has ended. */
   finished(work: PartitionWork<ConsumerRecord>): void;
   /**
-   * Copies a failed record to a retry or dead-letter topic. The copy is on disk when this resolves. If `moveUp` is
+   * Copies a failed record to a retry or dead-letter topic. The copy is on disk when this resolves. If `storeFailed` is
    * undefined, the runner reports the record with `failed()` and makes no copy.
    */
-  readonly moveUp: ((record: ConsumerRecord, reason: string, verdict: Verdict) => Promise<void>) | undefined;
-  /** The handler has thrown, and `moveUp` is undefined. */
+  readonly storeFailed: ((record: ConsumerRecord, reason: string, verdict: FailureAction) => Promise<void>) | undefined;
+  /** The handler has thrown, and `storeFailed` is undefined. */
   failed(thrown: unknown, record: ConsumerRecord): void;
   /** Reports that a handler is slow, or that an attempt to copy a failed record went wrong. The runner keeps going. */
   trouble(message: string, record: ConsumerRecord, cause?: unknown): void;
@@ -60,7 +60,7 @@ const sweepMs = 5_000;
  * then is probably awaiting `close()`, so waiting longer would deadlock.
  */
 const callerGraceMs = 500;
-const callerLookMs = 10;
+const callerPollMs = 10;
 /**
  * Maximum time spent on starting handlers in one turn. The runner then yields to the event loop, so that commits and
  * heartbeats can be sent.
@@ -132,7 +132,7 @@ export class HandlerRunner {
    * Used when the handler `caller` closes its own consumer. First waits until every other handler has ended or is
    * closing the consumer too. Then gives `caller` half a second to end.
    */
-  async othersEnd(caller: Handling): Promise<void> {
+  async waitForOthers(caller: Handling): Promise<void> {
     const { clock } = this.#runtime;
     this.#closers.add(caller);
     let endMs = Number.POSITIVE_INFINITY;
@@ -140,7 +140,7 @@ export class HandlerRunner {
       if (endMs === Number.POSITIVE_INFINITY && [...this.#running].every((each) => this.#closers.has(each))) {
         endMs = clock.monotonicMs() + callerGraceMs;
       }
-      await elapse(clock, callerLookMs);
+      await elapse(clock, callerPollMs);
     }
   }
 
@@ -253,9 +253,9 @@ export class HandlerRunner {
 
   #move(handling: Handling, moves: readonly [ConsumerRecord, Ruling][], thrown: unknown): void {
     this.failedTotal += moves.length;
-    const { moveUp } = this.#events;
-    if (moveUp !== undefined) {
-      void this.#moveAll(handling, moves, moveUp);
+    const { storeFailed } = this.#events;
+    if (storeFailed !== undefined) {
+      void this.#moveAll(handling, moves, storeFailed);
       return;
     }
     const [record, { reason }] = moves[0]!;
@@ -271,7 +271,7 @@ export class HandlerRunner {
   async #moveAll(
     handling: Handling,
     moves: readonly [ConsumerRecord, Ruling][],
-    moveUp: NonNullable<RunnerEvents['moveUp']>,
+    storeFailed: NonNullable<RunnerEvents['storeFailed']>,
   ): Promise<void> {
     const { work } = handling.tasks[0]!;
     const backoff = new Backoff(this.#runtime.random, moveBackoffFirstMs, moveBackoffMaxMs);
@@ -282,7 +282,7 @@ export class HandlerRunner {
           return;
         }
         try {
-          await moveUp(record, reason, verdict);
+          await storeFailed(record, reason, verdict);
           break;
         } catch (error) {
           const problem = isTaskdError(error) ? error.message : String(error);

@@ -91,12 +91,12 @@ const clockMargin = 0.02;
  * After a disconnect, new handlers may start only for this long. The coordinator waits twice as long before it removes
  * the member. The margin is needed because the coordinator may notice the disconnect first.
  */
-const strandedMs = 500;
+const disconnectGraceMs = 500;
 /**
  * Maximum number of unconfirmed heartbeats to remember. Dropping the oldest is safe. At worst, the session is
  * considered in doubt earlier than necessary.
  */
-const unheardMax = 64;
+const unconfirmedMax = 64;
 
 export class MemberCore<W> {
   #sessionTimeoutMs: number;
@@ -115,7 +115,7 @@ export class MemberCore<W> {
   #beatNumber = 0;
   #beatMs = 0;
   /** Heartbeats that the coordinator has not confirmed, by number. */
-  #unheard: SentBeat[] = [];
+  #unconfirmed: SentBeat[] = [];
   #beatDueMs = Number.POSITIVE_INFINITY;
   #mustBeat = false;
   #isClosing = false;
@@ -155,7 +155,7 @@ export class MemberCore<W> {
    * partitions.
    */
   mayStart(nowMs: number): boolean {
-    if (nowMs > this.#lostMs + strandedMs) return false;
+    if (nowMs > this.#lostMs + disconnectGraceMs) return false;
     return nowMs <= this.#heardMs + this.#sessionTimeoutMs * (1 - clockMargin);
   }
 
@@ -163,8 +163,8 @@ export class MemberCore<W> {
   take(): MemberEffect<W>[] {
     const effects = this.#effects;
     if (this.#mustBeat && this.#state === 'in') {
-      this.#unheard.push({ number: ++this.#beatNumber, sentMs: this.#beatMs });
-      if (this.#unheard.length > unheardMax) this.#unheard.shift();
+      this.#unconfirmed.push({ number: ++this.#beatNumber, sentMs: this.#beatMs });
+      if (this.#unconfirmed.length > unconfirmedMax) this.#unconfirmed.shift();
       effects.push({ kind: 'beat', epoch: this.#epoch, owned: this.#owned(), number: this.#beatNumber });
     }
     this.#mustBeat = false;
@@ -188,8 +188,8 @@ export class MemberCore<W> {
   /** The coordinator has confirmed heartbeats up to `number` on the current stream. */
   heard(number: number): void {
     if (this.#state !== 'in') return;
-    while (this.#unheard.length > 0 && this.#unheard[0]!.number <= number) {
-      this.#heardMs = Math.max(this.#heardMs, this.#unheard.shift()!.sentMs);
+    while (this.#unconfirmed.length > 0 && this.#unconfirmed[0]!.number <= number) {
+      this.#heardMs = Math.max(this.#heardMs, this.#unconfirmed.shift()!.sentMs);
     }
   }
 
@@ -251,7 +251,7 @@ export class MemberCore<W> {
     this.#epoch = 0;
     this.#assigned = new Map();
     this.#heardMs = Number.NEGATIVE_INFINITY;
-    this.#unheard = [];
+    this.#unconfirmed = [];
     const lost = [...this.#holdings.values()];
     for (const holding of lost) this.#forget(holding);
     if (lost.length > 0) this.#effects.push({ kind: 'lose', holdings: lost });

@@ -9,7 +9,7 @@ import { type Failure, failedAgain, failureHeader, writeFailure } from './failur
 import { deadLettersKeptMs, deadTopicName, retryDelayMs, retryTopicName } from './retry-ladder.js';
 
 /** What to do with a failed record: deliver it again, or make it a dead letter. */
-export type Verdict = 'retry' | 'dead';
+export type FailureAction = 'retry' | 'dead';
 
 /** Where the copy of a record was stored. */
 export interface Moved {
@@ -50,7 +50,7 @@ export class RetryTopics {
    * copy is on disk when this resolves; only then may the original's offset be committed. Rejects with a `TaskdError`.
    * The call may be retried, but a retry after OUTCOME_UNKNOWN may store a second copy.
    */
-  async moveUp(record: ConsumerRecord, error: string, verdict: Verdict): Promise<Moved> {
+  async storeFailed(record: ConsumerRecord, error: string, verdict: FailureAction): Promise<Moved> {
     const { clock } = this.#network.runtime;
     const failure = failedAgain(record.failure, this.#group, record, error, clock.wallMs());
     const delayMs = verdict === 'dead' ? undefined : retryDelayMs(await this.#ladder(record.topic), failure.attempts);

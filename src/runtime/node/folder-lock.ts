@@ -35,9 +35,9 @@ export const isLockFile = (name: string): boolean => fileName.test(name);
 /** Errors of `bind` and `rename` in a folder that can't hold a socket. */
 const noSocketHere: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', ...unsupported]);
 /** Errors of `connect` when no process listens on the socket, or the folder can't hold a socket. */
-const nobodyThere: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT', ...unsupported]);
+const noListenerCodes: ReadonlySet<string> = new Set(['ECONNREFUSED', 'ENOENT', ...unsupported]);
 /** Errors of `connect` when a process listens, but its backlog is full or it is closing the socket. */
-const somebodyThere: ReadonlySet<string> = new Set(['EAGAIN', 'ECONNRESET']);
+const liveListenerCodes: ReadonlySet<string> = new Set(['EAGAIN', 'ECONNRESET']);
 
 /**
  * Locks `folder`. Rejects with a `FileError` LOCKED if another process has locked it, or with an error of `node:fs`.
@@ -141,8 +141,8 @@ function isAnswered(path: string): Promise<boolean> {
     });
     socket.once('error', (error: NodeJS.ErrnoException) => {
       const code = error.code ?? '';
-      if (nobodyThere.has(code)) resolve(false);
-      else if (somebodyThere.has(code)) resolve(true);
+      if (noListenerCodes.has(code)) resolve(false);
+      else if (liveListenerCodes.has(code)) resolve(true);
       else reject(error);
     });
   });

@@ -68,7 +68,7 @@ export class NodeConnection implements Connection {
     }
     if (this.#receiveInto !== undefined) this.#receiveInto(this.#receive);
     else this.#socket.on('data', this.#receive);
-    this.#socket.on('end', () => this.#tell(() => events.end()));
+    this.#socket.on('end', () => this.#deliverOrHold(() => events.end()));
     this.#socket.resume();
   }
 
@@ -136,7 +136,7 @@ export class NodeConnection implements Connection {
     return !this.#isPaused;
   };
 
-  #tell(what: () => void): void {
+  #deliverOrHold(what: () => void): void {
     if (this.#isPaused || this.#held.length > 0) this.#held.push(what);
     else what();
   }

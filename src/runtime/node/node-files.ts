@@ -1,6 +1,6 @@
 import * as fs from 'node:fs';
 import { assert } from '../../base/errors.js';
-import { SlotQueue } from '../../base/slot-queue.js';
+import { PrioritySemaphore } from '../../base/priority-semaphore.js';
 import {
   type BackgroundReadStats,
   FileError,
@@ -41,7 +41,7 @@ function toFileError(path: string, cause: unknown): FileError {
  * leaves threads for syncs.
  */
 const readsMax = 8;
-const readQueue = new SlotQueue<() => void>(readsMax);
+const readQueue = new PrioritySemaphore<() => void>(readsMax);
 
 type Done<T> = (error: NodeJS.ErrnoException | null, value: T) => void;
 

@@ -81,7 +81,7 @@ export class TlsAcceptor {
       accepted(socket);
     });
     this.#server.on('tlsClientError', (error, socket) => {
-      // The address is missing if the client has disconnected. `#await` logs that case.
+      // The address is missing if the client has disconnected. `#awaitFirstBytes` logs that case.
       if (socket.remoteAddress !== undefined) this.#warn(failedHandshake, socket.remoteAddress, error.message);
       // Node.js leaves the socket open after a handshake timeout.
       socket.destroy();
@@ -111,11 +111,11 @@ export class TlsAcceptor {
       socket.resetAndDestroy();
       return;
     }
-    this.#await(host, socket);
+    this.#awaitFirstBytes(host, socket);
   }
 
   /** Waits for the first bytes. */
-  #await(host: string, socket: Socket): void {
+  #awaitFirstBytes(host: string, socket: Socket): void {
     const peer = peerOf(socket);
     const timeout = setTimeout(() => {
       this.#warn('a connection was cut', host, `it sent nothing for ${helloDeadlineMs} ms (helloDeadlineMs)`);

@@ -2,7 +2,7 @@ import { FileRegion, type Piece, releasePieces } from '../file-region.js';
 import { type Address, type Connection, type ConnectionEvents, NetError } from '../net.js';
 import type { Random } from '../random.js';
 import type { EventLoop } from './event-loop.js';
-import type { Holding, SimIncarnation } from './sim-incarnation.js';
+import type { ResourceHolder, SimIncarnation } from './sim-incarnation.js';
 
 /** Maximum number of bytes in transit in one direction. Any excess is queued at the sender. */
 const windowBytes = 256 * 1024;
@@ -31,7 +31,7 @@ export interface Carrier {
  * - `write` sometimes copies its bytes only after returning. Code that reuses the buffer too early sends garbage.
  * - The chunk passed to `data` is overwritten at the end of the turn. Code that keeps the chunk reads garbage.
  */
-export class SimConnection implements Connection, Holding {
+export class SimConnection implements Connection, ResourceHolder {
   readonly held = 1;
   readonly local: Address;
   readonly remote: Address;
@@ -198,7 +198,7 @@ export class SimConnection implements Connection, Holding {
     });
   }
 
-  /** Implements `Holding`. */
+  /** Implements `ResourceHolder`. */
   ownerDied(powerLoss: boolean): void {
     this.abandon(powerLoss);
   }

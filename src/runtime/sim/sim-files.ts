@@ -12,7 +12,7 @@ import type { Random } from '../random.js';
 import type { EventLoop } from './event-loop.js';
 import type { SimDisk } from './sim-disk.js';
 import type { SimFile } from './sim-file.js';
-import type { Holding, SimIncarnation } from './sim-incarnation.js';
+import type { ResourceHolder, SimIncarnation } from './sim-incarnation.js';
 
 /** Operations usually take about `typicalMs`. With probability `slowChance`, they take up to `slowMs`. */
 export interface DiskSpeed {
@@ -38,7 +38,7 @@ interface Operation {
  * its answer, so concurrent operations may take effect in any order. If the process dies during an operation, the
  * operation takes effect completely, partly or not at all.
  */
-export class SimFiles implements Files, Holding {
+export class SimFiles implements Files, ResourceHolder {
   readonly backgroundReads: BackgroundReadStats = noBackgroundReads;
   readonly #loop: EventLoop;
   readonly #owner: SimIncarnation;

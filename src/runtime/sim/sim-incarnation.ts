@@ -10,7 +10,7 @@ export class SimExit extends Error {
 }
 
 /** Holds resources, such as files or sockets, for a `SimIncarnation`. Releases them when the incarnation dies. */
-export interface Holding {
+export interface ResourceHolder {
   /** Number of resources held now. */
   readonly held: number;
   /** Called when the incarnation dies. If `powerLoss` is true, the host is down too and can't notify its peers. */
@@ -30,7 +30,7 @@ export class SimIncarnation implements EventOwner {
   readonly processName: string;
   isAlive = true;
   pausedUntilMs = 0;
-  readonly holdings: Set<Holding> = new Set();
+  readonly holdings: Set<ResourceHolder> = new Set();
   readonly #loop: EventLoop;
   #deferred: (() => void)[] = [];
   #atTurnEnd: (() => void)[] = [];

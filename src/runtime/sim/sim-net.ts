@@ -2,7 +2,7 @@ import { noRegions, type RegionStats } from '../file-region.js';
 import { type Address, type Connection, type Listener, type Net, NetError } from '../net.js';
 import type { EventLoop } from './event-loop.js';
 import type { SimConnection } from './sim-connection.js';
-import type { Holding, SimIncarnation } from './sim-incarnation.js';
+import type { ResourceHolder, SimIncarnation } from './sim-incarnation.js';
 import type { SimNetwork } from './sim-network.js';
 
 /** The `Net` of a simulated process. Each restart of the process gets a new one. */
@@ -63,7 +63,7 @@ export class SimNet implements Net {
 }
 
 /** A simulated listening socket. */
-export class SimListener implements Listener, Holding {
+export class SimListener implements Listener, ResourceHolder {
   readonly held = 1;
   readonly address: Address;
   readonly owner: SimIncarnation;

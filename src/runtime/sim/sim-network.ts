@@ -104,7 +104,7 @@ export class SimNetwork implements Carrier {
   }
 
   /** Switches the power of a process's host off (`isDark`) or on again. */
-  setDark(processName: string, isDark: boolean): void {
+  setPoweredOff(processName: string, isDark: boolean): void {
     if (isDark) {
       this.#dark.add(processName);
       for (const connection of this.#connections) {

@@ -99,7 +99,7 @@ export class SimProcess {
     this.exitCode = undefined;
     this.#stopCallbacks = [];
     const { loop, network } = this.#world;
-    network.setDark(this.name, false);
+    network.setPoweredOff(this.name, false);
     const incarnation = new SimIncarnation(loop, this.name, ++this.#lives);
     this.#incarnation = incarnation;
     const runtime = this.#newRuntime(incarnation);
@@ -117,7 +117,7 @@ export class SimProcess {
     if (incarnation === undefined || !incarnation.isAlive) return;
     const powerLoss = options.powerLoss ?? false;
     incarnation.isAlive = false;
-    if (powerLoss) this.#world.network.setDark(this.name, true);
+    if (powerLoss) this.#world.network.setPoweredOff(this.name, true);
     for (const holding of [...incarnation.holdings]) holding.ownerDied(powerLoss);
     incarnation.holdings.clear();
   }

@@ -348,7 +348,7 @@ export class Decider {
       while (queue.suspects.size > 0 && !this.#isFull) {
         const session = this.#owner.sessions.pickIdle(queue, this.#monoMs);
         if (session === undefined) break;
-        if (this.#leaseFirst(queue, queue.suspects.head, session)) {
+        if (this.#dequeueAndLease(queue, queue.suspects.head, session)) {
           session.isReserved = false;
           session.isAlone = true;
         }
@@ -368,7 +368,7 @@ export class Decider {
         continue;
       }
       app.picks++;
-      this.#leaseFirst(queue, wantsOldest ? queue.oldest(runs) : queue.first(), session);
+      this.#dequeueAndLease(queue, wantsOldest ? queue.oldest(runs) : queue.first(), session);
       if (queue.size === 0) app.open.splice(app.open.indexOf(queue), 1);
       return true;
     }
@@ -379,7 +379,7 @@ export class Decider {
    * taken out of the queue, and the method returns false. The run is put back into the queue when that decision has
    * been read back.
    */
-  #leaseFirst(queue: ReadyQueue, row: number, session: Session): boolean {
+  #dequeueAndLease(queue: ReadyQueue, row: number, session: Session): boolean {
     const { runs } = this.#state;
     queue.remove(runs, row);
     const isPending = runs.hasMark(row, Mark.PENDING);

@@ -10,7 +10,7 @@ export const priorityMax = 9;
  * A run becomes a *suspect* when its worker has been lost this many times. The run itself may be crashing the workers,
  * so it gets a worker to itself.
  */
-const lostTogetherMax = 2;
+const suspectAfterLosses = 2;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
 
@@ -64,7 +64,7 @@ export class ReadyQueue {
   #size = 0;
   /** Index in `app.busy`, or -1. */
   #busyIndex = -1;
-  /** Runs suspected of crashing their workers (see `lostTogetherMax`). Each gets a worker to itself. */
+  /** Runs suspected of crashing their workers (see `suspectAfterLosses`). Each gets a worker to itself. */
   readonly suspects: RunList = new RunList();
   /** Sessions whose workers have this processor and can accept more runs. Only the shard's owner sets this field. */
   sessions: SessionHeap | undefined;
@@ -85,7 +85,7 @@ export class ReadyQueue {
   }
 
   push(runs: RunTable, row: number): void {
-    if (runs.lost.get(row) >= lostTogetherMax) {
+    if (runs.lost.get(row) >= suspectAfterLosses) {
       this.suspects.push(runs, row);
       this.app.suspectQueues.add(this);
       return;
@@ -100,7 +100,7 @@ export class ReadyQueue {
   }
 
   remove(runs: RunTable, row: number): void {
-    if (runs.lost.get(row) >= lostTogetherMax) {
+    if (runs.lost.get(row) >= suspectAfterLosses) {
       this.suspects.remove(runs, row);
       if (this.suspects.size === 0) this.app.suspectQueues.delete(this);
       return;

@@ -320,7 +320,7 @@ export class SimWorker implements SimProcess {
     if (connection === undefined || connection.isCut || this.#core.isSilent(now)) this.#connect();
     else if (now - this.#pingedMs >= pingMs) this.#ping(connection);
     this.#pump();
-    this.#useLog(now);
+    this.#appendOverdueToLog(now);
     this.#world.events.at(tickMs, () => this.#tick(), this);
   }
 
@@ -329,7 +329,7 @@ export class SimWorker implements SimProcess {
   }
 
   /** Appends overdue reports to the log. While the owner is silent, also appends heartbeats. */
-  #useLog(now: number): void {
+  #appendOverdueToLog(now: number): void {
     for (const lease of this.#core.takeOverdue(now, 100)) {
       const { token } = lease;
       this.#producer.append(encode.report(lease.report!), BatchClass.WORKER, (offset) => {

@@ -6,7 +6,7 @@ const ordinaryEvery = 8;
  * requests go first, and each priority is served in FIFO order. So callers take turns, provided that each caller
  * releases its slot before it requests another.
  */
-export class SlotQueue<T> {
+export class PrioritySemaphore<T> {
   readonly #runningMax: number;
   readonly #urgent: T[] = [];
   readonly #ordinary: T[] = [];

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { SlotQueue } from '../../src/base/slot-queue.js';
+import { PrioritySemaphore } from '../../src/base/priority-semaphore.js';
 import fc from '../support/seeded-check.js';
 
 t.test('the slots in use are limited, and users of the same kind take turns', (t) => {
@@ -7,7 +7,7 @@ t.test('the slots in use are limited, and users of the same kind take turns', (t
   const step = fc.oneof(fc.record({ who: fc.nat(29) }), fc.constant('done' as const));
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), fc.array(step, { maxLength: 400 }), (runningMax, steps) => {
-      const queue = new SlotQueue<number>(runningMax);
+      const queue = new PrioritySemaphore<number>(runningMax);
       const isUrgent = (who: number): boolean => who < 10;
       const running: number[] = [];
       const waiting: number[] = [];
@@ -56,7 +56,7 @@ t.test('the slots in use are limited, and users of the same kind take turns', (t
 });
 
 t.test('urgent users get slots first', (t) => {
-  const queue = new SlotQueue<string>(1);
+  const queue = new PrioritySemaphore<string>(1);
   t.ok(queue.acquire('a', false));
   for (const who of ['b', 'c']) t.notOk(queue.acquire(who, false));
   for (const who of ['U', 'V']) t.notOk(queue.acquire(who, true));
