@@ -226,8 +226,8 @@ export class StateJournal {
         'taskd is shutting down; repair the disk, then restart taskd',
         error,
       );
-      // During shutdown, `waitsForSpace` is false, so a full disk makes the write fail. Don't pass that to `onFailed`: the
-      // next start simply recovers as it would from a crash.
+      // During shutdown, `waitsForSpace` is false, so a full disk makes the write fail. Don't pass that to `onFailed`:
+      // the next start simply recovers as it would from a crash.
       if (this.waitsForSpace || shortageOf(error) === undefined) this.onFailed(this.#failed);
       throw this.#failed;
     }

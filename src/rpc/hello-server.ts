@@ -186,8 +186,8 @@ export class HelloServer extends Handler {
 
   async #check({ token }: taskd.Hello, access: AccessControl): Promise<Principal> {
     const remedy =
-      "connect with the cluster's connection string, taskd://…, or run taskctl on the server's machine, as its user and " +
-      'with its data folder in TASKD_DATA';
+      "connect with the cluster's connection string, taskd://…, or run taskctl on the server's machine, as the user " +
+      'that runs taskd and with the data folder in TASKD_DATA';
     if (!this.channel.isEncrypted) {
       throw new TaskdError(ErrorCode.UNAUTHENTICATED, `this server only accepts encrypted connections: ${remedy}`);
     }
