@@ -114,9 +114,9 @@ t.test('garbage records, and an Acquire written by a client, are void', async (t
   await log.append([{ type: RecordType.ACQUIRE, value: takeover }], 0);
   const second = await client.runs.submit('shop', { processor: 'p' });
   t.match(await client.runs.result(second.id), { state: 'SUCCEEDED' }, 'a client can not acquire the shard');
-  t.match(
-    rig.warnings.filter(({ message }) => /must not write/.test(message)),
-    [{ fields: { shard: Number(first.id.split(':')[0]) } }],
+  t.same(
+    rig.warnings.filter(({ fields }) => 'forbidden' in fields).map(({ fields }) => (fields as { shard: number }).shard),
+    [Number(first.id.split(':')[0])],
     'the warning is logged only once',
   );
   await worker.drain();
