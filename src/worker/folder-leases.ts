@@ -1,14 +1,16 @@
 import type { LogMark } from '../client/log-mark.js';
 
+/** Copy `byToken` after at least this many deletions. */
+const deletionsPerCopy = 1_024;
+
 /**
  * The leases that a worker received while the broker was using one particular data folder. Run ids and lease tokens are
  * log offsets, so they are meaningless in any other folder.
  */
 export class FolderLeases<L> {
-  readonly byToken: Map<number, L> = new Map<number, L>();
+  byToken: Map<number, L> = new Map<number, L>();
   /** Leases in the order in which their reports were created. Some reports may be acknowledged already. */
   finished: L[] = [];
-  finishedHead = 0;
   unreportedCount = 0;
   acknowledgedOffset: number | undefined;
   epochMax = -1;
@@ -19,4 +21,17 @@ export class FolderLeases<L> {
    * their reports and log lines.
    */
   isReplaced = false;
+  #deletions = 0;
+
+  /**
+   * Removes a lease, and now and then replaces the map with a copy. Once a Map is in V8's old generation, it allocates
+   * all its future hash tables there. Discarded tables then keep removed leases alive until the next full garbage
+   * collection, which makes each minor collection several times slower. A copy starts in the young generation.
+   */
+  delete(token: number): void {
+    this.byToken.delete(token);
+    if (++this.#deletions < deletionsPerCopy + 4 * this.byToken.size) return;
+    this.#deletions = 0;
+    this.byToken = new Map(this.byToken);
+  }
 }

@@ -377,22 +377,12 @@ export class LeaseCore<L extends HeldLease> {
    * the log itself.
    */
   takeOverdue(nowMs: number, max: number): L[] {
-    const here = this.#currentFolder;
     const taken: L[] = [];
-    for (let i = here.finishedHead; i < here.finished.length && taken.length < max; i++) {
-      const lease = here.finished[i]!;
-      if (lease.phase === LeasePhase.FORGOTTEN) {
-        if (i === here.finishedHead) here.finishedHead++;
-        continue;
-      }
-      if (lease.finishedMs + reportOverdueMs > nowMs) break;
-      if (lease.isAppending) continue;
+    for (const lease of this.#currentFolder.finished) {
+      if (taken.length === max || lease.finishedMs + reportOverdueMs > nowMs) break;
+      if (lease.phase !== LeasePhase.UNREPORTED || lease.isAppending) continue;
       lease.isAppending = true;
       taken.push(lease);
-    }
-    if (here.finishedHead > 1_024 && here.finishedHead * 2 > here.finished.length) {
-      here.finished = here.finished.slice(here.finishedHead);
-      here.finishedHead = 0;
     }
     return taken;
   }
@@ -409,13 +399,12 @@ export class LeaseCore<L extends HeldLease> {
       const lease = here.byToken.get(token);
       if (lease === undefined || lease.phase !== LeasePhase.UNREPORTED) continue;
       lease.phase = LeasePhase.FORGOTTEN;
-      here.byToken.delete(token);
+      here.delete(token);
       here.unreportedCount--;
     }
     if (here.acknowledgedOffset === undefined || offset > here.acknowledgedOffset) here.acknowledgedOffset = offset;
-    if (here.unreportedCount === 0) {
-      here.finished = [];
-      here.finishedHead = 0;
+    if (here.finished.length > 2 * here.unreportedCount) {
+      here.finished = here.finished.filter(({ phase }) => phase === LeasePhase.UNREPORTED);
     }
   }
 
@@ -470,7 +459,7 @@ export class LeaseCore<L extends HeldLease> {
     if (lease.phase === LeasePhase.QUEUED) this.#queuedCount--;
     else this.#freeSlot(lease);
     lease.phase = LeasePhase.FORGOTTEN;
-    this.#currentFolder.byToken.delete(lease.token);
+    this.#currentFolder.delete(lease.token);
   }
 
   /** Returns false if the lease had no slot. */

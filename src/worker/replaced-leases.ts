@@ -31,7 +31,7 @@ export async function removeReplaced<L extends HeldLease>(
   const replaced = new FolderLeases<L>();
   replaced.isReplaced = true;
   for (const lease of removed) {
-    folder.byToken.delete(lease.token);
+    folder.delete(lease.token);
     replaced.byToken.set(lease.token, lease);
     lease.folder = replaced;
     if (lease.phase === LeasePhase.RUNNING) continue;
