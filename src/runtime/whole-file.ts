@@ -2,17 +2,17 @@
 import { FileError, type Files } from './files.js';
 
 /**
- * Replaces the content of `path`, or creates the file. Resolves once both the content and the directory entry are
+ * Replaces the content of `path` with `parts`, or creates the file. Resolves once both the content and the directory entry are
  * durable. After a rejection, the file has either the old or the new content. Don't run two calls for the same path at
  * the same time.
  */
-export async function replaceFile(files: Files, path: string, bytes: Uint8Array): Promise<void> {
+export async function replaceFile(files: Files, path: string, ...parts: readonly Uint8Array[]): Promise<void> {
   const fresh = `${path}.new`;
   if (await files.exists(fresh)) await files.remove(fresh);
   try {
     const handle = await files.open(fresh, 'create');
     try {
-      await handle.write([bytes], 0);
+      await handle.write(parts, 0);
       await handle.dataSync();
     } finally {
       await handle.close();

@@ -2,8 +2,8 @@ import { ByteInterner } from '../../base/byte-interner.js';
 import { formatRunId } from '../../client/run-id.js';
 import type { Range } from '../../wire/fields.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { type BlockHead, type Ends, encodeBlock } from './block-file.js';
-import { type BlockIndex, blockRunsMax, newIndex } from './block-index.js';
+import { type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
+import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
@@ -30,21 +30,25 @@ export class BlockBuilder {
   fromMs: number = Number.POSITIVE_INFINITY;
   untilMs = 0;
   storedMs = 0;
-  readonly #index = newIndex([[], [], []]);
+  readonly #index: GrowingIndex;
   /** Three tables that map names to indexes: one each for apps, jobs and workers. */
-  readonly #names = this.#index.names.map(
-    (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
-  );
+  readonly #names: readonly ByteInterner<number>[];
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
-  #entries: Buffer = Buffer.allocUnsafeSlow(entryBytesMax / 2);
+  #entries: Buffer;
   #bytes = 0;
   #dead = 0;
 
-  constructor(base: number) {
+  /** Reuses the memory of `spare`, if given. That block must not be read afterwards. */
+  constructor(base: number, spare?: BlockBuilder) {
     this.base = base;
     this.end = base;
+    this.#index = newIndex(spare === undefined ? undefined : spare.#index);
+    this.#entries = spare === undefined ? Buffer.allocUnsafeSlow(entryBytesMax / 2) : spare.#entries;
+    this.#names = this.#index.names.map(
+      (names) => new ByteInterner((bytes) => (names as string[]).push(Buffer.from(bytes).toString()) - 1),
+    );
   }
 
   get count(): number {
@@ -99,7 +103,7 @@ export class BlockBuilder {
    * Returns the content of the block's file. The parameter `ends` identifies the latest run of each shard, counting
    * this block and all earlier ones.
    */
-  finish(ends: Ends): { readonly head: BlockHead; readonly bytes: Buffer } {
+  finish(ends: Ends): EncodedBlock {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
     return encodeBlock(

@@ -45,11 +45,13 @@ export interface BlockHead extends BlockRange {
 
 type HeadFields = Omit<BlockHead, 'count' | 'entryBytes' | 'indexBytes' | 'signatureBytes' | 'indexCrc'>;
 
-export function encodeBlock(
-  entries: Uint8Array,
-  index: BlockIndex,
-  fields: HeadFields,
-): { readonly head: BlockHead; readonly bytes: Buffer } {
+export interface EncodedBlock {
+  readonly head: BlockHead;
+  /** The content of the block's file. */
+  readonly parts: readonly Uint8Array[];
+}
+
+export function encodeBlock(entries: Uint8Array, index: BlockIndex, fields: HeadFields): EncodedBlock {
   const indexed = encodeIndex(index);
   const head: BlockHead = {
     ...fields,
@@ -61,7 +63,7 @@ export function encodeBlock(
   writeU32(tail, 0, json.length);
   writeU32(tail, 4, crc32(json));
   writeU32(tail, 8, magic);
-  return { head, bytes: Buffer.concat([entries, indexed, json, tail]) };
+  return { head, parts: [entries, indexed, json, tail] };
 }
 
 /** A block holds the unexpired runs of taskd.history from offset `base` up to but excluding `end`. */

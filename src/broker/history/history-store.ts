@@ -56,6 +56,10 @@ export class HistoryStore {
   #files: BlockFile[] = [];
   #full: FullBlock[] = [];
   #open = new BlockBuilder(0);
+  /** A written block whose memory the next block can reuse. */
+  #spare: BlockBuilder | undefined;
+  /** Blocks that a search may still be reading. Their memory must not be reused. */
+  readonly #searched = new WeakSet<BlockBuilder>();
   readonly #ends = new Map<number, { cause: number; run: number }>();
   readonly #entry = new Entry();
   #subscription: LogSubscription | undefined;
@@ -100,7 +104,9 @@ export class HistoryStore {
       index: () => this.#indexes.get(file),
       open: () => file.openEntries(),
     }));
-    return [...files, ...this.#full.map(({ builder }) => builder), this.#open].reverse();
+    const inMemory = [...this.#full.map(({ builder }) => builder), this.#open];
+    for (const builder of inMemory) this.#searched.add(builder);
+    return [...files, ...inMemory].reverse();
   }
 
   /**
@@ -202,7 +208,8 @@ export class HistoryStore {
   #close(): void {
     const ends = Array.from(this.#ends, ([shard, { cause, run }]) => [shard, cause, run] as const);
     this.#full.push({ builder: this.#open, ends });
-    this.#open = new BlockBuilder(this.#open.end);
+    this.#open = new BlockBuilder(this.#open.end, this.#spare);
+    this.#spare = undefined;
     if (this.#full.length > fullBlocksMax) {
       this.#subscription?.close();
       this.#subscription = undefined;
@@ -212,12 +219,13 @@ export class HistoryStore {
 
   async #write(): Promise<void> {
     for (let next = this.#full[0]; next !== undefined; next = this.#full[0]) {
-      const { head, bytes } = next.builder.finish(next.ends);
+      const { head, parts } = next.builder.finish(next.ends);
       const path = `${this.#folder}/${blockName(head)}`;
       try {
-        await replaceFile(this.#runtime.files, path, bytes);
+        await replaceFile(this.#runtime.files, path, ...parts);
         this.#files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
+        if (!this.#searched.has(next.builder)) this.#spare = next.builder;
       } catch (error) {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
         if (this.#isStopped) break;

@@ -137,9 +137,9 @@ export class HistoryRetention {
     if (fresh.count === 0) return undefined;
     if (group.length === 1 && fresh.count === first.head.count) return first;
     fresh.end = last.head.end;
-    const { head, bytes } = fresh.finish(last.head.ends);
+    const { head, parts } = fresh.finish(last.head.ends);
     const path = `${this.#folder}/${blockName(head)}`;
-    await replaceFile(this.#files, path, bytes);
+    await replaceFile(this.#files, path, ...parts);
     return new BlockFile(this.#files, path, head);
   }
 

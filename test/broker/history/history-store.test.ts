@@ -123,6 +123,28 @@ t.test('finds runs by every condition, before and after a restart', async (t) =>
   await t.rejects(search(history, { app: 'shop' }, mails), { code: ErrorCode.FORBIDDEN });
 });
 
+t.test('a block reuses the memory of a written block, unless a search still reads that one', async (t) => {
+  const folder = join(temporaryFolder(t), 'history');
+  const log = new MemoryTaskLog(runtime.clock);
+  const store = await HistoryStore.open(runtime, folder, log, historyDefaults);
+  const history = new HistoryService(runtime.clock, async () => store);
+  t.teardown(() => history.stop());
+  const searched = store.blocks()[0]!;
+  for (let block = 0; block < 5; block++) {
+    const records = Array.from({ length: 4_096 }, (_, i) => entry(4_096 * block + i, { job: `job-${block}` }));
+    await log.append(records, BatchClass.OWNER);
+    while (filesIn(folder) <= block) await new Promise(setImmediate);
+  }
+  const { endedMs, names } = await searched.index();
+  t.same([endedMs[0], names[1]], [1_000_000, ['job-0']]);
+  for (let block = 0; block < 5; block++) {
+    t.same(
+      await search(history, { job: `job-${block}`, text: 'no space' }),
+      range(4_096 * block, 4_096 * (block + 1), (i) => i % 100 === 7),
+    );
+  }
+});
+
 t.test('a run that two schedulers have written is there once', async (t) => {
   const log = new MemoryTaskLog(runtime.clock);
   const folder = join(temporaryFolder(t), 'history');
@@ -240,9 +262,9 @@ t.test('retention of dead letters and their replays', async (t) => {
     const builder = new BlockBuilder(base);
     const read = new Entry();
     for (const { value } of runs) if (read.read(Buffer.from(value))) builder.add(builder.end++, read, storedMs);
-    const { head, bytes } = builder.finish([[1, 0, 0]]);
+    const { head, parts } = builder.finish([[1, 0, 0]]);
     const path = join(folder, blockName(head));
-    writeFileSync(path, bytes);
+    writeFileSync(path, Buffer.concat(parts));
     return new BlockFile(runtime.files, path, { ...head, ...more });
   };
   const retention = new HistoryRetention(runtime.files, folder, { bytesMax: 1e9, isOld: (ms) => ms === 0 });
