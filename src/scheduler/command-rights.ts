@@ -41,10 +41,10 @@ const workerRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
 export class CommandCheck {
   readonly #principal: Principal;
   readonly #apps: Pick<AppDirectory, 'nameOf'>;
-  readonly #core: Pick<ShardCore, 'run' | 'nextOffset'>;
+  readonly #core: ShardCore;
   readonly #allowed: Set<string> = new Set<string>();
 
-  constructor(principal: Principal, apps: Pick<AppDirectory, 'nameOf'>, core: Pick<ShardCore, 'run' | 'nextOffset'>) {
+  constructor(principal: Principal, apps: Pick<AppDirectory, 'nameOf'>, core: ShardCore) {
     this.#principal = principal;
     this.#apps = apps;
     this.#core = core;
@@ -70,7 +70,10 @@ export class CommandCheck {
   }
 
   record({ type, value = noBytes }: Pick<StoredRecord, 'type' | 'value'>, writer: BatchClass): void {
-    if (writer === BatchClass.WORKER && type === RecordType.WORKER_ALIVE) return;
+    if (writer === BatchClass.WORKER && type === RecordType.WORKER_ALIVE) {
+      for (const appId of this.#core.heartbeats.appsOf(value)) this.#demand('work', appId);
+      return;
+    }
     const rule = (writer === BatchClass.WORKER ? workerRules : clientRules).get(type);
     if (rule === undefined || writer === BatchClass.OWNER) {
       throw this.#principal.forbidden(`a record of type ${type} and class ${writer}`, 'node');
@@ -82,11 +85,13 @@ export class CommandCheck {
       throw malformed(`a record of type ${type} can't be decoded`);
     }
     const appId = about.appId ?? this.#appOf(about.run ?? 0);
-    if (appId === undefined) return;
-    const key = `${rule.verb} ${appId}`;
+    if (appId !== undefined) this.#demand(rule.verb, appId);
+  }
+
+  #demand(verb: Verb, appId: number): void {
+    const key = `${verb} ${appId}`;
     if (this.#allowed.has(key)) return;
-    const app = this.#apps.nameOf(appId);
-    this.#principal.demand(rule.verb, app);
+    this.#principal.demand(verb, this.#apps.nameOf(appId));
     this.#allowed.add(key);
   }
 

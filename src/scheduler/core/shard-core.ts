@@ -19,6 +19,7 @@ import { ShardState } from './shard-state.js';
 import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, Verdict } from './snapshots.js';
 import { UnwrittenRuns } from './unwritten-runs.js';
 import { Views } from './views.js';
+import type { WorkerHeartbeats } from './worker-heartbeats.js';
 
 export type { Planner };
 
@@ -64,11 +65,12 @@ export class ShardCore {
   readonly #views: Views;
   readonly facts: AlarmFacts;
   readonly unwritten: UnwrittenRuns;
+  readonly runStats: RunStats;
+  readonly heartbeats: Pick<WorkerHeartbeats, 'appsOf'>;
   readonly #writer: HotWriter = new HotWriter();
   /** The nonce of our Acquire record, until this record has been read back. */
   #nonce: Uint8Array | undefined;
 
-  /** `wallMs`: the current time. */
   constructor(wallMs: number, options: ShardCoreOptions) {
     const { endedRunsMax = 100_000, argumentsBytesMax = argumentsBytesDefault } = options;
     const deadMax = options.deadLettersMax ?? deadLettersMax;
@@ -78,6 +80,8 @@ export class ShardCore {
     this.#replayer = new Replayer(this.#state);
     this.#decider = new Decider(this.#state, this.#owner, this.#replayer.runs, new JobPlanner(options.planner));
     this.unwritten = new UnwrittenRuns(this.#state);
+    this.runStats = this.#state.stats;
+    this.heartbeats = this.#owner.workerHeartbeats;
     this.#views = new Views(this.#state, this.#owner.sessions, this.#owner.starts);
     this.facts = new AlarmFacts(this.#state, this.#owner.sessions, this.#owner.starts);
   }
@@ -401,10 +405,6 @@ export class ShardCore {
   /** Returns matching runs, newest first. Each call checks a limited number of runs: see `RunPage`. */
   runs(filter: RunFilter): RunPage {
     return this.#views.runs(filter);
-  }
-
-  get runStats(): RunStats {
-    return this.#state.stats;
   }
 
   stats(appId: number): AppSnapshot {

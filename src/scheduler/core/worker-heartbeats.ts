@@ -20,36 +20,53 @@ export class WorkerHeartbeats {
     this.#sessions = sessions;
   }
 
+  /** Renews the leases that a WorkerAlive record lists. */
   read(value: Uint8Array, monoMs: number): void {
-    let message: taskd.WorkerAlive;
-    try {
-      message = taskd.WorkerAlive.decode(value);
-    } catch {
-      return;
-    }
-    const { workerId, incarnation, running } = message;
-    const listed = new Set(running);
-    const { lease } = this.#state.runs;
-    this.#heard(workerId, incarnation, monoMs, (row) => listed.has(lease.get(row)));
+    this.#renew(this.#listed(value), monoMs);
   }
 
   /** Renews all of the worker's leases in this app. */
   heard(appId: number, workerId: string, incarnation: number, monoMs: number): void {
-    const { runs, queues } = this.#state;
-    this.#heard(workerId, incarnation, monoMs, (row) => queues.at(runs.queue.get(row)).app.id === appId);
+    const rows = this.#leasesOf(workerId, incarnation).filter((row) => this.#appOf(row) === appId);
+    this.#renew(rows, monoMs);
   }
 
-  #heard(workerId: string, incarnation: number, monoMs: number, keeps: (row: number) => boolean): void {
+  /** Returns the ids of the apps whose leases a WorkerAlive record would renew. */
+  appsOf(value: Uint8Array): ReadonlySet<number> {
+    return new Set(this.#listed(value).map((row) => this.#appOf(row)));
+  }
+
+  #renew(rows: readonly number[], monoMs: number): void {
+    for (const row of rows) this.heardMs.set(this.#state.runs.lease.get(row), monoMs);
+  }
+
+  #appOf(row: number): number {
+    const { runs, queues } = this.#state;
+    return queues.at(runs.queue.get(row)).app.id;
+  }
+
+  #listed(value: Uint8Array): number[] {
+    let message: taskd.WorkerAlive;
+    try {
+      message = taskd.WorkerAlive.decode(value);
+    } catch {
+      return [];
+    }
+    const listed = new Set(message.running);
+    const { lease } = this.#state.runs;
+    return this.#leasesOf(message.workerId, message.incarnation).filter((row) => listed.has(lease.get(row)));
+  }
+
+  /** Returns the rows of all runs that are leased to a worker. */
+  #leasesOf(workerId: string, incarnation: number): number[] {
     const { runs, workers } = this.#state;
     const name = new TextEncoder().encode(workerId);
     const worker = workers.find(name, 0, name.length, incarnation);
-    if (worker === 0) return;
+    if (worker === 0) return [];
     const lists = [workers.at(worker).unclaimed];
     for (const session of this.#sessions.all()) if (session.worker === worker) lists.push(session.leases);
-    for (const list of lists) {
-      for (let row = list.head; row !== 0; row = runs.next.get(row)) {
-        if (keeps(row)) this.heardMs.set(runs.lease.get(row), monoMs);
-      }
-    }
+    const rows: number[] = [];
+    for (const list of lists) for (let row = list.head; row !== 0; row = runs.next.get(row)) rows.push(row);
+    return rows;
   }
 }
