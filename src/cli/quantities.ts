@@ -175,7 +175,7 @@ export function parseCount(min: number, max: number): (text: string) => number {
     // Spreadsheets write 5 as 5.0.
     const plain = plainText(text).replace(/\.0$/, '');
     const value = Number(plain);
-    if (!/^\d{1,9}$/.test(plain) || value < min || value > max) {
+    if (!/^\d{1,16}$/.test(plain) || value < min || value > max) {
       throw new InvalidArgumentError(`it must be a whole number from ${min} to ${max}, in digits only.`);
     }
     return value;

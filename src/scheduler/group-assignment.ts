@@ -88,9 +88,12 @@ export class GroupAssignment implements ShardAssignment {
     const kept = 0.5 ** ((nowMs - this.#loadMs) / halfLifeMs);
     this.#loadMs = nowMs;
     const work: taskd.IPartitionWork[] = [];
+    // Keep only the shards that are held now. If a shard returns later, the leases in between are not recent work.
+    const loads = new Map(this.#loads);
+    this.#loads.clear();
     for (const { topicId, partition } of this.#core.holdings) {
       const total = this.#scheduler.leasesTotal(partition);
-      const before = this.#loads.get(partition) ?? { total, load: 0 };
+      const before = loads.get(partition) ?? { total, load: 0 };
       const load = before.load * kept + total - before.total;
       this.#loads.set(partition, { total, load });
       work.push({ topicId, partition, load: Math.round((load * Math.LN2 * 1_000) / halfLifeMs) });

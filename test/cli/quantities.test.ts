@@ -117,6 +117,7 @@ t.test('sizes, rates and percentages are parsed, and ambiguous ones are refused 
 t.test('counts and run ids are parsed', async (t) => {
   t.equal(parseCount(1, 1_024)('１６'), 16);
   t.equal(parseCount(1, 1_024)('5.0'), 5);
+  t.equal(parseCount(0, Number.MAX_SAFE_INTEGER)('12345678901'), 12_345_678_901);
   for (const text of ['1e3', '1.000', '1,000', '1 000', '0x10', '0', '1025', '-1']) {
     t.throws(() => parseCount(1, 1_024)(text), /a whole number from 1 to 1024/, text);
   }

@@ -88,7 +88,7 @@ export async function appOwners(client: ControlClient, app?: string): Promise<Ap
   return wanted.map(({ name, shard }) => ({ name, shard, scheduler: owners.get(shard) ?? '' }));
 }
 
-/** Moves the shard of an app to a scheduler. Waits up to about 5 s for the move, then returns the current owner. */
+/** Moves the shard of an app to a scheduler. Rejects with DEADLINE if the move takes more than about 5 s. */
 export async function moveApp(client: ControlClient, app: string, node: string): Promise<AppOwner> {
   const { name, shard } = (await appOwners(client, app))[0]!;
   await move(client, shard, node);
@@ -97,7 +97,11 @@ export async function moveApp(client: ControlClient, app: string, node: string):
     await new Promise((resolve) => setTimeout(resolve, lookMs));
     owners = await ownersOf(client);
   }
-  return { name, shard, scheduler: owners.get(shard) ?? '' };
+  if (owners.get(shard) !== node) {
+    const text = `the move of ${name} to ${node} has begun but not finished: check it with taskctl apps owners ${name}`;
+    throw new TaskdError(ErrorCode.DEADLINE, text);
+  }
+  return { name, shard, scheduler: node };
 }
 
 /** Maps each shard to the node id of its scheduler. */

@@ -178,7 +178,8 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
     });
 }
 
-const parseVersion = parseCount(0, 999_999_999);
+/** A job's version is an offset in its shard's log. */
+const parseVersion = parseCount(0, Number.MAX_SAFE_INTEGER);
 
 async function putOne(
   { client, output, nowMs }: CommandContext,
