@@ -26,7 +26,7 @@ export interface KillAccount {
   readonly lost: readonly string[];
   /** Runs that were started after the server had recorded their success. */
   readonly startedAfterSuccess: readonly string[];
-  /** Acknowledged runs that are not in the history, or more than once. */
+  /** Acknowledged runs that are missing from the history or appear in it more than once. */
   readonly notOnceInHistory: readonly string[];
 }
 
@@ -43,11 +43,11 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
     (name) => new Program(name, script, [name, listen, folder, join(startsFolder, name)]),
   );
   const client = new TaskdClient({ servers: [listen] });
+  let isOver = false;
   try {
     await Promise.all(workers.map((worker) => worker.waitFor('it worked', (line) => line === 'working' || undefined)));
     const acknowledged: string[] = [];
     let notAcknowledged = 0;
-    let isOver = false;
     const whenMore: (() => void)[] = [];
     const load = async (): Promise<void> => {
       while (!isOver) {
@@ -99,7 +99,6 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
       if (own.some((start) => start.wallMs > endedMs)) startedAfterSuccess.push(id);
     }
     const notOnceInHistory = await checkHistory(client, acknowledged);
-    await client.close();
     await Promise.all(workers.map((worker) => worker.stop()));
     await server.program.stop();
     return {
@@ -113,6 +112,8 @@ export async function killRounds(rounds: number, seed: number, told: (text: stri
       notOnceInHistory,
     };
   } finally {
+    isOver = true;
+    await client.close();
     for (const program of [server.program, ...workers]) if (program.isRunning) program.process.kill('SIGKILL');
     rmSync(folder, { recursive: true, force: true });
   }

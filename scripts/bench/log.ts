@@ -3,7 +3,7 @@
  *
  * Measures appends with fdatasync, to one or several logs.
  *
- * Keeps `inFlight` batches waiting for their sync; a new batch replaces each durable one. Latency counts from the
+ * Keeps `inFlight` unsynced batches: whenever one is synced, appends another. Latency counts from the
  * append to the callback after the sync.
  */
 import { mkdtempSync, rmSync } from 'node:fs';

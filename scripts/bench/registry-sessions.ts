@@ -43,7 +43,7 @@ export async function holdSessions(count: number): Promise<SessionFigures> {
     const held = open.reduce((sum, each) => sum + each.open, 0);
     if (held !== count || sessions !== count || instances !== count) {
       throw new Error(
-        `of ${count} sessions ${held} are open, and the node has ${sessions} with ${instances} instances`,
+        `expected ${count} sessions, but ${held} are open; the name server has ${sessions} sessions and ${instances} instances`,
       );
     }
     return { sessions, residentMb, bytesPerSession: (residentMb * 1e6 - before) / count, openPerSec };

@@ -2,7 +2,7 @@
 export interface RegistryShape {
   /** Addresses of the servers, as `host:port`. */
   readonly servers: readonly string[];
-  /** Registering connections. Instances are spread over them, and they are spread over the servers. */
+  /** Number of connections that register instances. They are spread evenly over the servers. */
   readonly connections: number;
   /** Each instance is registered once at first, and later repeatedly with higher versions. */
   readonly instances: number;

@@ -60,7 +60,8 @@ export async function output(command, argv, remedy) {
 /** Connects to a server that may still be starting. */
 export async function dial(port, server) {
   for (let left = 1_200; ; left--) {
-    if (server.exitCode !== null) throw new Error(`the server ended: ${server.lines.join(' / ')}`);
+    if ((server.exitCode ?? server.signalCode) !== null)
+      throw new Error(`the server ended: ${server.lines.join(' / ')}`);
     const socket = connect(port, '127.0.0.1');
     try {
       await once(socket, 'connect');

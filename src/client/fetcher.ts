@@ -10,10 +10,9 @@
  *
  * ```
  *  idle ──leader known──▶ fetching ──batches──▶ fetching …    (hold() delays the next fetch)
- *                           │ retriable error, damaged batch    ▲
- *                           ▼                                   │
- *                         pausing ──────── backoff over ────────┘
- *                           │ offset out of range, data lost, no such topic
+ *                           │ │ retriable error, damaged batch  ▲
+ *                           │ └──▶ pausing ─── backoff over ────┘
+ *                           │ offset out of range, data lost
  *                           ▼
  *                          lost (final)              close() ends it from any state
  * ```
@@ -103,8 +102,8 @@ export class Fetcher {
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * Each `poke` asks the broker where the log ends. These two fields hold the oldest and the newest of those end
-   * offsets that the fetcher has yet to reach. The fetcher calls `caughtUp` each time it reaches one of them.
+   * Each `poke` asks the broker where the log ends. Of the end offsets not reached yet, `#endCheck` holds the oldest
+   * and `#laterEndCheck` the newest. The fetcher calls `caughtUp` each time it reaches one of them.
    */
   #endCheck: EndCheck | undefined;
   #laterEndCheck: EndCheck | undefined;

@@ -52,5 +52,5 @@ t.test('`known` works for any number of names, and keeps the services that have 
   t.equal(await find('billing'), 1);
   gateway.watch('own', () => {}, {}, t.fail);
   await world.clock.advance(5_000);
-  t.same(gateway.instances('own'), [], 'a watch of the program replaces one of `known`');
+  t.same(gateway.instances('own'), [], 'an explicit watch evicts one that `known` opened');
 });

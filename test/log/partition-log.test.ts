@@ -190,38 +190,41 @@ t.test('offsetForTime ignores a new segment that has no file yet', async (t) => 
   await store.close();
 });
 
-t.test('a clean end is used once, and only if it matches the last segment', async (t) => {
-  const folder = newFolder();
-  let store = await LogStore.open(runtime, folder);
-  let log = await store.create(1, 0);
-  log.append(batchOf('a'));
-  await store.close();
-  const hasCleanEnd = (): boolean => {
-    const files = ['state.0', 'state.1'].map((name) => readFileSync(join(folder, name)));
-    const reading = readJournal(files, Buffer.from(store.diskId, 'hex'));
-    if (typeof reading === 'string') throw new Error(reading);
-    return reading.newest.states[0]!.clean !== undefined;
-  };
-  t.ok(hasCleanEnd());
-  store = await LogStore.open(runtime, folder);
-  t.ok(hasCleanEnd(), 'kept for a log that is not opened');
-  log = await store.open(1, 0);
-  t.notOk(hasCleanEnd(), 'gone before the first append');
-  t.equal(log.logEnd, 1);
-  await store.close();
-  const path = join(folder, 'data/1/0-1/00000000000000000000.log');
-  writeFileSync(path, Buffer.concat([readFileSync(path), Buffer.from('more')]));
-  runtime.warnings.length = 0;
-  store = await LogStore.open(runtime, folder);
-  log = await store.open(1, 0);
-  t.equal(log.problem, undefined);
-  t.match(
-    runtime.warnings,
-    [{ fields: { bytes: 4, fromOffset: 1 } }],
-    'the size differs, so the log is read and truncated, with a warning',
-  );
-  await store.close();
-});
+t.test(
+  'the marker of a clean shutdown is cleared on open, and trusted only if it matches the last segment',
+  async (t) => {
+    const folder = newFolder();
+    let store = await LogStore.open(runtime, folder);
+    let log = await store.create(1, 0);
+    log.append(batchOf('a'));
+    await store.close();
+    const hasCleanEnd = (): boolean => {
+      const files = ['state.0', 'state.1'].map((name) => readFileSync(join(folder, name)));
+      const reading = readJournal(files, Buffer.from(store.diskId, 'hex'));
+      if (typeof reading === 'string') throw new Error(reading);
+      return reading.newest.states[0]!.clean !== undefined;
+    };
+    t.ok(hasCleanEnd());
+    store = await LogStore.open(runtime, folder);
+    t.ok(hasCleanEnd(), 'kept for a log that is not opened');
+    log = await store.open(1, 0);
+    t.notOk(hasCleanEnd(), 'gone before the first append');
+    t.equal(log.logEnd, 1);
+    await store.close();
+    const path = join(folder, 'data/1/0-1/00000000000000000000.log');
+    writeFileSync(path, Buffer.concat([readFileSync(path), Buffer.from('more')]));
+    runtime.warnings.length = 0;
+    store = await LogStore.open(runtime, folder);
+    log = await store.open(1, 0);
+    t.equal(log.problem, undefined);
+    t.match(
+      runtime.warnings,
+      [{ fields: { bytes: 4, fromOffset: 1 } }],
+      'the size differs, so the log is read and truncated, with a warning',
+    );
+    await store.close();
+  },
+);
 
 t.test('each batch has a valid localCheck, and the batches of one turn form one write group', async (t) => {
   const folder = newFolder();
@@ -250,25 +253,25 @@ t.test('each batch has a valid localCheck, and the batches of one turn form one 
   t.not(starts[1], 0);
 });
 
-/** The real files, but `wish` is called before each write and sync of a segment, and may throw. */
-function failing(wish: (operation: 'write' | 'sync' | 'open') => void): Runtime {
+/** Wraps the real file system. `injectFault` runs before a segment is created, written or synced, and may throw. */
+function failing(injectFault: (operation: 'write' | 'sync' | 'open') => void): Runtime {
   const { clock, random, net, process, logger } = runtime;
   const files = Object.create(runtime.files) as Runtime['files'];
   files.open = async (path, mode) => {
     if (!path.endsWith('.log')) return runtime.files.open(path, mode);
-    if (mode === 'create') wish('open');
+    if (mode === 'create') injectFault('open');
     const handle = await runtime.files.open(path, mode);
     const wrapped = Object.create(handle) as FileHandle;
     for (const name of ['read', 'truncate', 'size', 'close'] as const) {
       (wrapped as unknown as Record<string, unknown>)[name] = handle[name].bind(handle);
     }
     wrapped.write = async (chunks, position) => {
-      wish('write');
+      injectFault('write');
       await handle.write(chunks, position);
-      if (handle.isThrough) wish('sync');
+      if (handle.isThrough) injectFault('sync');
     };
     wrapped.dataSync = async () => {
-      wish('sync');
+      injectFault('sync');
       await handle.dataSync();
     };
     return wrapped;
@@ -377,7 +380,7 @@ t.test('appends are refused while too many bytes wait for the disk', async (t) =
     { code: ErrorCode.BUSY, retry: Retry.AFTER },
   );
   await synced(log);
-  t.ok(log.logEnd >= 16, 'several groups of 16 MiB');
+  t.ok(log.logEnd >= 16, 'at least 16 batches were accepted first');
   log.append(large);
   await synced(log);
   t.equal((await log.read(log.logEnd - 1, 1))[0]!.length, large.length);
@@ -410,7 +413,7 @@ t.test('the formats of segments and the state journal are fixed', async (t) => {
   }
 });
 
-/** Sixteen bytes a line, without the zeros written ahead. */
+/** Hex dump with 16 bytes per line, without the preallocated zeros at the end. */
 function toLines(bytes: Buffer): string {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;

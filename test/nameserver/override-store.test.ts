@@ -122,7 +122,10 @@ t.test('if the disk is full, a change is refused and nothing changes', async (t)
   one.store.receive({ overrides: [{ ...target(2), mode: 3, ...said }] });
   t.equal(one.store.overrides.size, 2);
   one.files.rename = rename;
-  one.store.tick(0);
+  await new Promise(setImmediate);
+  one.store.tick(50_000);
+  await new Promise(setImmediate);
+  t.equal((await open('n1', one.files)).store.overrides.size, 2, 'the tick has stored it');
   await one.store.set(target(3), { mode: 'draining' }, 1);
   const again = await open('n1', one.files);
   t.equal(again.store.overrides.size, 3);
@@ -143,7 +146,7 @@ t.test('changes made together share a few writes, and each change is based on th
   t.match(one.store.overrides.find(target(1)), { mode: 'disabled', weight: 200 });
   t.equal(new Set(overrides.map(({ weightSet }) => weightSet.atMs)).size, 201);
   const writes = one.files.trace.filter(({ kind }) => kind === 'names').length - before;
-  t.ok(writes <= 10, `${writes} changes of names`);
+  t.ok(writes <= 10, `${writes} directory operations`);
   const frames = one.sent.flatMap(({ frame }) => frame.overrides!.overrides);
   t.equal(frames.length, 2, 'for each write, only the latest entry is sent');
 });

@@ -9,7 +9,7 @@ import { methods } from '../../src/wire/methods.js';
 const table = [...methods.values()];
 const bytesMax = 600;
 
-/** Passes random buffers to a decoder, one at each step. Throws if the decoder neither decodes nor rejects a buffer. */
+/** Passes random buffers to a decoder, one at each step. Throws if the decoder exceeds a limit or crashes. */
 export class DecoderFuzz {
   frames = 0;
   refusals = 0;

@@ -262,7 +262,7 @@ t.test('random steps: no lease starts twice, the counts agree, and no report is 
   t.end();
 });
 
-t.test('leases from another data folder neither start, nor get lost, nor mix with new ones', async (t) => {
+t.test('after the data folder changes, queued leases are dropped, and started ones are kept apart', async (t) => {
   const core = new LeaseCore<HeldLease>(4, 0);
   const open = (folder: number, nowMs: number) => {
     core.follow(folder);

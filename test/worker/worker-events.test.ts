@@ -98,7 +98,7 @@ t.test('without a listener, failures are logged at intervals', async (t) => {
   await worker.stop();
 });
 
-t.test('problems of the worker emit error, and throw nothing without a listener', async (t) => {
+t.test('the worker emits its own problems as error events, and does not throw without a listener', async (t) => {
   const logger = listLogger();
   const { clock, owner, worker } = await rig({ work: () => 1 }, 8, logger);
   owner.isReachable = false;

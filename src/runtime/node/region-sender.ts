@@ -26,7 +26,7 @@ export interface RegionSource {
   send(bytesMax: number): number;
   /** Called when the source may read from its file. The source must call `readDone` when the read has ended. */
   read(): void;
-  /** Lets the source report that it has sent bytes. Called in a later event-loop turn than `noteDrained`. */
+  /** Called when queued bytes were sent, so that the source can notify its writer. Called in a later event-loop turn than `noteDrained`. */
   tellDrained(): void;
 }
 

@@ -46,7 +46,7 @@ export class TlsAcceptor {
    */
   readonly #settle = new Map<string, () => void>();
   readonly #loggedMs = new Map<string, number>();
-  /** TLS context for the cluster's certificate. Undefined if the server has no other certificate. */
+  /** TLS context for the cluster's certificate. Set only if the operator supplied a certificate too. */
   #cluster: tls.SecureContext | undefined;
 
   /**

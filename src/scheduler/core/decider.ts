@@ -169,8 +169,8 @@ export class Decider {
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#decideOnLease(row, RecordType.ATTEMPT_TIMED_OUT, 0);
     } else if (this.#owner.starts.isAnnounced(row)) {
-      // The worker has announced the start of this attempt, so the attempt can't start later, after its lease has
-      // ended. We can therefore end just this lease and keep the session.
+      // The attempt has already started, so there is no risk that it starts after we end its lease. End only this
+      // lease, and keep the session.
       this.#decideOnLease(row, RecordType.LEASE_LOST, Mark.ENDING);
     } else {
       runs.setMark(row, Mark.HUNG);

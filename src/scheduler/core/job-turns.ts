@@ -58,8 +58,8 @@ export class JobTurns {
   }
 
   /**
-   * Updates `Job.occupancy` after a lease was returned unstarted. The run still counts there only if it is waiting for
-   * its first try.
+   * Updates `Job.occupancy` after a lease was returned unstarted. The run stays in `occupancy` only if it has no
+   * earlier attempt and no lost lease.
    */
   returned(row: number): void {
     const { runs } = this.#state;

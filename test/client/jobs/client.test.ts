@@ -32,7 +32,7 @@ t.test("submit stores one record, whose offset is the run's id", async (t) => {
   t.ok(network.isClosed);
 });
 
-t.test('if the broker has another data folder, a run goes to its app in that folder', async (t) => {
+t.test('after the data folder of the broker is replaced, submit looks up the app again', async (t) => {
   const places = [
     { appId: 7, shard: 3, jobsTopicId: 9, owner: first },
     { appId: 8, shard: 1, jobsTopicId: 500, owner: first },
@@ -82,9 +82,7 @@ t.test('invalid options are refused before anything is sent', async (t) => {
   await t.rejects(client.runs.get('seven'), { message: /"seven" is not a run id/ });
   await t.rejects(client.runs.list('shop', { states: ['ODD' as never] }), { message: /"ODD" is not a run state/ });
   t.same(network.sent, []);
-  t.throws(() => new TaskdClient({ servers: [] }, network) && new TaskdClient({ servers: ['nonsense'] }), {
-    code: ErrorCode.INVALID,
-  });
+  t.throws(() => new TaskdClient({ servers: ['nonsense'] }), { code: ErrorCode.INVALID });
 });
 
 t.test("put waits for the scheduler's decision and rejects with its reason", async (t) => {
@@ -121,7 +119,9 @@ t.test('pause, resume and remove reject for a missing job', async (t) => {
     [taskd.RecordType.JOB_PAUSE, taskd.RecordType.JOB_RESUME, taskd.RecordType.JOB_DELETE],
   );
   exists = false;
-  await t.rejects(client.jobs.remove('shop', 'j'), { code: ErrorCode.NOT_FOUND });
+  for (const call of ['pause', 'resume', 'remove'] as const) {
+    await t.rejects(client.jobs[call]('shop', 'j') as Promise<unknown>, { code: ErrorCode.NOT_FOUND }, call);
+  }
   await t.rejects(client.jobs.list('nobody'), { code: ErrorCode.NOT_FOUND });
   t.equal(network.sent.length, 3);
 });
@@ -178,11 +178,10 @@ t.test('result repeats its long poll, even while a scheduler is away', async (t)
   await t.rejects(client.runs.result('3:8', 45_000), { code: ErrorCode.DEADLINE, message: /45000 ms/ });
 });
 
-t.test('cancel and replay reject if the run has ended or was replayed before', async (t) => {
+t.test('cancel rejects if the run has ended, and replay if it is not dead', async (t) => {
   let state = taskd.RunState.RUNNING;
   const { client, network } = open({
     'scheduler.getRun': ({ shard, run, atLeast }: taskd.GetRunRequest) => {
-      if (run === 40 && state === taskd.RunState.READY) throw new TaskdError(ErrorCode.NOT_FOUND, 'no run');
       return { run: { shard, run, app: 'shop', state: atLeast! > 39 ? taskd.RunState.CANCELLING : state } };
     },
   });
@@ -227,7 +226,7 @@ t.test('a client finds the owner of a shard by a hint or by trying, and also fin
   t.same(
     network.heard,
     ['2 TaskdError: refused', '2 TaskdError: refused', '1 answered'],
-    'the results are reported to the code that chose the schedulers',
+    'the success or failure of each call is reported to the load balancer',
   );
 });
 

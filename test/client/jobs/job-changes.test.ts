@@ -19,7 +19,7 @@ const stored: taskd.JobView.$Properties = {
 };
 
 /**
- * A client of an app with one job. Its first `conflicts` changes fail, because another client has just changed the job.
+ * A client of an app with one job. `conflicts` is the number of updates that fail with CONFLICT before one succeeds.
  */
 function openJob(
   view: taskd.JobView.$Properties = {},

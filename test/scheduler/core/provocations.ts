@@ -34,7 +34,7 @@ const kinds = [
    * because it can't read the log.
    */
   'slow dispatch, blind owner',
-  /** A dispatch is delayed, and the owner crashes. The next owner must not let the lease expire too early. */
+  /** A dispatch is delayed, and the shard changes owner. The new owner must not let the lease expire too early. */
   'slow dispatch, new owner',
   /** A dispatch and the pings are delayed, so that the lease expires although its owner is up. */
   'slow dispatch, slow pings',
