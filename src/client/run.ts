@@ -32,6 +32,10 @@ export interface Run {
   readonly state: RunState;
   readonly attempt: number;
   readonly attemptsMax: number;
+  /** The delays between attempts. Set only if the run doesn't have the default delays. */
+  readonly delaysMs?: readonly number[];
+  /** The time limit of one attempt. Set only if the run has one. */
+  readonly timeoutMs?: number;
   /** Number of attempts whose worker was lost before it reported a result. */
   readonly lost: number;
   readonly dueMs: number;
@@ -99,6 +103,8 @@ export function runOf(view: taskd.RunView): Run {
     state: stateNames.get(view.state) ?? 'READY',
     attempt: view.attempt,
     attemptsMax: view.attemptsMax,
+    ...(view.delaysMs.length === 0 ? {} : { delaysMs: view.delaysMs }),
+    ...(view.timeoutMs === 0 ? {} : { timeoutMs: view.timeoutMs }),
     lost: view.lost,
     dueMs: view.dueMs,
     createdMs: view.createdMs,

@@ -86,15 +86,17 @@ export interface Startable {
   readonly job: string | null;
   readonly processor: string;
   readonly attemptsMax: number | null;
+  readonly delaysMs?: readonly number[];
+  readonly timeoutMs?: number | null;
   readonly priority: number;
 }
 
 /** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
 export async function startRun(
-  { app, job, processor, attemptsMax, priority }: Startable,
+  { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority }: Startable,
   given: { arguments?: unknown },
 ): Promise<string | undefined> {
   const path = job === null ? pathOf(['apps', app, 'runs']) : pathOf(['apps', app, 'jobs', job, 'run']);
-  const body = job === null ? { processor, attemptsMax, priority, ...given } : given;
+  const body = job === null ? { processor, attemptsMax, delaysMs, timeoutMs, priority, ...given } : given;
   return (await attempt(() => send<{ id: string }>('POST', path, body)))?.id;
 }

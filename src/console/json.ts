@@ -1,8 +1,10 @@
-import { isSafeNumber, LosslessNumber, parse, stringify } from 'lossless-json';
+import { LosslessNumber, parse, stringify } from 'lossless-json';
 
-/** Parses JSON. Numbers that JavaScript can't represent exactly keep their digits. */
+/** Parses JSON. Numbers that JavaScript would write differently, such as 10.0 or very large ones, keep their text. */
 export function parseJson(text: string): unknown {
-  return parse(text, null, (digits) => (isSafeNumber(digits) ? Number(digits) : new LosslessNumber(digits)));
+  return parse(text, null, (digits) =>
+    String(Number(digits)) === digits ? Number(digits) : new LosslessNumber(digits),
+  );
 }
 
 export function jsonText(value: unknown, indent?: number): string {

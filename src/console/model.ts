@@ -15,6 +15,8 @@ export interface Run {
   readonly state: RunState;
   readonly attempt: number;
   readonly attemptsMax: number;
+  readonly delaysMs?: readonly number[];
+  readonly timeoutMs?: number;
   readonly lost: number;
   readonly priority: number;
   readonly due: string | null;

@@ -12,7 +12,7 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   const resultBytes = Math.min(result.length, historyPayloadBytesMax);
   const nameBytes =
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
-  fields.begin(23 * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytesMax(error));
+  fields.begin((24 + run.delaysMs.length) * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytesMax(error));
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -33,6 +33,8 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   fields.text(0x8a, error);
   fields.number(0x90, run.priority);
   if (replayOf !== null) fields.optional(0x98, replayOf);
+  fields.number(0xa8, run.timeoutMs);
+  for (const delayMs of run.delaysMs) fields.optional(0xb0, delayMs);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);

@@ -27,6 +27,8 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
     workerId: run.workerId,
     priority: run.priority,
     waitsFor: run.waitsFor,
+    timeoutMs: run.timeoutMs,
+    delaysMs: [...run.delaysMs],
   };
 }
 

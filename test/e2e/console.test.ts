@@ -304,6 +304,15 @@ async function runAgain(t: Test, cluster: Cluster, client: TaskdClient): Promise
   const sent = page.waitForRequest('**/again/run');
   await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
   t.strictSame((await sent).postDataJSON(), { arguments: null });
+  const retry = { attemptsMax: 2, delaysMs: [7] };
+  const single = await client.runs.submit('mail', { processor: 'absent', retry, timeoutMs: 500, priority: 4 });
+  await client.runs.cancel(single.id);
+  await page.evaluate(`location.hash = '#/runs/${single.id}'`);
+  await shown(page, single.id);
+  await button(page, 'Run again').click();
+  const submitted = page.waitForRequest((request) => request.method() === 'POST');
+  await page.getByRole('dialog').getByRole('button', { name: 'Run' }).click();
+  t.strictSame((await submitted).postDataJSON(), { processor: 'absent', ...retry, timeoutMs: 500, priority: 4 });
 }
 
 async function showHostileText(t: Test, cluster: Cluster, client: TaskdClient): Promise<void> {

@@ -15,8 +15,8 @@ const bytes = fc.oneof(fc.uint8Array(), fc.uint8Array({ maxLength: 8_192, size: 
 const runs = fc.record({
   ...{ run: large, dueMs: large, createdMs: large, startedMs: large, endedMs: large, causeAt: large },
   ...{ state: small, attempt: small, attemptsMax: small, lost: small, priority: small },
-  ...{ job: text, processor: text, workerId: text },
-}) as fc.Arbitrary<RunSnapshot>;
+  ...{ job: text, processor: text, workerId: text, timeoutMs: small, delaysMs: fc.array(fc.nat()) },
+}) as unknown as fc.Arbitrary<RunSnapshot>;
 const details = fc.record({ arguments: bytes, result: bytes, error: text, replayOf: fc.option(large) });
 
 t.test('entries have the same bytes as with the generated codec, and the broker reads them', async () => {

@@ -3,7 +3,7 @@ import type { Run, RunState } from '../../client/run.js';
 import { parseInstant } from '../instants.js';
 import { parseCount } from '../quantities.js';
 import { pastDistance } from '../shown-instants.js';
-import { parseStates, runColumns, runJson, runStates } from './runs.js';
+import { endedStates, parseStates, runColumns, runJson } from './runs.js';
 import type { WithSession } from './session.js';
 
 interface HistoryFlags {
@@ -22,7 +22,7 @@ export function addRunHistory(runs: Command, withSession: WithSession): void {
     .command('history')
     .description('find ended runs of all apps, newest first')
     .option('--app <name>', 'only runs of this app')
-    .option('--state <list>', `only runs in these states: ${runStates.slice(-5).join(', ')}`, parseStates)
+    .option('--state <list>', `only runs in these states: ${endedStates.join(', ')}`, parseStates(endedStates))
     .option('--job <name>', 'only runs of this job')
     .option('--worker <id>', 'only runs last assigned to this worker')
     .option('--since <instant>', 'only runs that ended at this time or later, such as "2h ago"', parseInstant)

@@ -25,6 +25,7 @@ export const runStates: readonly RunState[] = [
   'DEAD',
   'REFUSED',
 ];
+export const endedStates: readonly RunState[] = runStates.slice(runStates.indexOf('SUCCEEDED'));
 
 interface SubmitFlags extends RetryFlags {
   readonly args?: Uint8Array;
@@ -94,7 +95,7 @@ Examples:
   runs
     .command('ls <app>')
     .description('list the runs of an app, newest first')
-    .option('--state <list>', `only runs in these states: ${runStates.join(', ')}`, parseStates)
+    .option('--state <list>', `only runs in these states: ${runStates.join(', ')}`, parseStates(runStates))
     .option('--job <name>', 'only runs of this job')
     .option('--limit <n>', 'maximum number to list', parseCount(1, 10_000), 50)
     .addHelpText(
@@ -169,12 +170,14 @@ export function runIdArgument(): Argument {
   return new Argument('<id>', "a run's id, such as 3:1742").argParser(parseRunId);
 }
 
-export function parseStates(text: string): RunState[] {
-  return text.split(',').map((part) => {
-    const state = runStates.find((known) => known === plainText(part).toUpperCase());
-    if (state === undefined) throw new InvalidArgumentError(`states are ${runStates.join(', ')}.`);
-    return state;
-  });
+/** Returns a parser for a list of states, each of which must be in `allowed`. */
+export function parseStates(allowed: readonly RunState[]): (text: string) => RunState[] {
+  return (text) =>
+    text.split(',').map((part) => {
+      const state = allowed.find((known) => known === plainText(part).toUpperCase());
+      if (state === undefined) throw new InvalidArgumentError(`states are ${allowed.join(', ')}.`);
+      return state;
+    });
 }
 
 export function runColumns(nowMs: number): Column<Run>[] {
@@ -201,6 +204,8 @@ export function runJson(run: Run): Record<string, unknown> {
     state: run.state,
     attempt: run.attempt,
     attemptsMax: run.attemptsMax,
+    ...(run.delaysMs === undefined ? {} : { delaysMs: run.delaysMs }),
+    ...(run.timeoutMs === undefined ? {} : { timeoutMs: run.timeoutMs }),
     lost: run.lost,
     priority: run.priority,
     due: isoInstant(run.dueMs),
@@ -229,6 +234,8 @@ export function runFields(run: Run, nowMs: number): Record<string, unknown> {
     tries: `${run.attempt} of ${run.attemptsMax}`,
     attempt: '',
     attemptsMax: '',
+    ...{ delaysMs: '', delays: run.delaysMs?.map((ms) => duration(ms)).join(', ') ?? '' },
+    ...{ timeoutMs: '', timeout: run.timeoutMs === undefined ? '' : duration(run.timeoutMs) },
     lost: run.lost || '',
     priority: run.priority || '',
     due: run.dueMs === 0 ? '' : `${isoInstant(run.dueMs)} (${distance(run.dueMs, nowMs)})`,

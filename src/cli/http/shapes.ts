@@ -80,6 +80,8 @@ export const newRun: z.ZodType = z.strictObject({ id: text.describe('Id of the n
 export const run: z.ZodType = z.strictObject({
   ...{ id: text, app: text, job: text.nullable(), processor: text, state: z.enum(runStates) },
   ...{ attempt: count, attemptsMax: count, priority: count },
+  delaysMs: z.array(count).optional().describe('Set if the run does not have the default delays'),
+  timeoutMs: count.optional().describe('Set if the attempts of the run have a time limit'),
   lost: count.describe('Attempts whose worker was lost'),
   ...{ due: time, created: time, started: time, ended: time },
   ...{ worker: text.nullable(), arguments: payload, result: payload, error: text.nullable() },

@@ -340,8 +340,7 @@ export class Decider {
   }
 
   /**
-   * Gives each suspect run a worker to itself. A run is suspect once it has lost two leases, because it may be crashing
-   * its workers. Isolating the run protects other runs from the next crash.
+   * Gives each suspect run a worker to itself. This protects other runs if the suspect crashes its worker again.
    */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {

@@ -145,7 +145,7 @@ export class Owner implements Observer {
     const holder = runs.holder.get(row);
     if (holder === 0) return;
     const session = this.sessions.at(holder)!;
-    this.#setTimer(row, session.stall === undefined ? killGraceMs : 0);
+    this.#setTimer(row, session.stall === undefined || runs.isCancelledByCaller(row) ? killGraceMs : 0);
     this.#cancel(session, row);
   }
 
@@ -398,7 +398,7 @@ export class Owner implements Observer {
       if (runs.lease.get(row) === blocking) run = runs.id.get(row);
       // A blocked worker can't enforce timeouts. So the owner enforces them, without the usual grace time.
       if (runs.state.get(row) === RunState.RUNNING) this.#setTimeoutTimer(row, 0);
-      else this.#setTimer(row, 0);
+      else if (!runs.isCancelledByCaller(row)) this.#setTimer(row, 0);
     }
     return run;
   }

@@ -6,13 +6,17 @@ import type { SessionHeap } from './session-heap.js';
 
 const { RunState } = taskd;
 export const priorityMax = 9;
-/**
- * A run becomes a *suspect* when its worker has been lost this many times. The run itself may be crashing the workers,
- * so it gets a worker to itself.
- */
-const suspectAfterLosses = 2;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
+
+/**
+ * A run is a *suspect* after two of its workers have disappeared. The run itself may be crashing them, so it gets a
+ * worker to itself. A worker that was stopped counts half: this is usually a deployment, but some programs also stop
+ * their worker after an uncaught error.
+ */
+export function isSuspect(runs: RunTable, row: number): boolean {
+  return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
+}
 
 /** The counters, dead letters and ready queues of one app. */
 export class App {
@@ -64,7 +68,7 @@ export class ReadyQueue {
   #size = 0;
   /** Index in `app.busy`, or -1. */
   #busyIndex = -1;
-  /** Runs suspected of crashing their workers (see `suspectAfterLosses`). Each gets a worker to itself. */
+  /** Runs suspected of crashing their workers (see `isSuspect`). Each gets a worker to itself. */
   readonly suspects: RunList = new RunList();
   /** Sessions whose workers have this processor and can accept more runs. Only the shard's owner sets this field. */
   sessions: SessionHeap | undefined;
@@ -85,7 +89,7 @@ export class ReadyQueue {
   }
 
   push(runs: RunTable, row: number): void {
-    if (runs.lost.get(row) >= suspectAfterLosses) {
+    if (isSuspect(runs, row)) {
       this.suspects.push(runs, row);
       this.app.suspectQueues.add(this);
       return;
@@ -100,7 +104,7 @@ export class ReadyQueue {
   }
 
   remove(runs: RunTable, row: number): void {
-    if (runs.lost.get(row) >= suspectAfterLosses) {
+    if (isSuspect(runs, row)) {
       this.suspects.remove(runs, row);
       if (this.suspects.size === 0) this.app.suspectQueues.delete(this);
       return;

@@ -258,6 +258,7 @@ export class RunMachine {
       this.#endLease(row);
       this.#end(row, RunState.CANCELLED, record.offset, appendMs);
     } else if (fields.outcome === Outcome.OUTCOME_ABANDONED) {
+      runs.abandoned.set(row, runs.abandoned.get(row) + 1);
       this.#lose(row, record.offset, appendMs);
     } else {
       this.#endLease(row);

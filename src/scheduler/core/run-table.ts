@@ -98,6 +98,8 @@ export class RunTable {
   /** Number of attempts that succeeded or failed. Lost leases are counted in `lost`. */
   readonly attempts: ByteColumn = new ByteColumn();
   readonly lost: ByteColumn = new ByteColumn();
+  /** How many of the lost leases were given up by a worker that was stopped, as opposed to one that disappeared. */
+  readonly abandoned: ByteColumn = new ByteColumn();
   /** Bits of `Flag`. */
   readonly flags: ByteColumn = new ByteColumn();
   /** Bits of `Mark`. */
@@ -118,7 +120,7 @@ export class RunTable {
       ...[this.started, this.cause, this.arguments, this.timer],
     ];
     this.#words = [this.queue, this.spec, this.job, this.worker, this.holder, this.next, this.previous];
-    this.#bytes = [this.state, this.priority, this.attempts, this.lost, this.flags, this.marks];
+    this.#bytes = [this.state, this.priority, this.attempts, this.lost, this.abandoned, this.flags, this.marks];
   }
 
   /** Number of runs in the table, including ended ones. */
@@ -160,6 +162,7 @@ export class RunTable {
     this.previous.set(row, 0);
     this.attempts.set(row, 0);
     this.lost.set(row, 0);
+    this.abandoned.set(row, 0);
     this.flags.set(row, 0);
     this.marks.set(row, 0);
     this.#index.set(id, row);

@@ -1,6 +1,6 @@
 import type { App, ReadyQueue } from './ready-queue.js';
 import { Mark } from './run-table.js';
-import { Session, type SessionInfo } from './session.js';
+import { reservationMsMin, Session, type SessionInfo } from './session.js';
 import { SessionHeap } from './session-heap.js';
 import type { ShardState } from './shard-state.js';
 
@@ -10,6 +10,8 @@ const weightDefault = 100;
  * doesn't know whether this process still owns the shard, and would return the leases.
  */
 const answeredWithinMs = 4_000;
+/** The pause after a reservation that has reached its time limit, as a multiple of that limit. */
+const pausesPerReservation = 4;
 const toUtf8 = new TextEncoder();
 
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
@@ -162,7 +164,10 @@ export class SessionTable {
   freeCredit(session: Session, queue: ReadyQueue, hasEnded: boolean, monoMs: number): void {
     if (hasEnded) session.attemptEnded(queue, monoMs);
     else session.freeCredit(queue);
-    if (session.inUse === 0) session.isAlone = false;
+    if (session.inUse === 0 && session.isAlone) {
+      session.isAlone = false;
+      session.wasAlone = true;
+    }
     this.makeAvailable(session, monoMs);
   }
 
@@ -171,6 +176,10 @@ export class SessionTable {
    * undefined and reserves the least busy one, which gets no new leases until it is idle. No more sessions are reserved
    * once half of the app's responsive sessions are set aside for such runs. If there is only one responsive session, it
    * may still be reserved.
+   *
+   * Two rules keep suspects from blocking other runs. A session alternates between suspects and other runs. And if a
+   * long attempt keeps a reserved session busy, the reservation ends after a time limit. The next reservation begins
+   * after a pause and has twice the limit, so the suspect runs eventually.
    */
   pickIdle(queue: ReadyQueue, monoMs: number): Session | undefined {
     let responsive = 0;
@@ -179,13 +188,30 @@ export class SessionTable {
     for (const session of this.#byId.values()) {
       if (session.info.appId !== queue.app.id || !this.#isResponsive(session, monoMs)) continue;
       responsive++;
+      const isWanted = session.queues.some(({ size }) => size > 0);
+      if (session.isReserved && isWanted && monoMs - session.reservedMs >= session.reservationMs) {
+        session.isReserved = false;
+        session.pausedUntilMs = monoMs + pausesPerReservation * session.reservationMs;
+        session.reservationMs *= 2;
+        this.makeAvailable(session, monoMs);
+      }
       if (session.isAlone || session.isReserved) reserved++;
-      if (session.isAlone || !session.queues.includes(queue)) continue;
-      if (session.inUse === 0) return session;
-      if (!session.isReserved && (least === undefined || session.inUse < least.inUse)) least = session;
+      if (session.isAlone || (session.wasAlone && isWanted) || !session.queues.includes(queue)) continue;
+      if (session.inUse === 0) {
+        session.reservationMs = reservationMsMin;
+        session.pausedUntilMs = Number.NEGATIVE_INFINITY;
+        return session;
+      }
+      if (
+        !session.isReserved &&
+        monoMs >= session.pausedUntilMs &&
+        (least === undefined || session.inUse < least.inUse)
+      )
+        least = session;
     }
     if (least !== undefined && reserved < Math.max(1, responsive >> 1)) {
       least.isReserved = true;
+      least.reservedMs = monoMs;
       queue.app.hasReserved = true;
     }
     return undefined;

@@ -62,6 +62,9 @@ export interface Stall {
   readonly unstarted: ReadonlySet<number>;
 }
 
+/** The time limit of a session's first reservation. See `SessionTable.pickIdle`. */
+export const reservationMsMin = 5_000;
+
 /** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
 const numbersMax = 2 ** 24;
 
@@ -107,6 +110,13 @@ export class Session {
   isReserved = false;
   /** True while the worker executes a run suspected of crashing workers. The session gets no other runs meanwhile. */
   isAlone = false;
+  /** True from the end of such a run until the session's next lease. */
+  wasAlone = false;
+  /** When the last reservation began, and how long a reservation may hold up other runs. Monotonic clock. */
+  reservedMs: number = Number.NEGATIVE_INFINITY;
+  reservationMs: number = reservationMsMin;
+  /** The session isn't reserved again before this time. */
+  pausedUntilMs: number = Number.NEGATIVE_INFINITY;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
   /** When a ping was last answered. Monotonic clock. */
@@ -160,6 +170,7 @@ export class Session {
    * another session.
    */
   useCredit(queue: ReadyQueue): void {
+    this.wasAlone = false;
     this.#credit.inUse++;
     const own = this.#ownCredit(queue);
     if (own !== undefined) own.inUse++;

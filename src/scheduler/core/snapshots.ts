@@ -10,6 +10,9 @@ export interface RunSnapshot {
   /** Number of the current or last try, from 1. 0 before the first try. */
   readonly attempt: number;
   readonly attemptsMax: number;
+  /** Empty if the run has the default delays. */
+  readonly delaysMs: readonly number[];
+  readonly timeoutMs: number;
   readonly lost: number;
   readonly dueMs: number;
   readonly createdMs: number;

@@ -1,5 +1,6 @@
 import { taskd } from '../../wire/generated/messages.js';
 import type { Job } from './job-table.js';
+import { isSuspect } from './ready-queue.js';
 import { ladderDefaultMs } from './retry-policy.js';
 import { Flag } from './run-table.js';
 import type { Session } from './session.js';
@@ -9,6 +10,7 @@ import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerS
 import type { Starts } from './starts.js';
 
 const { RunState } = taskd;
+const noDelays: readonly number[] = [];
 /** Maximum number of runs to check for one page. Such a scan blocks the event loop for a few milliseconds. */
 const checkedMax = 100_000;
 
@@ -139,6 +141,7 @@ export class Views {
     const jobIndex = runs.job.get(row);
     const worker = runs.worker.get(row);
     const isLive = runs.isWaiting(row) || runs.isLeased(row);
+    const { attemptsMax, delaysMs, timeoutMs } = specs.at(runs.spec.get(row));
     return {
       run: runs.id.get(row),
       appId: queue.app.id,
@@ -146,7 +149,9 @@ export class Views {
       processor: queue.processor,
       state: this.#stateOf(row),
       attempt: runs.attempts.get(row) + (runs.isLeased(row) ? 1 : 0),
-      attemptsMax: specs.at(runs.spec.get(row)).attemptsMax,
+      attemptsMax,
+      delaysMs: delaysMs === ladderDefaultMs ? noDelays : delaysMs,
+      timeoutMs,
       lost: runs.lost.get(row),
       dueMs: runs.due.get(row),
       createdMs: runs.created.get(row),
@@ -178,10 +183,15 @@ export class Views {
     if (state === RunState.SCHEDULED) return 'its time';
     const queue = queues.at(runs.queue.get(row));
     let serving = 0;
+    let setAside = 0;
     for (const session of this.#sessions.attached()) {
-      if (session.isCurrent && !session.isDraining && session.queues.includes(queue)) serving++;
+      if (!session.isCurrent || session.isDraining || !session.queues.includes(queue)) continue;
+      serving++;
+      if (session.isReserved || session.isAlone) setAside++;
     }
     if (serving === 0) return `a worker with a processor ${queue.processor}; none is connected`;
+    if (isSuspect(runs, row)) return `an idle worker: it has lost ${runs.lost.get(row)} workers, so it is tried alone`;
+    if (setAside === serving) return 'a worker that is set aside for a run suspected of crashing workers';
     return `a free slot at one of ${serving} workers; ${queue.size} runs are ready for ${queue.processor}`;
   }
 

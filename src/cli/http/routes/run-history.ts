@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { historyPageMax } from '../../../base/history-limits.js';
 import type { RunState } from '../../../client/run.js';
-import { runJson, runStates } from '../../commands/runs.js';
+import { endedStates, runJson } from '../../commands/runs.js';
 import { given, type Route, route } from '../route.js';
 import { run } from '../shapes.js';
 
@@ -18,9 +18,9 @@ export const runHistoryRoutes: readonly Route[] = [
       state: z
         .string()
         .transform((text) => text.toUpperCase().split(',') as RunState[])
-        .pipe(z.array(z.enum(runStates)))
+        .pipe(z.array(z.enum(endedStates)))
         .optional()
-        .describe(`States, separated by commas: ${runStates.slice(-5).join(', ')}`),
+        .describe(`States, separated by commas: ${endedStates.join(', ')}`),
       job: z.string().optional(),
       worker: z.string().optional().describe('Id of the worker that the run was last assigned to'),
       since: instant.optional().describe('Only runs that ended at this time or later'),
