@@ -290,6 +290,7 @@ class RolesProcess implements RunningRoles {
   #state(role: Role): RoleState {
     if (this.#isStopping) return 'draining';
     if (!this.#isUp || this.#membership?.isDisplaced(services[role]) === true) return 'starting';
+    if (this.#options.protection?.isOutOfService) return 'starting';
     if (role === 'scheduler' && (!this.#scheduler?.isReady || this.#assignment?.isUnreachable)) return 'starting';
     return role === 'nameserver' && this.#nameServer?.isReady !== true ? 'starting' : 'ready';
   }

@@ -118,10 +118,21 @@ export class ClusterMember {
     return this.identity;
   }
 
-  /** Updates the list of revoked tokens. Rejects if the server that created the cluster can't be reached. */
+  /**
+   * Updates the list of revoked tokens. Rejects if the server that created the cluster can't be reached. If that server
+   * refuses this server's own token, the list would stay outdated forever. So no tokens are accepted from then on.
+   */
   async refresh(): Promise<void> {
-    const { credentials } = this;
-    const { ids } = await callKeeper(this.#runtime, { ...this.#entry, credentials }, this.#nodeId, listRevocations, {});
+    const entry = { ...this.#entry, credentials: this.credentials };
+    const { ids } = await callKeeper(this.#runtime, entry, this.#nodeId, listRevocations, {}).catch(
+      (error: unknown) => {
+        if (!isTaskdError(error, ErrorCode.UNAUTHENTICATED, ErrorCode.FORBIDDEN)) throw error;
+        const remedy = 'restart it with a new connection string in --join';
+        this.access.outOfService = `the server ${this.#nodeId} is out of service, because its node token is no longer valid: ${remedy}`;
+        throw new TaskdError(error.code, this.access.outOfService, { cause: error });
+      },
+    );
+    this.access.outOfService = undefined;
     this.access.revoked = new Set(ids);
     const text = ids.join('\n');
     if (text === ((await this.#folder?.read('revoked')) ?? '')) return;

@@ -57,6 +57,11 @@ export class Protection {
     return this.#cluster.access;
   }
 
+  /** True while this server refuses all clients, because its own token is no longer valid. */
+  get isOutOfService(): boolean {
+    return this.#cluster.access.outOfService !== undefined;
+  }
+
   /** The hash of the cluster's certificate authority. */
   get authority(): string {
     return authorityHash(this.#cluster.identity.certificate);

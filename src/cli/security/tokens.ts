@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes } from 'node:crypto';
 import { decodeJwt, errors, type JWTPayload, jwtVerify, SignJWT } from 'jose';
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { type AccessControl, isRight, Principal } from '../../rpc/access.js';
 
 /** Maximum tolerated clock skew between machines. */
@@ -66,6 +66,8 @@ export class TokenCheck implements AccessControl {
   readonly #now: () => number;
   /** Ids of revoked tokens. */
   revoked: ReadonlySet<string> = new Set<string>();
+  /** Why this server accepts no tokens at present, or undefined. */
+  outOfService: string | undefined;
 
   constructor(cluster: string, publicKey: string, now: () => number) {
     this.#cluster = cluster;
@@ -74,6 +76,9 @@ export class TokenCheck implements AccessControl {
   }
 
   async check(token: string): Promise<Principal> {
+    if (this.outOfService !== undefined) {
+      throw new TaskdError(ErrorCode.NOT_READY, this.outOfService, { retry: Retry.OTHER });
+    }
     let claims: JWTPayload;
     try {
       claims = decodeJwt(token);
@@ -94,6 +99,7 @@ export class TokenCheck implements AccessControl {
       throw refused(`the token "${name}" has rights that this release does not know: update this server`);
     }
     const endedBy = (wallMs: number): string | undefined => {
+      if (this.outOfService !== undefined) return this.outOfService;
       if (this.revoked.has(jti)) return `the token "${name}" was revoked: ask for a new one`;
       if (exp === undefined || wallMs < exp * 1_000 + clockToleranceMs) return undefined;
       const at = new Date(exp * 1_000).toISOString();

@@ -2,16 +2,21 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
+import { ErrorCode } from '../../../src/base/errors.js';
 import { silentLogger } from '../../../src/base/logger.js';
 import { reservePort } from '../../../src/cli/reserved-port.js';
 import { ClusterKeeper } from '../../../src/cli/security/keeper.js';
+import { ClusterMember } from '../../../src/cli/security/member.js';
+import { Protection } from '../../../src/cli/security/protection.js';
 import { SecurityFolder } from '../../../src/cli/security/security-folder.js';
 import { parseConnectionString } from '../../../src/discovery/connection-string.js';
+import { parseServers } from '../../../src/discovery/name-servers.js';
 import { dial, type RpcConnection } from '../../../src/rpc/connection.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import type { Credentials } from '../../../src/runtime/net.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { listApps, revokeToken } from '../../../src/wire/methods.js';
+import { temporaryFolder } from '../../support/broker-node.js';
 import { identity } from '../../support/rpc-pair.js';
 
 /** Calls per second, sent on schedule even if earlier ones are not answered yet. */
@@ -68,4 +73,33 @@ t.test('no call fails while certificates are replaced and clients change to new 
   t.ok(calls > 50, `${calls} calls`);
   t.equal(certificates.size, 6);
   for (const connection of [admin, current]) connection.close();
+});
+
+t.test('a server whose node token is revoked accepts no tokens, because it gets no more revocations', async (t) => {
+  const keeper = await ClusterKeeper.open(temporaryFolder(t), () => Date.now());
+  const runtime = nodeRuntime(silentLogger);
+  const reserved = await reservePort(runtime.net, { host: '127.0.0.1', port: 0 }, keeper.identity);
+  const server = new RpcServer({ ...runtime, net: reserved.net }, identity, 100, keeper.access);
+  keeper.register(server);
+  await server.listen(reserved.address);
+  t.teardown(() => server.close());
+  const invite = async (name: string, right: string) =>
+    parseServers(await keeper.invite(reserved.address, name, [right]));
+  const member = await ClusterMember.join(runtime, await invite('nodes', 'node'), 'n2', undefined);
+  const { token } = (await invite('web', 'view')).credentials!;
+  await member.refresh();
+  const connected = await member.access.check(token);
+
+  const admin = await dial(runtime, reserved.address, {
+    clientId: 'a',
+    kind: 'client',
+    credentials: keeper.credentials,
+  });
+  await admin.call(revokeToken, { token: 'nodes' });
+  admin.close();
+  const message = /n2 is out of service.*--join/;
+  await t.rejects(member.refresh(), { message });
+  await t.rejects(member.access.check(token), { code: ErrorCode.NOT_READY, message });
+  t.match(connected.endedBy(Date.now()), message);
+  t.ok(new Protection(runtime, member).isOutOfService);
 });
