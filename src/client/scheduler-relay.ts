@@ -5,14 +5,17 @@
  * The schedulers forward the batches unchanged, including the producer's sequence numbers, so a retried batch is stored
  * only once even if two schedulers received it.
  */
+import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { Answer, Caller, CallOptions, ClientStream, StreamEvents } from '../rpc/caller.js';
-import type { Address } from '../runtime/net.js';
+import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { appendRecords, checkMarks, checkShardMarks, type Method, produce } from '../wire/methods.js';
-import type { SchedulerNetwork } from './schedulers.js';
+import { callDeadlineMs, type SchedulerNetwork } from './schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from './topic-directory.js';
 
 const retryMs = 200;
+/** Send a batch to another scheduler after this long without an answer. The time doubles until a call succeeds. */
+const silentMsMin = 2_000;
 /** Placeholder metadata. It lists no leaders, because the schedulers look them up themselves. */
 const jobsTopic: TopicMetadata = {
   topicId: 0,
@@ -30,6 +33,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   readonly #listeners = new Set<() => void>();
   #scheduler: Address | undefined;
   #isSearching = false;
+  #silentMs = silentMsMin;
 
   constructor(network: SchedulerNetwork, topics: TopicDirectory) {
     this.#network = network;
@@ -49,8 +53,9 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   /** Called when the current scheduler failed to store a batch. Looks up a scheduler again. */
   stale(): void {
+    const failed = this.#scheduler;
     this.#scheduler = undefined;
-    void this.#findScheduler();
+    void this.#findScheduler(failed);
   }
 
   onChange(listener: () => void): () => void {
@@ -63,13 +68,33 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   }
 
   to(address: Address): Caller {
-    return new RelayCaller(this.#network.callerTo(address));
+    return new RelayCaller(this.#network.callerTo(address), (call, deadlineMs) =>
+      this.#timed(address, call, deadlineMs),
+    );
   }
 
-  async #findScheduler(): Promise<void> {
+  /** Makes a call, and switches to another scheduler if this one doesn't answer soon: it may be paused or cut off. */
+  async #timed<A>(address: Address, call: TimedCall<A>, deadlineMs: number): Promise<A> {
+    try {
+      const answer = await call(Math.min(deadlineMs, this.#silentMs));
+      this.#silentMs = silentMsMin;
+      return answer;
+    } catch (error) {
+      if (isTaskdError(error, ErrorCode.DEADLINE) && address === this.#scheduler) {
+        this.#silentMs *= 2;
+        this.#network.report?.(address, error);
+        this.stale();
+      }
+      throw error;
+    }
+  }
+
+  /** Prefers a scheduler other than `failed`. */
+  async #findScheduler(failed?: Address): Promise<void> {
     if (this.#isSearching) return;
     this.#isSearching = true;
-    const [first] = await this.#network.schedulers().catch(() => []);
+    const all = await this.#network.schedulers().catch(() => []);
+    const first = all.find((each) => failed === undefined || formatAddress(each) !== formatAddress(failed)) ?? all[0];
     if (first === undefined) await new Promise<void>((resolve) => this.#network.clock.timer(retryMs, resolve));
     this.#isSearching = false;
     this.#scheduler = first;
@@ -77,12 +102,17 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   }
 }
 
+type TimedCall<A> = (deadlineMs: number) => Promise<A>;
+type Timed = <A>(call: TimedCall<A>, deadlineMs: number) => Promise<A>;
+
 /** Translates `broker.produce` and `broker.checkMarks` calls into the equivalent scheduler calls. */
 class RelayCaller implements Caller {
   readonly #caller: Caller;
+  readonly #timed: Timed;
 
-  constructor(caller: Caller) {
+  constructor(caller: Caller, timed: Timed) {
     this.#caller = caller;
+    this.#timed = timed;
   }
 
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
@@ -92,7 +122,9 @@ class RelayCaller implements Caller {
     if (method.id !== produce.id) return this.#caller.call(method, request, options);
     const { topicId, partition, batchClass, startId } = request as taskd.ProduceRequest.$Properties;
     const append = appendRecords as unknown as Method<Q, A, object, AIn>;
-    return this.#caller.call(append, { shard: partition, batchClass, startId, jobsTopicId: topicId }, options);
+    const message = { shard: partition, batchClass, startId, jobsTopicId: topicId };
+    const call = (deadlineMs: number) => this.#caller.call(append, message, { ...options, deadlineMs });
+    return this.#timed(call, options?.deadlineMs ?? callDeadlineMs);
   }
 
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void {

@@ -1,0 +1,37 @@
+import t from 'tap';
+import { ErrorCode, TaskdError } from '../../src/base/errors.js';
+import { SchedulerRelay } from '../../src/client/scheduler-relay.js';
+import type { SchedulerNetwork } from '../../src/client/schedulers.js';
+import type { TopicDirectory } from '../../src/client/topic-directory.js';
+import { produce } from '../../src/wire/methods.js';
+
+t.test('batches go to another scheduler if the current one is silent', async (t) => {
+  const calls: [number, number][] = [];
+  let silent = [1, 2];
+  const network = {
+    schedulers: async () => [1, 2].map((port) => ({ host: 'h', port })),
+    callerTo: ({ port }: { port: number }) => ({
+      call: async (_method: unknown, _request: unknown, { deadlineMs }: { deadlineMs: number }) => {
+        calls.push([port, deadlineMs]);
+        if (silent.includes(port)) throw new TaskdError(ErrorCode.DEADLINE, 'no answer');
+        return {};
+      },
+    }),
+  };
+  const relay = new SchedulerRelay(network as unknown as SchedulerNetwork, {} as TopicDirectory);
+  const send = async (): Promise<unknown> => {
+    while (relay.locate() === undefined) await new Promise(setImmediate);
+    return relay.to(relay.locate()!).call(produce, {}, { deadlineMs: 30_000 });
+  };
+  for (let i = 0; i < 3; i++) await t.rejects(send(), { code: ErrorCode.DEADLINE });
+  silent = [1];
+  await send();
+  await send();
+  t.same(calls, [
+    [1, 2_000],
+    [2, 4_000],
+    [1, 8_000],
+    [2, 16_000],
+    [2, 2_000],
+  ]);
+});
