@@ -66,6 +66,11 @@ interface Host {
   runsTotal: number;
   /** Why the thread or process was killed, or undefined if it wasn't. */
   killedFor: StopCause | undefined;
+  /**
+   * True if SIGTERM or SIGINT ended the process before it could install its handlers. It had not received the run, so
+   * another process executes it.
+   */
+  wasInterrupted: boolean;
 }
 
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
@@ -122,11 +127,14 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       if (this.#hosts.has(host)) this.#idle.add(host);
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report);
       return report.result;
+    } catch (error) {
+      if (!host.wasInterrupted || signal.aborted) throw error;
     } finally {
       host.script.isBusy = false;
       kill?.cancel();
       signal.removeEventListener('abort', stop);
     }
+    return this.run(args, context);
   };
 
   /** Kills all threads or processes. */
@@ -153,6 +161,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         else if (answer.kind === 'taskd log') host.logged(answer.lines);
       },
       onEnd: (how, cause) => {
+        host.wasInterrupted = !script.hasStarted && /SIG(TERM|INT)/.test(how);
         this.#hosts.delete(host);
         this.#idle.delete(host);
         afterOutput(() =>
@@ -168,6 +177,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       failed: () => {},
       runsTotal: 0,
       killedFor: undefined,
+      wasInterrupted: false,
     };
     this.#hosts.add(host);
     return host;

@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { context, trace } from '@opentelemetry/api';
@@ -141,4 +143,36 @@ t.test('the log has the output of programs that a process starts, and its unfini
   t.same(texts, ['# a program\n']);
   await t.rejects(run('exit') as Promise<unknown>, /exited with code 3/);
   t.equal(texts.at(-1), ' ');
+});
+
+t.test('programs that a process has started end with it', async (t) => {
+  const folder = t.testdir({
+    'p.mjs': `import { spawn } from 'node:child_process';
+      export default ({ sign }) => new Promise(() => spawn(process.execPath, ['-e', 'net.connect(+process.argv[1], "127.0.0.1")', sign]));`,
+  });
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  t.teardown(() => server.close());
+  const clock = new ManualClock();
+  const pool = new ProcessorPool(clock, 'pooled', { file: join(folder, 'p.mjs'), runIn: 'process' });
+  const attempt = attemptOf(pool, 'spawn', String((server.address() as AddressInfo).port));
+  const failed = t.rejects(attempt.call() as Promise<unknown>, /was killed/);
+  const [program] = await once(server, 'connection');
+  const ended = once(program.resume(), 'close');
+  attempt.stop('timed-out');
+  await clock.advance(5_000);
+  await Promise.all([failed, ended]);
+});
+
+t.test('a run is not lost if SIGTERM ends its process during the start', async (t) => {
+  const folder = t.testdir({
+    sign: '',
+    'once.cjs': `try { require('node:fs').rmSync(__dirname + '/sign'); process.kill(process.pid); } catch {}`,
+  });
+  process.execArgv.push(`--require=${join(folder, 'once.cjs')}`);
+  t.teardown(() => process.execArgv.pop());
+  const pool = new ProcessorPool(new NodeClock(), 'pooled', { file, runIn: 'process' });
+  t.teardown(() => pool.close());
+  t.equal(String(Buffer.from((await attemptOf(pool, 'bytes').call()) as Uint8Array)), '1.10');
+  t.notOk(existsSync(join(folder, 'sign')));
 });

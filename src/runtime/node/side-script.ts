@@ -6,6 +6,8 @@ import { parentPort, Worker as Thread, workerData } from 'node:worker_threads';
 import type { OnOutput } from './own-output.js';
 
 const readyMessage = 'taskd script is ready';
+/** A child process leads its own process group, so that the programs that it starts can be killed with it. */
+const hasGroups = process.platform !== 'win32';
 
 export interface SideScriptOptions {
   readonly runIn: 'thread' | 'process';
@@ -38,6 +40,7 @@ export class SideScript {
       runIn === 'thread'
         ? startThread(script, args, isPlain === true)
         : fork(fileURLToPath(script), args, {
+            detached: hasGroups,
             serialization: 'advanced',
             stdio: ['inherit', 'pipe', 'pipe', 'ipc', 1, 2],
             execArgv: isPlain === true ? [] : processOptions(),
@@ -62,10 +65,16 @@ export class SideScript {
       if (runIn === 'process' && target.pid === undefined) ended('could not be started');
     });
     target.on('exit', (code: number | null, signal?: NodeJS.Signals | null) => {
+      if (runIn === 'process') killGroup(target.pid);
       ended(signal ? `was ended by ${signal}` : `exited with code ${code}`);
     });
     // Unref the script last, because adding a message listener would ref it again.
     this.isBusy = false;
+  }
+
+  /** False while a process is still starting, and has not received any message. */
+  get hasStarted(): boolean {
+    return this.#waiting === undefined;
   }
 
   /** True while this process must stay alive for the script. */
@@ -92,13 +101,22 @@ export class SideScript {
 
   kill(): void {
     if (this.#target instanceof Thread) void this.#target.terminate();
-    else this.#target.kill('SIGKILL');
+    else if (!this.#hasEnded && !killGroup(this.#target.pid)) this.#target.kill('SIGKILL');
   }
 
   #isReady(): void {
     const waiting = this.#waiting!;
     this.#waiting = undefined;
     for (const message of waiting) this.post(message);
+  }
+}
+
+/** Kills the process group that `pid` leads. Returns false if there is no such group. */
+function killGroup(pid: number | undefined): boolean {
+  try {
+    return hasGroups && pid !== undefined && process.kill(-pid, 'SIGKILL');
+  } catch {
+    return false;
   }
 }
 
@@ -140,12 +158,16 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
   };
   listen();
   if (parentPort === null) {
-    process.on('disconnect', () => process.exit());
-    // These signals may be sent to the whole process group, for example by Ctrl-C. Ignore them, because the parent
+    process.on('disconnect', () => {
+      // Registered last, so that the processor's own exit listeners run first.
+      process.on('exit', () => killGroup(process.pid));
+      process.exit();
+    });
+    // These signals may be sent to all processes of a service, for example by systemd. Ignore them, because the parent
     // decides when this process ends.
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => {});
     // If this event loop is blocked, it can't handle `disconnect`. So a thread checks whether the parent still exists.
-    const watch = `setInterval(() => process.ppid === ${process.ppid} || process.kill(process.pid, 'SIGKILL'), 1_000)`;
+    const watch = `setInterval(() => process.ppid === ${process.ppid} || process.kill(${hasGroups ? -process.pid : process.pid}, 'SIGKILL'), 1_000)`;
     new Thread(watch, { eval: true, execArgv: [] }).unref();
     process.send!(readyMessage);
   }
