@@ -45,8 +45,8 @@ export function addRunMetrics(
     read: perJob(function* ({ ended }, labels) {
       for (const state of endStates) {
         const value = ended[state]!;
-        // Export SUCCEEDED and DEAD even at 0. Otherwise Prometheus would see no increase for the first such run.
-        const isShown = value > 0 || state === RunState.SUCCEEDED || state === RunState.DEAD;
+        // Export successes and failures even at 0. Otherwise Prometheus would see no increase for the first such run.
+        const isShown = value > 0 || (state !== RunState.CANCELLED && state !== RunState.REFUSED);
         if (isShown) yield { labels: { ...labels, state: nameOfState(state) }, value };
       }
     }),

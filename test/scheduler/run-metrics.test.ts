@@ -37,6 +37,8 @@ t.test('metrics of an app and its jobs', async (t) => {
   await client.runs.result(id);
   await client.runs.result((await client.runs.submit('shop', { processor: 'sell' })).id);
   t.same(read('runs_ended_total'), {
+    ' shop  timed_out': 0,
+    ' shop pack "it" timed_out': 0,
     ' shop  succeeded': 1,
     ' shop  dead': 0,
     ' shop pack "it" succeeded': 0,
