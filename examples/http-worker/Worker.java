@@ -20,12 +20,14 @@ public class Worker {
   static final String SERVER = System.getenv().getOrDefault("TASKD_HTTP", "http://127.0.0.1:7401") + "/api/v1";
   static final String TOKEN = System.getenv("TASKD_TOKEN");
   static final HttpClient CLIENT = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
-
   static volatile String worker;
 
   /** The processor "shout". Its arguments and its result are JSON; a real program would use a JSON library. */
   static String shout(String json) {
-    return json.toUpperCase();
+    // Escape sequences, true, false and null stay as they are.
+    return Pattern.compile("(\\\\.|(?<![^:,\\[])(?:true|false|null))|\\p{Ll}")
+        .matcher(json)
+        .replaceAll(part -> part.group(1) == null ? part.group().toUpperCase() : "$1");
   }
 
   static String call(String method, String path, String body) throws Exception {
@@ -53,11 +55,11 @@ public class Worker {
   static void process(String run) throws Exception {
     String report = "{\"leaseToken\":" + find("\"leaseToken\":(\\d+)", run);
     try {
-      report += ",\"result\":" + shout(find("\"arguments\":(.*),\"job\":", run)) + "}";
-    } catch (RuntimeException error) {
-      report += ",\"error\":" + quoted(error.toString()) + "}";
+      String result = shout(find("\"arguments\":(.*),\"job\":", run));
+      call("POST", worker + "/reports", report + ",\"result\":" + result + "}");
+    } catch (RuntimeException error) { // The processor failed, or the server refused its result.
+      call("POST", worker + "/reports", report + ",\"error\":" + quoted(error.toString()) + "}");
     }
-    call("POST", worker + "/reports", report);
   }
 
   static void work() throws Exception {

@@ -155,14 +155,17 @@ export function cut(text: string, width: number): string {
   return `${shown}…`;
 }
 
+const colorCode: RegExp = new RegExp(`${String.fromCharCode(27)}\\[[0-9;]*m`, 'g');
+
 /**
  * Replaces the characters that could change the state of a terminal. These are control characters (including the ESC
- * that starts an escape sequence) and characters that change the direction of text. Line breaks become `lineBreak`, and
- * tabs become `tab`.
+ * that starts an escape sequence) and characters that change the direction of text. Color codes are removed. Line breaks,
+ * including the carriage returns of progress bars, become `lineBreak`. Tabs become `tab`.
  */
 export function printable(text: string, lineBreak: string, tab = ' '): string {
   return text
-    .replace(/\r?\n/g, '\n')
+    .replace(colorCode, '')
+    .replace(/\r\n?/g, '\n')
     .replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, (character) =>
       character === '\n' ? lineBreak : character === '\t' ? tab : '�',
     );

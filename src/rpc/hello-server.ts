@@ -187,7 +187,7 @@ export class HelloServer extends Handler {
   async #check({ token }: taskd.Hello, access: AccessControl): Promise<Principal> {
     const remedy =
       "connect with the cluster's connection string, taskd://…, or run taskctl on the server's machine, as the user " +
-      'that runs taskd and with the data folder in TASKD_DATA';
+      'that runs taskd, with the data folder in TASKD_DATA, and without --server or TASKD_SERVER';
     if (!this.channel.isEncrypted) {
       throw new TaskdError(ErrorCode.UNAUTHENTICATED, `this server only accepts encrypted connections: ${remedy}`);
     }

@@ -168,7 +168,7 @@ t.test('a record is printed by a format, as its value or as JSON', async (t) => 
     return out;
   };
   t.equal(printed(), 'a\tb\u001b[31m\nc\n', 'a file gets every byte');
-  t.equal(printed(80), 'a\tb�[31m\nc\n', 'a terminal gets no control sequences');
+  t.equal(printed(80), 'a\tb\nc\n', 'a terminal gets no control sequences');
   t.match(recordJson(record), {
     topic: 'orders',
     key: 'k',

@@ -242,7 +242,7 @@ t.test('without `--json`, the output is a table or a list of fields', async (t) 
   t.equal(
     list.out,
     'ID    STATE  PROCESSOR  JOB  TRIES  DUE      TOOK   WORKER  ERROR\n' +
-      '3:17  DEAD   send       -    3/3    90s ago  500ms  w1      Error: no�[31m such host\n',
+      '3:17  DEAD   send       -    3/3    90s ago  500ms  w1      Error: no such host\n',
   );
   const one = await taskctl(['runs', 'get', '3:17']);
   t.match(one.out, /^id {9}3:17$/m);
@@ -432,7 +432,7 @@ t.test('runs in the history are shown with their app and the time of their end',
 t.test('log lines of a run are shown with their time and attempt, and can do nothing to a terminal', async (t) => {
   const { out, calls } = await taskctl(['runs', 'logs', '3:17']);
   t.same(calls, [['runs.logs', '3:17', { follow: false }]]);
-  t.equal(out, '2030-01-01T00:00:00.000Z #1 red �[31m and <b>\n2030-01-01T00:00:00.005Z #2 50 % half\n');
+  t.equal(out, '2030-01-01T00:00:00.000Z #1 red  and <b>\n2030-01-01T00:00:00.005Z #2 50 % half\n');
   const { out: json, calls: following } = await taskctl(['runs', 'logs', '3:17', '-f', '--json']);
   t.same(following, [['runs.logs', '3:17', { follow: true }]]);
   t.match(
@@ -451,7 +451,7 @@ t.test('alarms are shown with their receivers, and can do nothing to a terminal'
   const { code, out, err } = await taskctl(['alarms', 'ls']);
   t.equal(code, 0);
   t.equal(err, 'taskctl: there are 3 older alarms\n');
-  t.match(out, /^dead +4s ago +run 3:17 of processor send in app mail: Error: no\ufffd\[31m such host +at send$/m);
+  t.match(out, /^dead +4s ago +run 3:17 of processor send in app mail: Error: no such host +at send$/m);
   t.match(out, /^noWorker .* processor pack in app mail: 7 runs are ready, the oldest since 2029-/m);
   t.match(out, /^chat +0 +ok\nhook +2 +failing since 2029-.*: the server answered with the HTTP status 500$/m);
 });

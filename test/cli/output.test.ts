@@ -44,5 +44,5 @@ t.test('on a narrow terminal, long texts are cut; on a very narrow one, each fie
 });
 
 t.test('control characters in a text are replaced', async (t) => {
-  t.equal(printable('a\u001b[31mb\u009bc\u202ed\u2066e\rf\r\ng\th', ' '), 'a�[31mb�c�d�e�f g h');
+  t.equal(printable('a\u001b[31m\u001b[2Jb\u009bc\u202ed\u2066e\rf\r\ng\th', ' '), 'a�[2Jb�c�d�e f g h');
 });

@@ -73,7 +73,9 @@ t.test('the worker in Python', { skip: (await pythonMissing()) ?? false }, async
 
 t.test('the worker in Java', { skip: hasJava ? false : 'not run: there is no Java 17 or later' }, async (t) => {
   const stop = await start(t, 'java', 'Worker.java');
-  t.match(await result('shout', { name: 'a "b"' }), { state: 'SUCCEEDED', result: { NAME: 'A "B"' } });
+  t.match(await result('shout', { name: 'a "b"\n', ok: true }), { result: { NAME: 'A "B"\n', OK: true } });
+  // In upper case, this letter needs three bytes instead of two.
+  t.match(await result('shout', 'ŉ'.repeat(30_000)), { state: 'DEAD', lost: 0, error: /at most 65536/ });
   await stop();
   t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');
 });

@@ -30,7 +30,8 @@ export function lineOf(alarm: DescribedAlarm): string {
   const { kind, sinceMs, error, limit, ready, count = 0 } = alarm;
   const subject = subjectOf(alarm);
   const since = isoInstant(sinceMs);
-  if (count > 0) return `${subject}: ${count} more dead runs`;
+  const readyRuns = ready === 1 ? '1 run is ready' : `${ready} runs are ready`;
+  if (count > 0) return `${subject}: ${count} more dead ${count === 1 ? 'run' : 'runs'}`;
   switch (kind) {
     case 'dead':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
@@ -39,9 +40,9 @@ export function lineOf(alarm: DescribedAlarm): string {
     case 'skipped':
       return `${subject}: no run for ${since}`;
     case 'noWorker':
-      return `${subject}: ${ready} runs are ready, the oldest since ${since}`;
+      return `${subject}: ${readyRuns}, the oldest since ${since}`;
     case 'queueLength':
-      return `${subject}: ${ready} runs are ready, limit ${limit}`;
+      return `${subject}: ${readyRuns}, limit ${limit}`;
     default:
       return `${subject}: the oldest ready run has been waiting since ${since}, limit ${duration(limit)}`;
   }

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { Logger } from '../../base/logger.js';
 import type { AccessControl } from '../../rpc/access.js';
 import { isTraceparent } from '../../runtime/node/tracing.js';
-import { jsonText, utf8Text } from '../json.js';
+import { jsonText, losslessValue, utf8Text } from '../json.js';
 import { type ApiClient, ApiClients } from './api-clients.js';
 import { EventStreams } from './event-stream.js';
 import { checkSite } from './guard.js';
@@ -138,6 +138,14 @@ function queryOf(text: string): Record<string, string> {
 /** Numbers that JavaScript can't represent exactly are preserved as text. */
 const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
 
+/** Keeps the numbers in a body's arguments and result as written. In most languages, 10.0 and 10 differ in type. */
+function keepPayloadNumbers(body: unknown, text: string): void {
+  if (typeof body !== 'object' || body === null) return;
+  for (const name of ['arguments', 'result']) {
+    if (name in body) Reflect.set(body, name, Reflect.get(losslessValue(text) as object, name));
+  }
+}
+
 async function readBody(request: IncomingMessage): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -154,6 +162,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
   if (text.trim() === '') return undefined;
   try {
     const value = parse(text, null, parseNumber);
+    keepPayloadNumbers(value, text);
     // Throws if the value is nested too deeply to be serialised.
     jsonText(value);
     return value;

@@ -102,7 +102,8 @@ t.test('names and arguments arrive unchanged', async (t) => {
     t.match(put, { status: 200, body: { app: name, name } }, name);
     t.match(await ask('GET', path), { status: 200, body: { name } }, name);
   }
-  const json = '{"big":12345678901234567890,"exact":0.1234567890123456789,"__proto__":{"a":1},"text":"\\u0000ü"}';
+  const json =
+    '{"big":12345678901234567890,"exact":0.1234567890123456789,"floats":[10.0,19.90,-0.0],"__proto__":{"a":1},"text":"\\u0000ü"}';
   const { body } = await ask('POST', '/apps/shop/runs', { body: `{"processor":"p","arguments":${json}}` });
   const { text } = await ask('GET', `/runs/${encodeURIComponent(body.id)}`);
   const [, stored] = /"arguments":(\{.*\}),"result"/.exec(text) ?? [];

@@ -45,7 +45,7 @@ interface ReportBody {
 const report: z.ZodType<ReportBody> = z.strictObject({
   leaseToken,
   result: z.unknown().optional().describe('Any JSON value, at most 64 KiB. Omit it if there is no result'),
-  error: z.string().min(1).nullish().describe('Why the attempt failed'),
+  error: z.string().nullish().describe('Why the attempt failed'),
   final: z.boolean().optional().describe('Only with "error". If true, the run is not retried'),
   retryAfterMs: z.int().min(0).max(aheadMsMax).optional().describe('Only with "error". Delay before the next attempt'),
 });
@@ -130,7 +130,7 @@ export const workerRoutes: readonly Route[] = [
       workers.use(path['worker']!, token, async (worker) => {
         const { leaseToken, result, error, final = false, retryAfterMs } = body;
         if (error != null && result == null) {
-          worker.failed(leaseToken, { error, isFinal: final, retryAfterMs });
+          worker.failed(leaseToken, { error: error || 'failed without a message', isFinal: final, retryAfterMs });
         } else if (error == null && !final && retryAfterMs === undefined) {
           worker.succeeded(leaseToken, result === undefined ? new Uint8Array(0) : Buffer.from(jsonText(result)));
         } else {
