@@ -63,6 +63,16 @@ export class JobPlanner {
    * cron expressions are read by the rules of the first release, which all schedulers know.
    */
   judge(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {
+    const plan = this.#fromNow(job, proposal, wallMs, hasDialects);
+    const { put = job.put } = proposal;
+    if (!plan.accepted || job.nextFireMs === undefined || job.nextFireMs > wallMs) return plan;
+    // A fire is due, but hasn't created its run yet, for example after an outage. Keep it if the schedule stays the same.
+    const isPaused = proposal.kind === 'pause' || proposal.put?.paused === true;
+    const isSameSchedule = put!.cron === job.put!.cron && put!.zone === job.put!.zone;
+    return isSameSchedule && !isPaused ? { ...plan, nextFireMs: job.nextFireMs } : plan;
+  }
+
+  #fromNow(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {
     if (proposal.put !== undefined) return this.#judgePut(job, proposal.put, wallMs, hasDialects);
     if (!job.isInForce) return refuse(ErrorCode.NOT_FOUND, `there is no job ${job.name}`);
     if (proposal.kind === 'pause') return { accepted: true, nextFireMs: undefined, dialect: job.dialect };

@@ -195,6 +195,16 @@ export class Views {
     return `a free slot at one of ${serving} workers; ${queue.size} runs are ready for ${queue.processor}`;
   }
 
+  /** Explains why a job is stuck after its processor was changed. Returns an empty string if it isn't. */
+  #blockedByOldRun(job: Job): string {
+    const { runs, queues } = this.#state;
+    const row = job.turn < 0 ? 0 : runs.find(job.turn);
+    if (row === 0 || runs.state.get(row) !== RunState.READY || runs.queue.get(row) === job.queue) return '';
+    const queue = queues.at(runs.queue.get(row));
+    for (const session of this.#sessions.attached()) if (session.queues.includes(queue)) return '';
+    return `an earlier run waits for the job's former processor ${queue.processor}, which no worker has: cancel the waiting runs of this job`;
+  }
+
   #job(job: Job): JobSnapshot {
     const put = job.put!;
     const spec = this.#state.specs.at(job.spec);
@@ -212,7 +222,7 @@ export class Views {
       timeoutMs: put.timeoutMs,
       priority: put.priority,
       dialect: job.dialect,
-      problem: job.problem,
+      problem: job.problem || this.#blockedByOldRun(job),
       paused: job.paused,
       nextFireMs: job.nextFireMs,
       fires: job.fires,

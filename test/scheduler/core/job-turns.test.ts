@@ -205,3 +205,38 @@ t.test('while a scheduler of an older release runs, all schedulers use the first
   t.match(h.core.job(7, 'j'), { dialect: 0 });
   t.end();
 });
+
+t.test('a change that keeps the schedule keeps a fire that is already due', (t) => {
+  const cron = 'every 3600000';
+  const changes = [
+    [encode.put({ cron }), 1],
+    [encode.put({ cron, priority: 3 }), 1],
+    [encode.resume(), 1],
+    [encode.put({ cron, paused: true }), 0],
+    [encode.pause(), 0],
+    [encode.put({ cron: 'every 7200000' }), 0],
+  ] as const;
+  for (const lateMs of [0, 5, 600_000]) {
+    for (const [i, [change, fires]] of changes.entries()) {
+      const { h } = withWorker();
+      h.client(encode.put({ cron }));
+      h.nowMs += h.core.job(7, 'j')!.nextFireMs! + lateMs - h.wallMs;
+      h.client(change);
+      h.pass(1_000);
+      t.equal(h.core.job(7, 'j')!.fires, fires, `change ${i}, ${lateMs} ms late`);
+    }
+  }
+  t.end();
+});
+
+t.test('a job says if it is stuck behind a run of its former processor', (t) => {
+  const { h } = withWorker();
+  h.client(encode.put({ processor: 'typo' }));
+  const run = h.client(encode.run());
+  t.equal(h.core.job(7, 'j')!.problem, '');
+  h.client(encode.put({}));
+  t.match(h.core.job(7, 'j')!.problem, /former processor typo.*cancel/);
+  h.client(encode.cancel(run));
+  t.equal(h.core.job(7, 'j')!.problem, '');
+  t.end();
+});
