@@ -19,7 +19,8 @@ export interface JobChange {
   readonly cron?: string | null;
   readonly dialect?: Dialect;
   readonly zone?: string | null;
-  readonly retry?: Retry | null;
+  /** `attemptsMax` and `delaysMs` are separate settings: giving one keeps the other. */
+  readonly retry?: { readonly [K in keyof Retry]?: Retry[K] | null } | null;
   readonly timeoutMs?: number | null;
   readonly priority?: number;
   /** Pauses or resumes the job, like `jobs.pause` and `jobs.resume`. Applied after the other settings. */
@@ -90,16 +91,24 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
     paused: job.paused,
     expectedVersion: job.version,
   };
-  const changed: Record<string, unknown> = { ...now };
-  for (const [name, value] of Object.entries(change)) {
-    if (value === null) delete changed[name];
-    else if (value !== undefined) changed[name] = value;
-  }
-  const definition = changed as unknown as JobDefinition;
+  const { retry } = change;
+  // Leave a `retry` of the wrong type unchanged, so that the check of the definition reports it.
+  const isPartial = typeof retry === 'object' && retry !== null && !Array.isArray(retry);
+  const definition = merged(now, isPartial ? { ...change, retry: merged(now.retry!, retry) } : change);
   const { cron = '', zone = '', processor } = definition;
   const isSameSchedule = change.dialect === undefined && cron === job.cron && zone === job.zone;
   if (job.dialect !== 'format-1' || !isSameSchedule) return definition;
   // The scheduler doesn't check names in records with the legacy dialect.
   if (processor !== job.processor) checkNewProcessor(processor);
   return withFormat1(definition);
+}
+
+/** Returns a copy of `settings` with `change` applied. Null removes a setting, and undefined keeps it. */
+function merged<T extends object>(settings: T, change: object): T {
+  const result = { ...settings };
+  for (const [name, value] of Object.entries(change)) {
+    if (value === null) Reflect.deleteProperty(result, name);
+    else if (value !== undefined) Reflect.set(result, name, value);
+  }
+  return result;
 }

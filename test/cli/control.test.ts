@@ -77,7 +77,7 @@ t.test('each command calls the client with the values of its flags', async (t) =
           'jobs.update',
           'mail',
           'digest',
-          { cron: null, zone: null, arguments: null, timeoutMs: null, retry: { delaysMs: [1_000] } },
+          { cron: null, zone: null, arguments: null, timeoutMs: null, retry: { attemptsMax: null } },
         ],
       ],
     ],

@@ -199,7 +199,7 @@ async function putOne(
     const processor = await processorName(client, newApp, flags.processor);
     job = await client.jobs.put(newApp, newName('the job', name), definitionOf(processor, flags));
   } else {
-    job = await client.jobs.update(before.app, before.name, changeOf(flags, before));
+    job = await client.jobs.update(before.app, before.name, changeOf(flags));
   }
   output.one(output.isJson ? jobJson(job) : jobFields(job, nowMs));
   if (before !== undefined && job.paused && flags.paused === undefined) {
@@ -209,13 +209,11 @@ async function putOne(
 }
 
 /** Returns the settings that the user has given. */
-function changeOf(flags: PutFlags, { attemptsMax, delaysMs }: Pick<Job, 'attemptsMax' | 'delaysMs'>): JobChange {
+function changeOf(flags: PutFlags): JobChange {
   const { processor, cron, dialect, zone, args, timeout, attempts, delays, priority, paused, ifVersion } = flags;
-  // An update replaces the whole `retry` setting. If the user gave only --attempts or only --delays, keep the job's
-  // current value for the omitted flag.
   const retry = {
-    ...(attempts === 'none' || (attempts ?? attemptsMax) === 0 ? {} : { attemptsMax: attempts ?? attemptsMax }),
-    ...(delays === 'none' || (delays ?? delaysMs).length === 0 ? {} : { delaysMs: delays ?? delaysMs }),
+    ...(attempts === undefined ? {} : { attemptsMax: attempts === 'none' ? null : attempts }),
+    ...(delays === undefined ? {} : { delaysMs: delays === 'none' ? null : delays }),
   };
   const change = {
     processor,
@@ -224,7 +222,7 @@ function changeOf(flags: PutFlags, { attemptsMax, delaysMs }: Pick<Job, 'attempt
     zone: orNull(zone),
     arguments: orNull(args),
     timeoutMs: orNull(timeout),
-    retry: attempts === undefined && delays === undefined ? undefined : Object.keys(retry).length === 0 ? null : retry,
+    retry: Object.keys(retry).length === 0 ? undefined : retry,
     priority,
     paused,
     expectedVersion: ifVersion,
@@ -237,7 +235,8 @@ function orNull<T>(value: T | 'none'): T | null {
 }
 
 function definitionOf(processor: string, flags: PutFlags): JobDefinition {
-  const change = changeOf(flags, { attemptsMax: 0, delaysMs: [] });
-  const given = Object.entries(change).filter(([, value]) => value !== null);
-  return { ...Object.fromEntries(given), processor };
+  const withoutNull = (settings: object) =>
+    Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== null));
+  const { retry, ...rest } = changeOf(flags);
+  return { ...withoutNull(rest), ...(retry == null ? {} : { retry: withoutNull(retry) }), processor };
 }

@@ -14,20 +14,13 @@ const page = z.strictObject({
   next: z.string().nullable().describe('Value of "after" for the next page; null if this is the last one'),
 });
 
-/**
- * Converts a PATCH body to a job change for the client library. Null values, which reset a setting, are passed through.
- * `attemptsMax` and `delaysMs` are merged into the library's single `retry` setting. If the body has only one of the
- * two, the other is copied from `before`, the job's current settings.
- */
-function changeOf(body: JobChangeBody, before: { attemptsMax: number; delaysMs: readonly number[] } | undefined) {
-  const { arguments: args, attemptsMax, delaysMs, ...rest } = body;
-  const attempts = attemptsMax === undefined ? before?.attemptsMax || undefined : attemptsMax;
-  const delays = delaysMs === undefined ? before?.delaysMs : delaysMs;
-  const { retry } = workOf({ attemptsMax: attempts, delaysMs: delays?.length ? [...delays] : undefined });
+/** Converts a PATCH body to a job change. Null values, which reset a setting, are passed through. */
+function changeOf({ arguments: args, attemptsMax, delaysMs, ...rest }: JobChangeBody) {
+  const retry = given({ attemptsMax, delaysMs: delaysMs?.length === 0 ? null : delaysMs });
   return {
     ...given(rest),
     ...(args === undefined ? {} : { arguments: workOf({ arguments: args }).arguments ?? null }),
-    ...(before === undefined ? {} : { retry: retry ?? null }),
+    ...(Object.keys(retry).length === 0 ? {} : { retry }),
   };
 }
 
@@ -87,14 +80,8 @@ export const jobRoutes: readonly Route[] = [
     body: jobChange,
     status: 200,
     answer: job,
-    handle: async ({ client, path, body }) => {
-      const [app, name] = [path['app']!, path['job']!];
-      const changesRetry = body.attemptsMax !== undefined || body.delaysMs !== undefined;
-      const before = changesRetry ? await client.jobs.get(app, name) : undefined;
-      // The new `retry` value is partly copied from the job read above, so fail if the job has changed meanwhile.
-      const expected = before === undefined ? {} : { expectedVersion: before.version };
-      return jobJson(await client.jobs.update(app, name, { ...expected, ...changeOf(body, before) }));
-    },
+    handle: async ({ client, path, body }) =>
+      jobJson(await client.jobs.update(path['app']!, path['job']!, changeOf(body))),
   }),
   route({
     method: 'DELETE',
