@@ -15,19 +15,21 @@ let lastId = 0;
 export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'id'>): () => void {
   // Start no thread under a simulated clock, because simulations must be single-threaded.
   if (isRefused || !(clock instanceof NodeClock)) return () => {};
-  thread ??= new SideScript({
-    runIn: 'thread',
-    script: new URL('./watch-thread.js', import.meta.url),
-    isPlain: true,
-    onEnd: (how, cause) => {
-      // The thread can fail to start, for example in a bundled program that lacks watch-thread.js. Don't retry.
-      isRefused = true;
-      thread = undefined;
-      const message =
-        'no thread watches this event loop: if it is blocked for many seconds, its work may be repeated by other processes';
-      logger.warn({ how, error: String(cause) }, message);
-    },
-  });
+  // The thread can fail to start, for example in a bundled program. Don't retry.
+  const onEnd = (how: string, cause: unknown): void => {
+    isRefused = true;
+    thread = undefined;
+    const message =
+      'no thread watches this event loop: if it is blocked for many seconds, its work may be repeated by other processes';
+    logger.warn({ how, error: String(cause) }, message);
+  };
+  try {
+    const script = new URL('./watch-thread.js', import.meta.url);
+    thread ??= new SideScript({ runIn: 'thread', script, isPlain: true, onEnd });
+  } catch (error) {
+    onEnd('could not be started', error);
+    return () => {};
+  }
   const id = ++lastId;
   thread.post({ id, ...loop });
   return () => thread?.post(id);

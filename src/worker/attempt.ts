@@ -92,13 +92,15 @@ export class Attempt extends HeldLease implements RunContext {
 
   /** `log` and `progress` return bound functions, so that processors can destructure the context. */
   get log(): RunContext['log'] {
-    return (text) => this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: textOf(text), timeMs: 0 });
+    return (...values) =>
+      this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
   }
 
   get progress(): RunContext['progress'] {
     return (done, text = '') => {
       const progress = Math.min(1, Math.max(0, Number(done) || 0));
-      this.write({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: textOf(text), progress });
+      const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
+      this.write({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
     };
   }
 

@@ -51,14 +51,20 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
   return name in builtIns && !Object.keys(holder).includes(name) ? undefined : holder[name];
 }
 
-/** Returns a processor that loads its file at the first run. */
+/** Returns a processor that loads its file at the first run. If that fails, the next run tries again. */
 export function inlineProcessor(name: string, options: FileProcessor): Processor {
   const url = checkFileProcessor(name, options);
   let loading: Promise<Processor> | undefined;
+  let failures = 0;
   return {
     bytes: true,
     run: async (bytes, context) => {
-      loading ??= loadProcessor(url, name);
+      // Node.js caches a failed import by its URL, so each new try uses another URL.
+      loading ??= loadProcessor(failures === 0 ? url : `${url}?try=${failures}`, name).catch((error: unknown) => {
+        failures++;
+        loading = undefined;
+        throw error;
+      });
       const processor = await loading;
       if (typeof processor !== 'function') return processor.run(bytes, context);
       return processor(decodePayload(bytes, 'the arguments'), context);

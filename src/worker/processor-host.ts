@@ -15,6 +15,7 @@ import { AttemptStopped, type StopCause } from './run-error.js';
 
 const [url = '', name = ''] = sideArguments();
 let present: Attempt | undefined;
+let isLoaded = false;
 /** Why the current run should stop, or undefined. May be set while the processor is still being loaded. */
 let stopCause: StopCause | undefined;
 
@@ -23,7 +24,9 @@ const answer = listenToParent((received) => {
   if (message.kind === 'run') {
     stopCause = undefined;
     const { leaseToken } = message.context;
-    void run(message).then((report) => answer({ kind: 'taskd report', leaseToken, report } satisfies HostReport));
+    void run(message).then((report) =>
+      answer({ kind: 'taskd report', leaseToken, report, isLoaded } satisfies HostReport),
+    );
     return;
   }
   stopCause = message.cause;
@@ -40,6 +43,7 @@ async function run({ arguments: bytes, context, deadline, span }: HostRun): Prom
   let attempt: Attempt | undefined;
   try {
     const processor = await loadProcessor(url, name);
+    isLoaded = true;
     const [shard = 0, run = 0] = context.runId.split(':').map(Number);
     const { leaseToken: token, attempt: number, job, dueMs, traceparent = '' } = context;
     const given = { run, token, attempt: number, job, dueMs, traceparent, arguments: bytes, processor: name };

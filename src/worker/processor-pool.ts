@@ -8,8 +8,9 @@
  *                 └── ends by itself, or is killed ──► (gone), the attempt fails
  * ```
  */
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import { coreCount } from '../runtime/node/program-file.js';
+import { coreCount, programFile } from '../runtime/node/program-file.js';
 import { SideScript } from '../runtime/node/side-script.js';
 import { activeTraceparent } from '../runtime/node/tracing.js';
 import type { Attempt } from './attempt.js';
@@ -41,6 +42,8 @@ export interface HostReport {
   readonly kind: 'taskd report';
   readonly leaseToken: number;
   readonly report: Report;
+  /** False if the processor's file could not be loaded. Node.js caches that failure, so the host can't be reused. */
+  readonly isLoaded: boolean;
 }
 
 /** Log lines of the current run. */
@@ -73,6 +76,15 @@ interface Host {
   wasInterrupted: boolean;
 }
 
+function hostScript(): URL {
+  try {
+    return new URL(programFile(new URL('./processor-host.js', import.meta.url)));
+  } catch (cause) {
+    const text = "runIn needs taskd's file processor-host.js: if the program is bundled, mark taskd as external";
+    throw new TaskdError(ErrorCode.INVALID, text, { cause });
+  }
+}
+
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly bytes = true;
   /** Runs wait here until a thread or process is free. While they wait, they don't occupy a worker slot. */
@@ -80,6 +92,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly #clock: Clock;
   readonly #name: string;
   readonly #url: string;
+  readonly #hostScript: URL = hostScript();
   readonly #runIn: 'thread' | 'process';
   readonly #hosts = new Set<Host>();
   readonly #idle = new Set<Host>();
@@ -151,14 +164,21 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       });
     const script = new SideScript({
       runIn: this.#runIn,
-      script: new URL('./processor-host.js', import.meta.url),
+      script: this.#hostScript,
       arguments: [this.#url, this.#name],
       onOutput: (stream, text) => output.add(stream, text),
       onMessage: (message) => {
         const answer = (message ?? {}) as HostReport | HostLines;
         if (answer.leaseToken !== host.leaseToken) return;
-        if (answer.kind === 'taskd report') afterOutput(() => host.reported(answer.report));
-        else if (answer.kind === 'taskd log') host.logged(answer.lines);
+        if (answer.kind === 'taskd log') host.logged(answer.lines);
+        else if (answer.kind === 'taskd report') {
+          afterOutput(() => {
+            host.reported(answer.report);
+            if (answer.isLoaded) return;
+            this.#hosts.delete(host);
+            script.kill();
+          });
+        }
       },
       onEnd: (how, cause) => {
         host.wasInterrupted = !script.hasStarted && /SIG(TERM|INT)/.test(how);

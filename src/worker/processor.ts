@@ -26,7 +26,7 @@ export interface RunContext {
    * Adds a line to the run's log, which `taskctl runs logs` shows. Never throws and never waits. If there are too many
    * lines, some are dropped and counted.
    */
-  readonly log: (text: string) => void;
+  readonly log: (text: string, ...more: unknown[]) => void;
   /** Like `log`, but also reports progress. `done` is the completed fraction, from 0 to 1. */
   readonly progress: (done: number, text?: string) => void;
 }

@@ -213,7 +213,7 @@ export class WorkerDriver {
       await this.#until(() => core.beginningCount === 0, serverGraceMs);
     } while (core.runningCount > core.beginningCount);
     await this.#until(() => core.isIdle && this.#logs.isEmpty, serverGraceMs);
-    if (core.unreportedCount > 0) {
+    if (core.unreportedCount > 0 && this.#state !== 'stopped') {
       const message =
         'the worker is stopping, but no server has acknowledged its last reports: these runs will be repeated';
       this.#runtime.logger.warn({ runs: core.unreportedCount }, message);

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -13,6 +13,7 @@ import { inlineProcessor } from '../../src/worker/processor-file.js';
 import { ProcessorPool } from '../../src/worker/processor-pool.js';
 import { failureReport } from '../../src/worker/report.js';
 import type { LogSink } from '../../src/worker/run-logs.js';
+import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { registerTracer } from '../support/tracer.js';
 
@@ -175,4 +176,23 @@ t.test('a run is not lost if SIGTERM ends its process during the start', async (
   t.teardown(() => pool.close());
   t.equal(String(Buffer.from((await attemptOf(pool, 'bytes').call()) as Uint8Array)), '1.10');
   t.notOk(existsSync(join(folder, 'sign')));
+});
+
+t.test('a file that could not be loaded is loaded again for the next run', async (t) => {
+  for (const runIn of ['inline', 'thread', 'process'] as const) {
+    const folder = temporaryFolder(t);
+    const config = join(folder, 'config');
+    const options = { file: join(folder, 'p.mjs'), runIn };
+    writeFileSync(
+      options.file,
+      `const text = (await import('node:fs')).readFileSync(${JSON.stringify(config)}); export default () => text;`,
+    );
+    const processor =
+      runIn === 'inline' ? inlineProcessor('pooled', options) : new ProcessorPool(new NodeClock(), 'pooled', options);
+    if (processor instanceof ProcessorPool) t.teardown(() => processor.close());
+    const run = () => attemptOf(processor as ProcessorPool, '').call() as Promise<Uint8Array>;
+    await t.rejects(run(), runIn);
+    writeFileSync(config, 'there');
+    t.equal(String(Buffer.from(await run())), 'there', runIn);
+  }
 });

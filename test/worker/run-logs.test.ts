@@ -29,7 +29,10 @@ t.test('lines are sent before the report of their attempt, and none after it', a
   );
   t.match(owner.session.named('worker.storeRunLogs')[0], { shard: 3, parts: [{ run: 100, attempt: 1 }] });
   const lines = sentLines(owner);
-  t.match([lines[0], lines[1], lines.at(-1)], [{ text: 'one' }, { text: 'Error: two' }, { text: '', progress: 1 }]);
+  t.match(
+    [lines[0], lines[1], lines.at(-1)],
+    [{ text: 'one' }, { text: 'Error: two' }, { text: 'from 0 to 1, but is 7', progress: 1 }],
+  );
   kept!.log('too late');
   await clock.advance(1_000);
   t.equal(sentLines(owner).length, lines.length);

@@ -165,7 +165,7 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
     });
     // These signals may be sent to all processes of a service, for example by systemd. Ignore them, because the parent
     // decides when this process ends.
-    for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => {});
+    for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) process.on(signal, () => {});
     // If this event loop is blocked, it can't handle `disconnect`. So a thread checks whether the parent still exists.
     const watch = `setInterval(() => process.ppid === ${process.ppid} || process.kill(${hasGroups ? -process.pid : process.pid}, 'SIGKILL'), 1_000)`;
     new Thread(watch, { eval: true, execArgv: [] }).unref();

@@ -11,12 +11,18 @@ import type * as OpenTelemetry from '@opentelemetry/api';
  */
 const registered = Symbol.for('opentelemetry.js.api.1');
 const format = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
-let loaded: typeof OpenTelemetry | undefined;
+/** Null if the package can't be loaded. */
+let loaded: typeof OpenTelemetry | null | undefined;
 
 function openTelemetry(): typeof OpenTelemetry | undefined {
   if (!(registered in globalThis)) return undefined;
-  loaded ??= createRequire(import.meta.url)('@opentelemetry/api') as typeof OpenTelemetry;
-  return loaded;
+  try {
+    if (loaded === undefined) loaded = createRequire(import.meta.url)('@opentelemetry/api') as typeof OpenTelemetry;
+  } catch (error) {
+    loaded = null;
+    process.emitWarning(`taskd traces no runs; if the program is bundled, mark taskd as external (${String(error)})`);
+  }
+  return loaded ?? undefined;
 }
 
 export const isTraceparent = (text: string): boolean => format.test(text);

@@ -1,0 +1,38 @@
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import t from 'tap';
+import { root, startTaskd } from '../../scripts/programs.js';
+import { temporaryFolder } from '../support/broker-node.js';
+
+const program = `
+const { TaskdClient } = require('./build/src/client/client.js');
+const { Worker } = require('./build/src/worker/worker.js');
+const servers = process.argv[2];
+(async () => {
+  globalThis[Symbol.for('opentelemetry.js.api.1')] = {};
+  const worker = new Worker({ servers, app: 'a', processors: { p: () => 'done' } });
+  await worker.start();
+  const client = new TaskdClient({ servers });
+  console.log((await client.runs.result((await client.runs.submit('a', { processor: 'p' })).id)).value);
+  try {
+    new Worker({ servers, app: 'a', processors: { p: { file: __filename, runIn: 'process' } } });
+  } catch (error) {
+    console.log(error.message);
+  }
+  await Promise.all([worker.drain(), client.close()]);
+})();`;
+
+t.test('a worker that is bundled as CommonJS works, and says what it lacks', async (t) => {
+  const folder = temporaryFolder(t);
+  const outfile = join(folder, 'bundle.cjs');
+  const stdin = { contents: program, resolveDir: root };
+  await build({ stdin, outfile, bundle: true, platform: 'node', external: ['koffi'], logLevel: 'silent' });
+  const server = await startTaskd(['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', '0']);
+  t.teardown(() => server.program.stop());
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, [outfile, server.listen], { timeout: 60_000 });
+  t.match(stdout, /^done\nrunIn needs .* mark taskd as external\n$/);
+  t.match(stderr, /no thread watches this event loop/);
+  t.match(stderr, /taskd traces no runs/);
+});
