@@ -79,7 +79,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async submit<P extends ProcessorName<T>>(
     appName: string,
     submission: WorkFor<Submission, T, P>,
+    misplaced?: never,
   ): Promise<{ readonly id: RunId<P> }> {
+    if (typeof misplaced === 'object' && misplaced !== null) {
+      const remedy = 'put all settings into the second, such as { processor, arguments, delayMs }';
+      throw new TaskdError(ErrorCode.INVALID, `runs.submit takes two arguments: ${remedy}`);
+    }
     const record = runSubmit(0, submission, this.#clock);
     const known = this.#schedulers.known(appName);
     if (known !== undefined) {

@@ -79,6 +79,9 @@ t.test('invalid options are refused before anything is sent', async (t) => {
   await t.rejects(client.jobs.put('shop', 'j', { processor: 'p', cron: '* '.repeat(80) }), {
     message: /160 characters/,
   });
+  await t.rejects(client.runs.submit('shop', { processor: 'p' }, { delayMs: 5 } as never), {
+    message: /two arguments/,
+  });
   await t.rejects(client.runs.get('seven'), { message: /"seven" is not a run id/ });
   await t.rejects(client.runs.list('shop', { states: ['ODD' as never] }), { message: /"ODD" is not a run state/ });
   t.same(network.sent, []);
