@@ -1,6 +1,8 @@
 /** Receivers of alarms on loopback: an HTTP server and an SMTP server. */
 import { createServer, type IncomingHttpHeaders } from 'node:http';
-import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import type { TlsIdentity } from '../../src/runtime/net.js';
 
 interface Teardown {
   teardown(callback: () => unknown): void;
@@ -48,13 +50,15 @@ export async function openHttpReceiver(t: Teardown): Promise<HttpReceiver> {
 }
 
 /** Accepts mails without encryption. Refuses the password `wrong`. */
-export async function openSmtpReceiver(t: Teardown): Promise<{ port: number; mails: string[] }> {
+export async function openSmtpReceiver(
+  t: Teardown,
+  identity?: TlsIdentity,
+): Promise<{ port: number; mails: string[] }> {
   const mails: string[] = [];
-  const server = createTcpServer((socket) => {
+  const serve = (socket: Socket, upgrade: TlsIdentity | undefined): void => {
     let text = '';
     let isData = false;
     socket.on('error', () => {});
-    socket.write('220 mock ESMTP\r\n');
     socket.on('data', (chunk) => {
       text += chunk.toString();
       for (let end = text.indexOf('\r\n'); end !== -1; end = text.indexOf('\r\n')) {
@@ -69,7 +73,11 @@ export async function openSmtpReceiver(t: Teardown): Promise<{ port: number; mai
         }
         const line = text.slice(0, end);
         text = text.slice(end + 2);
-        if (/^EHLO/i.test(line)) socket.write('250-mock\r\n250 AUTH PLAIN\r\n');
+        if (/^EHLO/i.test(line)) socket.write(`250-mock\r\n${upgrade ? '250-STARTTLS\r\n' : ''}250 AUTH PLAIN\r\n`);
+        else if (/^STARTTLS/i.test(line)) {
+          socket.removeAllListeners('data').write('220 go on\r\n');
+          serve(new TLSSocket(socket, { isServer: true, cert: upgrade!.certificate, key: upgrade!.key }), undefined);
+        } else if (/^RCPT.*nobody@/i.test(line)) socket.write('550 unknown\r\n');
         else if (/^AUTH PLAIN/i.test(line)) {
           const isWrong = Buffer.from(line.slice(11), 'base64').toString().endsWith('\0wrong');
           socket.write(isWrong ? '535 the password wrong is not right\r\n' : '235 welcome\r\n');
@@ -80,6 +88,10 @@ export async function openSmtpReceiver(t: Teardown): Promise<{ port: number; mai
         else socket.write('250 ok\r\n');
       }
     });
+  };
+  const server = createTcpServer((socket) => {
+    serve(socket, identity);
+    socket.write('220 mock ESMTP\r\n');
   });
   return { port: await listen(t, server), mails };
 }

@@ -94,9 +94,19 @@ function condition<T>(parse: (text: string) => T): z.ZodType<T | false | undefin
     .optional();
 }
 
+const name = z.union([z.string(), z.int().transform(String)]);
+/** A list, or one text with commas between the names. Names are stored in composed form (NFC). */
 const names = z
-  .union([z.string(), z.array(z.string())], { error: 'must be a name, or a list of names' })
-  .transform((value) => (typeof value === 'string' ? [value] : value));
+  .union([name.transform((text) => text.split(/[,，]/)), z.array(name)], {
+    error: 'must be a name, or a list of names',
+  })
+  .transform((list) => list.map((each) => each.trim().normalize('NFC')));
+/** `name@host`, or `Display Name <name@host>`. */
+const mailAddress = z
+  .string()
+  .regex(/^(?:[^\s@<>]+@[^\s@<>]+|[^\r\n@<>]*<[^\s@<>]+@[^\s@<>]+>)$/, { error: 'must be an email address' });
+/** Splits a text with several addresses. A comma that no address precedes is part of a display name. */
+const mailAddresses = (text: string): string[] => text.trim().split(/(?<=@[^\s@,;，；]+)\s*[,;，；]\s*/);
 const truth = z.boolean({ error: 'must be true or false' }).optional();
 
 const rule = z
@@ -131,7 +141,6 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
       );
   const secret = secretAs((text) => text);
   const url = secretAs(parseUrl);
-  const mailAddress = z.string().regex(/^[^\r\n]+@[^\r\n]+$/, { error: 'must be an email address' });
   const receiver = z.discriminatedUnion(
     'type',
     [
@@ -146,9 +155,12 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
         user: secret.optional(),
         password: secret.optional(),
         from: mailAddress,
-        to: z.union([mailAddress.transform((each) => [each]), z.array(mailAddress).min(1).max(100)], {
-          error: 'must be an email address, or a list of up to 100',
-        }),
+        to: z.union(
+          [z.string().transform(mailAddresses).pipe(z.array(mailAddress)), z.array(mailAddress).min(1).max(100)],
+          {
+            error: 'must be an email address, or a list of up to 100',
+          },
+        ),
       }),
     ],
     { error: `must have one of the types ${receiverTypes.join(', ')}` },

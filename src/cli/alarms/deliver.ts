@@ -15,16 +15,17 @@ const mailTimeoutMs = 60_000;
 const answerBytesMax = 2_048;
 const mailLengthMax = 50_000;
 
-/** Delivers a message. On failure, rejects with an error in which the receiver's secrets are redacted. */
-export async function deliver(receiver: Receiver, message: AlarmMessage): Promise<void> {
+/**
+ * Delivers a message. On failure, rejects with an error in which the receiver's secrets are redacted. If only some
+ * recipients of a mail were refused, resolves with a description of the problem.
+ */
+export async function deliver(receiver: Receiver, message: AlarmMessage): Promise<string | undefined> {
   try {
-    if (receiver.type === 'mail') {
-      await sendMail(receiver, message);
-      return;
-    }
+    if (receiver.type === 'mail') return await sendMail(receiver, message);
     const { status, text } = await post(httpMessage(receiver, message, Date.now()));
     const refusal = refusalIn(receiver, status, text);
     if (refusal !== undefined) throw new Error(refusal);
+    return undefined;
   } catch (error) {
     throw new Error(withoutSecretsOf(receiver, reasonOf(error as Error)));
   }
@@ -62,7 +63,10 @@ function post({ url, headers, body }: HttpMessage): Promise<{ status: number; te
 }
 
 /** Sends plain text, so that no mail program interprets users' text as HTML. */
-async function sendMail({ server, user, password, from, to }: MailReceiver, message: AlarmMessage): Promise<void> {
+async function sendMail(
+  { server, user, password, from, to }: MailReceiver,
+  message: AlarmMessage,
+): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
   // Open the socket here, because nodemailer can't abort a mail that it is sending.
   const signal = AbortSignal.timeout(mailTimeoutMs);
@@ -75,6 +79,8 @@ async function sendMail({ server, user, password, from, to }: MailReceiver, mess
     secure: server.port === 465,
     // Never send the password unencrypted over a network.
     requireTLS: password !== undefined && !isLoopback(server.host),
+    // Local mail servers usually offer STARTTLS with a self-signed certificate. The traffic doesn't leave the machine.
+    tls: { rejectUnauthorized: !isLoopback(server.host) },
     ...(user === undefined ? {} : { auth: { user, pass: password ?? '' } }),
     connectionTimeout: timeoutMs,
     greetingTimeout: timeoutMs,
@@ -85,8 +91,15 @@ async function sendMail({ server, user, password, from, to }: MailReceiver, mess
   try {
     await Promise.race([once(connection, 'connect'), failed]);
     const text = `${linesOf(message, mailLengthMax, (line) => line.length).join('\n')}\n`;
-    await Promise.race([transport.sendMail({ from, to: [...to], subject: titleOf(message), text }), failed]);
+    const { rejected } = await Promise.race([
+      transport.sendMail({ from, to: [...to], subject: titleOf(message), text }),
+      failed,
+    ]);
+    return rejected.length === 0 ? undefined : `the mail server refused these recipients: ${rejected.join(', ')}`;
   } catch (error) {
+    if (/certificate/.test(String(error))) {
+      throw new Error(`${(error as Error).message}: to trust the mail server, name its CA file in NODE_EXTRA_CA_CERTS`);
+    }
     throw signal.aborted ? new Error(`the server did not accept the mail within ${mailTimeoutMs / 1_000} s`) : error;
   } finally {
     transport.close();

@@ -36,6 +36,10 @@ export class FileOutlet implements AlarmOutlet {
   async send(name: string, message: AlarmMessage): Promise<void> {
     const receiver = this.#file.receivers.get(name);
     if (receiver === undefined) throw new Error('the receiver is no longer in the --alarms file');
-    await deliver(receiver, message);
+    const problem = await deliver(receiver, message);
+    if (problem === undefined) return;
+    // Don't fail a real alarm: each retry would send it again to the other recipients.
+    if (message.kind === 'test') throw new Error(problem);
+    this.#logger.warn({ receiver: name, problem }, 'an alarm did not reach all its recipients');
   }
 }

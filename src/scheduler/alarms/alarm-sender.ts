@@ -103,7 +103,8 @@ export class AlarmSender {
     const first = waiting[0]!;
     const last = waiting.at(-1)!;
     const message = {
-      id: `${kind}-${isOver ? 'over' : 'began'}-${first.offset}-${last.offset}`,
+      // The time makes the id differ between clusters that share a receiver.
+      id: `${kind}-${isOver ? 'over' : 'began'}-${first.atMs}-${first.offset}-${last.offset}`,
       kind,
       isOver,
       atMs: first.atMs,

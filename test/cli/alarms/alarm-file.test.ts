@@ -121,3 +121,18 @@ t.test('a wrong file is not taken over by a reload', (t) => {
   t.throws(() => new FileOutlet(join(folder, 'none'), {}, logger), { message: /^--alarms: .* check that it exists/ });
   t.end();
 });
+
+t.test('lists of names and addresses may be typed as one text', (t) => {
+  const file = (to: string, apps = 'a') =>
+    read(
+      `receivers:\n  m: { type: mail, server: h, from: a@b.c, to: '${to}' }\nrules:\n  - dead: true\n    apps: ${apps}\n`,
+    );
+  const appsOf = (apps: string) => file('a@b.c', apps).settings.rules[0]!.apps;
+  t.strictSame(appsOf('billing, shop，cafe\u0301'), ['billing', 'shop', 'café']);
+  t.strictSame(appsOf('["a,b", 2024, "c "]'), ['a,b', '2024', 'c']);
+  t.has(file('a@b.c，d@e.f; "Ops, Berlin" <g@h.i>').receivers.get('m'), {
+    to: ['a@b.c', 'd@e.f', '"Ops, Berlin" <g@h.i>'],
+  });
+  t.throws(() => file('a@b.c d@e.f'), /email address/);
+  t.end();
+});

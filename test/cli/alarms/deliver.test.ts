@@ -4,6 +4,7 @@ import { type AddressInfo, createServer, Socket } from 'node:net';
 import t from 'tap';
 import { deliver } from '../../../src/cli/alarms/deliver.js';
 import type { MailReceiver } from '../../../src/cli/alarms/receiver.js';
+import { createAuthority } from '../../../src/cli/security/authority.js';
 import { type AlarmMessage, alarmKinds } from '../../../src/scheduler/alarms/alarm-rules.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { openHttpReceiver, openSmtpReceiver } from '../../support/mock-receivers.js';
@@ -139,6 +140,16 @@ t.test('a mail is plain text, and its headers contain nothing of users', async (
   await t.rejects(deliver({ ...receiver, password: 'wrong' }, messageOf(1)), {
     message: /535 the password … is not right/,
   });
+});
+
+t.test('a local mail server may have a self-signed certificate, and refused recipients are named', async (t) => {
+  const { port, mails } = await openSmtpReceiver(t, await createAuthority(Date.now()));
+  const receiver: MailReceiver = {
+    ...{ type: 'mail', server: { host: '127.0.0.1', port }, user: undefined, password: undefined },
+    ...{ from: 'taskd@example.org', to: ['ops@example.org', 'nobody@example.org'] },
+  };
+  t.match(await deliver(receiver, messageOf(1)), /refused these recipients: nobody@example.org$/);
+  t.equal(mails.length, 1);
 });
 
 t.test('alarms of every kind have a text, also without a job, processor or run', async (t) => {
