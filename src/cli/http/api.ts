@@ -157,7 +157,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
     }
     chunks.push(chunk);
   }
-  const text = utf8Text(Buffer.concat(chunks));
+  const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
   if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;
   try {

@@ -25,6 +25,7 @@ export class EventStreams {
     try {
       let before = jsonText(await read());
       response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+      if (response.req.method === 'HEAD') return;
       await write(response, gone, eventText(name, before));
       for (let sentMs = Date.now(); ; ) {
         await elapse(checkMs, undefined, { signal: gone });

@@ -38,7 +38,10 @@ export function openApi(routes: readonly Route[]): object {
   };
 }
 
-function operation({ id, summary, path, query, body, status, answer, event }: Route): object {
+function operation({ id, summary, method, path, query, body, status, answer, event }: Route): object {
+  // These requests need a JSON content type (see guard.ts). Generated clients send one only with a body.
+  const needsBody = method !== 'GET' && method !== 'DELETE';
+  const content = body === undefined ? { 'application/json': { schema: { type: 'object' } } } : json(body, 'input');
   const variables = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => ({
     ...{ name, in: 'path', required: true, schema: { type: 'string' } },
   }));
@@ -46,9 +49,7 @@ function operation({ id, summary, path, query, body, status, answer, event }: Ro
     operationId: id,
     summary,
     parameters: [...variables, ...queryParameters(query)],
-    ...(body === undefined
-      ? {}
-      : { requestBody: { required: !body.safeParse(undefined).success, content: json(body, 'input') } }),
+    ...(needsBody ? { requestBody: { required: true, content } } : {}),
     responses: {
       [status]: { description: 'Done', ...contentOf(answer, event) },
       default: errorAnswer,

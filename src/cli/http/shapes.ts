@@ -12,7 +12,10 @@ export function waitMs(what: string): z.ZodType<number> {
 
 const text = z.string();
 const count = z.int().min(0);
-const instant = z.iso.datetime({ offset: true });
+export const instant: z.ZodISODateTime = z.iso.datetime({
+  offset: true,
+  error: 'must be a time such as 2030-01-31T08:00:00Z; in a URL, write the + of an offset as %2B',
+});
 const time = instant.nullable();
 const payload = z.unknown().describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
 

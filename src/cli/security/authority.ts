@@ -58,6 +58,7 @@ export async function createAuthority(nowMs: number): Promise<TlsIdentity> {
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey as never),
     ],
   });
   return { certificate: certificate.toString('pem'), key };
@@ -76,9 +77,10 @@ export async function issueCertificate(
   const x509 = await load();
   const [authorityPem = ''] =
     /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/.exec(authority.certificate) ?? [];
+  const issuer = new x509.X509Certificate(authorityPem);
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ CN: [name] }],
-    issuer: new x509.X509Certificate(authorityPem).subject,
+    issuer: issuer.subject,
     publicKey: (await importPublic(publicKey)) as never,
     signingKey: (await signingKey(authority.key)) as never,
     signingAlgorithm: algorithm,
@@ -88,6 +90,8 @@ export async function issueCertificate(
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.ExtendedKeyUsageExtension([serverUsage], true),
+      // Strict verifiers, such as Python 3.13, demand key identifiers.
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
   });
   return `${certificate.toString('pem')}\n${authorityPem}\n`;

@@ -67,7 +67,7 @@ export function inSpan(
   const span = trace.getTracer('taskd').startSpan(name, options, parent);
   const failed = (error: unknown): void => {
     const message = error instanceof Error ? error.message : String(error);
-    span.recordException(message);
+    span.recordException(error instanceof Error ? error : message);
     span.setStatus({ code: SpanStatusCode.ERROR, message });
     span.end();
   };

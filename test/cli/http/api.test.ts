@@ -104,7 +104,7 @@ t.test('names and arguments arrive unchanged', async (t) => {
   }
   const json =
     '{"big":12345678901234567890,"exact":0.1234567890123456789,"floats":[10.0,19.90,-0.0],"__proto__":{"a":1},"text":"\\u0000ü"}';
-  const { body } = await ask('POST', '/apps/shop/runs', { body: `{"processor":"p","arguments":${json}}` });
+  const { body } = await ask('POST', '/apps/shop/runs', { body: `\ufeff{"processor":"p","arguments":${json}}` });
   const { text } = await ask('GET', `/runs/${encodeURIComponent(body.id)}`);
   const [, stored] = /"arguments":(\{.*\}),"result"/.exec(text) ?? [];
   t.equal(stored, json);

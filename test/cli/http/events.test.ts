@@ -6,6 +6,7 @@ t.test('a client gets an event when the runs of an app change', async (t) => {
   t.match(await ask('GET', '/events?app=shop'), { status: 404, body: { error: { message: /shop/ } } });
   const submit = () => ask('POST', '/apps/shop/runs', { body: { processor: 'p' } });
   await submit();
+  t.match(await ask('HEAD', '/events?app=shop'), { status: 200 });
   const leave = new AbortController();
   const response = await fetch(`http://127.0.0.1:${port}/api/v1/events?app=shop`, { signal: leave.signal });
   t.equal(response.headers.get('content-type'), 'text/event-stream');

@@ -20,3 +20,15 @@ for (const [name, aheadMs] of [
     t.notOk(isRenewalDue(await issueCertificate(authority, 'x', publicKey, Date.now()), Date.now()));
   });
 }
+
+t.test('certificates have the key identifiers that strict verifiers demand', async (t) => {
+  const authority = await createAuthority(Date.now());
+  const server = await issueCertificate(authority, 'x', newServerKey().publicKey, Date.now());
+  const x509 = await import('@peculiar/x509');
+  const own = new x509.X509Certificate(authority.certificate).getExtension(x509.SubjectKeyIdentifierExtension);
+  const issuer = new x509.X509Certificate(new X509Certificate(server).raw).getExtension(
+    x509.AuthorityKeyIdentifierExtension,
+  );
+  t.match(own?.keyId, /^[0-9a-f]{40}$/);
+  t.equal(issuer?.keyId, own?.keyId);
+});

@@ -3,9 +3,9 @@ import { historyPageMax } from '../../../base/history-limits.js';
 import type { RunState } from '../../../client/run.js';
 import { endedStates, runJson } from '../../commands/runs.js';
 import { given, type Route, route } from '../route.js';
-import { run } from '../shapes.js';
+import { instant, run } from '../shapes.js';
 
-const instant = z.iso.datetime({ offset: true }).transform((text) => Date.parse(text));
+const instantMs = instant.transform((text) => Date.parse(text));
 
 export const runHistoryRoutes: readonly Route[] = [
   route({
@@ -23,8 +23,8 @@ export const runHistoryRoutes: readonly Route[] = [
         .describe(`States, separated by commas: ${endedStates.join(', ')}`),
       job: z.string().optional(),
       worker: z.string().optional().describe('Id of the worker that the run was last assigned to'),
-      since: instant.optional().describe('Only runs that ended at this time or later'),
-      until: instant.optional().describe('Only runs that ended before this time'),
+      since: instantMs.optional().describe('Only runs that ended at this time or later'),
+      until: instantMs.optional().describe('Only runs that ended before this time'),
       text: z.string().optional().describe('Part of the id, job, processor, error, arguments or result'),
       before: z.string().optional().describe('Value of "next" from the previous page'),
       limit: z.coerce.number().int().min(1).max(historyPageMax).default(50),
