@@ -11,19 +11,20 @@ import type { ControlClient } from './control-client.js';
 /** Returns `typed` in Unicode's composed form (NFC). Throws INVALID if the rules for new names don't allow it. */
 export function newName(what: string, typed: string): string {
   const name = typed.normalize('NFC');
-  if (/^["'\u2018-\u201f].*["'\u2018-\u201f]$/.test(name)) {
-    throw new TaskdError(ErrorCode.INVALID, `${what} is ${name}, with quotes around it: remove them`);
-  }
-  const problem = name.includes('\ufffd')
-    ? 'has bytes that are not UTF-8: set the terminal to UTF-8'
-    : newNameProblem(name);
+  const problem = typedNameProblem(name);
   if (problem !== '') throw new TaskdError(ErrorCode.INVALID, `${what} ${problem}`);
   return name;
 }
 
+/** Like `newNameProblem`, but also finds the damage that shells and terminals do. */
+function typedNameProblem(name: string): string {
+  if (/^["'\u2018-\u201f].*["'\u2018-\u201f]$/.test(name)) return `is ${name}, with quotes around it: remove them`;
+  return name.includes('\ufffd') ? 'has bytes that are not UTF-8: set the terminal to UTF-8' : newNameProblem(name);
+}
+
 /** Returns the app name to use: `typed` if that app exists, otherwise the result of `newName`. */
 export async function appName(client: ControlClient, typed: string): Promise<string> {
-  if (newNameProblem(typed) === '') return typed;
+  if (typedNameProblem(typed) === '') return typed;
   const apps = await client.apps.list();
   return apps.some(({ name }) => name === typed) ? typed : newName('the app', typed);
 }
@@ -38,7 +39,7 @@ export function checkZone(zone: string | undefined): void {
 
 /** Returns the processor name to use: `typed` if a worker of the app has it, otherwise the result of `newName`. */
 export async function processorName(client: ControlClient, app: string, typed: string): Promise<string> {
-  if (newNameProblem(typed) === '') return typed;
+  if (typedNameProblem(typed) === '') return typed;
   const apps = await client.apps.list();
   const workers = apps.some(({ name }) => name === app) ? (await client.apps.stats(app)).workers : [];
   return workers.some(({ processors }) => processors.includes(typed)) ? typed : newName('the processor', typed);

@@ -8,6 +8,7 @@ export interface Problem {
 }
 
 const quotesProblem = 'typographic quotes would become part of the value: use straight quotes';
+const needsQuotes = (sign: string): string => `a value that begins with ${sign} needs quotes`;
 const commentProblem = 'a comment begins with #, not with // or /*';
 
 /** Finds text that is valid YAML, but probably doesn't mean what its author wanted. */
@@ -34,9 +35,13 @@ export function misreading(document: Document, text: string): Problem | undefine
       const why = keyProblem(pair, isCollection(parent) && parent.flow === true);
       return why === undefined ? undefined : stop(offsetOf(pair.key), why);
     },
-    Scalar(key, { type, source = '', range, anchor }, path) {
+    Scalar(key, { type, source = '', range, anchor, tag }, path) {
       anchors.add(anchor);
       if (type !== Scalar.PLAIN) return undefined;
+      if (tag === '!') return stop(range?.[0], needsQuotes('!'));
+      if (source === '' && anchor !== undefined) return stop(range?.[0], needsQuotes('&'));
+      const at = range?.[0] ?? 0;
+      if (source === '' && /^ *#[^\s#]/.test(text.slice(at, at + 80))) return stop(at, needsQuotes('#'));
       if (/^[\u201c-\u201f]/.test(source)) return stop(range?.[0], quotesProblem);
       // Detect JavaScript-style comments. YAML would read them as text and join them with the next line.
       const isFlow = path.some((node) => isCollection(node) && node.flow === true);
@@ -73,6 +78,7 @@ export function doubtAbout(source: string): string | undefined {
   if (/^(?:yes|no|on|off)$/i.test(source)) return `${asText}: write true or false for a boolean, or add quotes`;
   if (/^(?:None|nil|undefined)$/.test(source)) return `${asText}: write null for no value, or add quotes`;
   if (/^\d{1,3}(?:_\d{3})+$/.test(source)) return `${asText}: leave out the underscores for a number, or add quotes`;
+  if (/^[\w-]+：[!-~]|^\d+(?:，\d+)+$/.test(source)) return `${asText}: it has a full-width colon or comma`;
   const isQuoted = /^[\u2018-\u201b].*[\u2018-\u201b]$/.test(source);
   return isQuoted ? `${source} has typographic quotes, which become part of the value: use straight quotes` : undefined;
 }
@@ -91,7 +97,7 @@ function usualReason(text: string, offset: number): string | undefined {
   if (/^\s*(?:- +)?[a-z]\w*:[^\s/]/i.test(line)) return 'write a space after the colon';
   const [, key, value] = /^[\s-]*([\w-]+):\s+([*&@`%!].*?)\s*$/.exec(line) ?? [];
   if (value === undefined) return undefined;
-  return `a value that begins with ${value[0]} needs quotes: ${key}: "${value}"`;
+  return `${needsQuotes(value[0]!)}: ${key}: "${value}"`;
 }
 
 const explanations: Partial<Record<YAMLError['code'], string>> = {

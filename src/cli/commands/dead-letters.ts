@@ -2,6 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { ExitCode, exitCodeOf } from '../exit-codes.js';
+import { appName } from '../new-names.js';
 import { parseCount, parseRunId } from '../quantities.js';
 import {
   addFilter,
@@ -41,7 +42,7 @@ export function addDeadLetters(program: Command, withSession: WithSession): void
       await withSession(async (session) => {
         if (group !== undefined) return listDeadRecords(session, group, filterOf(session, flags), flags.limit);
         const { client, output, nowMs } = session;
-        const list = await client.dead.list(app!, flags.limit);
+        const list = await client.dead.list(await appName(client, app!), flags.limit);
         output.list(list, runColumns(nowMs), runJson, `no dead letters in ${app}`);
         return undefined;
       });
@@ -94,7 +95,10 @@ Examples:
           return replayDeadRecords(session, owner, { ids: [id] }, flags);
         }
         const { client, output } = session;
-        const ids = id === undefined ? (await client.dead.list(all!, Infinity)).map((run) => run.id) : [id];
+        const ids =
+          id === undefined
+            ? (await client.dead.list(await appName(client, all!), Infinity)).map((run) => run.id)
+            : [id];
         if (flags.dryRun) {
           if (id !== undefined) await checkReplayable(session, id);
           output.list(
