@@ -9,7 +9,7 @@
  *   (none) ────────► QUEUED ────────────► RUNNING ────────────► UNREPORTED ────────────► (forgotten)
  *                     │ │ └─ next, guarded ─► BEGINNING ─ begun ─► RUNNING
  *                     │ └─ cancel ─► UNREPORTED (cancelled)
- *                     └─ a new session, or drain ─► (forgotten)
+ *                     └─ a new session, drain, or no free slot ─► (forgotten)
  * ```
  * The states of a session:
  * ```
@@ -49,6 +49,8 @@ export const reportOverdueMs = 1_000;
 export const logHeartbeatMs = 3_000;
 /** No more runs are started while this many reports are unacknowledged. */
 export const unreportedMax = 16_384;
+/** Return a lease after it has waited this long for a slot, so that other workers can take its run. */
+const queuedMsMax = 1_000;
 /** If the start of a guarded lease isn't confirmed within this time, request the confirmation again. */
 const beginAgainMs = 1_000;
 
@@ -70,6 +72,8 @@ export class HeldLease {
   mark: LogMark | undefined;
   /** When the worker last asked for a confirmation of the start. Monotonic clock. */
   requestedMs: number | undefined;
+  /** When the lease arrived. Monotonic clock. */
+  arrivedMs = 0;
   /** When the lease's report was created. Monotonic clock. */
   finishedMs = 0;
   /** True while the worker itself appends the report to the log. */
@@ -283,6 +287,7 @@ export class LeaseCore<L extends HeldLease> {
     this.#currentFolder.byToken.set(lease.token, lease);
     lease.folder = this.#currentFolder;
     lease.mark = this.#currentFolder.mark;
+    lease.arrivedMs = nowMs;
     this.#slotQueueOf(lease).push(lease);
     this.#queuedCount++;
     return 'start';
@@ -423,6 +428,15 @@ export class LeaseCore<L extends HeldLease> {
     return running;
   }
 
+  /** Removes and returns the leases that have waited too long for a slot. The caller must hand them back to the owner. */
+  takeStuck(nowMs: number): L[] {
+    if (this.#queuedCount === 0 || !this.#isClaimed || !this.isValid(nowMs)) return [];
+    return this.#forgetAll(LeasePhase.QUEUED, (lease) => {
+      const { runningCount, slots } = this.#slotQueueOf(lease);
+      return nowMs - lease.arrivedMs >= queuedMsMax && (this.#runningCount >= this.#slots || runningCount >= slots);
+    });
+  }
+
   /** Stops accepting leases. Removes and returns the queued leases, which the caller must hand back to the owner. */
   drain(): L[] {
     this.#isDraining = true;
@@ -448,9 +462,10 @@ export class LeaseCore<L extends HeldLease> {
     return sum;
   }
 
-  #forgetAll(phase: LeasePhase): L[] {
+  #forgetAll(phase: LeasePhase, matches: (lease: L) => boolean = () => true): L[] {
     const found: L[] = [];
-    for (const lease of this.#currentFolder.byToken.values()) if (lease.phase === phase) found.push(lease);
+    for (const lease of this.#currentFolder.byToken.values())
+      if (lease.phase === phase && matches(lease)) found.push(lease);
     for (const lease of found) this.#forgetUnstarted(lease);
     return found;
   }

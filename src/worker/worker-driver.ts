@@ -83,6 +83,7 @@ export class WorkerDriver {
   #state: State = 'idle';
   #tick: Timer | undefined;
   #isPumpPlanned = false;
+  #ownerLimitsPrefetch = false;
   /**
    * Number of starts that are announced together. Drops to 1 when processors are slow to return, because the other
    * announced runs would have to wait for the first one.
@@ -271,6 +272,8 @@ export class WorkerDriver {
       this.#session.tick(now);
       this.#appendOverdueToLog(now);
       if (this.#state === 'stopped') return;
+      // Schedulers of taskd's first release would send these runs back at once.
+      if (this.#ownerLimitsPrefetch) for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
       this.#planTick();
       this.#planPump();
     });
@@ -284,6 +287,7 @@ export class WorkerDriver {
     for (const dispatch of push.dispatches as taskd.Dispatch[]) {
       const processor = this.#options.processors.get(dispatch.processor);
       const attempt = new Attempt(dispatch, shard, processor, this.#logs);
+      this.#ownerLimitsPrefetch = dispatch.number !== 0;
       if (this.#core.dispatched(attempt, dispatch.epoch, now) === 'return') this.#returnLease(attempt);
     }
     for (const token of push.begun) {

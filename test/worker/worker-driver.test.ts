@@ -325,3 +325,22 @@ t.test('stop abandons running attempts', async (t) => {
   t.match(owner.session.reports(), [{ token: 100, outcome: taskd.Outcome.OUTCOME_ABANDONED }]);
   await t.rejects(worker.start(), { code: ErrorCode.INVALID });
 });
+
+t.test('runs that wait for a slot for a second go back to the scheduler', async (t) => {
+  for (const isFirstRelease of [false, true]) {
+    const started: number[] = [];
+    const work: Processor = (_, { leaseToken }) => new Promise(() => started.push(leaseToken));
+    const { clock, owner, worker } = await rig({ work }, 1);
+    const dispatches = [101, 102, 103].map((token, i) => ({ ...dispatch(token), number: isFirstRelease ? 0 : i + 1 }));
+    owner.session.push({ dispatches });
+    await clock.advance(900);
+    t.same(owner.session.named('worker.returnLeases'), []);
+    await clock.advance(600);
+    t.same(
+      owner.session.named('worker.returnLeases').flatMap((each) => (each as { tokens: number[] }).tokens),
+      isFirstRelease ? [] : [102, 103],
+    );
+    t.same(started, [101]);
+    await worker.stop();
+  }
+});

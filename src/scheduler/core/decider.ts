@@ -329,6 +329,7 @@ export class Decider {
       if (app.suspectQueues.size > 0) this.#leaseAlone(app);
       else if (app.hasReserved) this.#owner.sessions.endReservations(app, this.#monoMs);
       if (app.busy.length === 0) continue;
+      if (app.isolatedMs !== undefined) this.#owner.sessions.limitIsolation(app, this.#monoMs);
       // Leave out queues without a worker, so that the loop below doesn't check them again and again.
       app.open = app.busy.filter((queue) => queue.sessions !== undefined && queue.sessions.size > 0);
       if (app.open.length > 0) apps.push(app);
@@ -350,6 +351,7 @@ export class Decider {
         if (this.#dequeueAndLease(queue, queue.suspects.head, session)) {
           session.isReserved = false;
           session.isAlone = true;
+          app.isolatedMs = this.#monoMs;
         }
       }
     }

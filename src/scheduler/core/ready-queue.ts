@@ -8,6 +8,8 @@ const { RunState } = taskd;
 export const priorityMax = 9;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
+/** Limits the search for the place of a returned run. */
+const insertStepsMax = 1_024;
 
 /**
  * A run is a *suspect* after two of its workers have disappeared. The run itself may be crashing them, so it gets a
@@ -43,6 +45,8 @@ export class App {
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
+  /** When a suspect last got a worker to itself; undefined if `SessionTable.limitIsolation` has nothing to do. */
+  isolatedMs: number | undefined;
   /**
    * For load balancing, each worker session has a numeric key, and the lowest key gets the next run. This is the key at
    * which the latest session was chosen. See `SessionTable.useCredit`.
@@ -95,7 +99,10 @@ export class ReadyQueue {
       return;
     }
     const priority = runs.priority.get(row);
-    this.#byPriority[priority]!.push(runs, row);
+    // A run whose lease was returned unstarted keeps its place before younger runs.
+    const isReturned = runs.lease.get(row) === -1 && runs.started.get(row) !== 0;
+    if (isReturned) this.#byPriority[priority]!.insertById(runs, row, insertStepsMax);
+    else this.#byPriority[priority]!.push(runs, row);
     this.#mask |= 1 << priority;
     if (this.#size++ === 0) {
       this.#busyIndex = this.app.busy.length;

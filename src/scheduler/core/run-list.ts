@@ -15,6 +15,24 @@ export class RunList {
     this.size++;
   }
 
+  /** Inserts the run before the first run with a higher id. Looks at no more than `stepsMax` runs. */
+  insertById(runs: RunTable, row: number, stepsMax: number): void {
+    const id = runs.id.get(row);
+    let next = this.head;
+    for (let steps = 0; next !== 0 && steps < stepsMax && runs.id.get(next) < id; steps++) next = runs.next.get(next);
+    if (next === 0) {
+      this.push(runs, row);
+      return;
+    }
+    const previous = runs.previous.get(next);
+    runs.previous.set(row, previous);
+    runs.next.set(row, next);
+    runs.previous.set(next, row);
+    if (previous === 0) this.head = row;
+    else runs.next.set(previous, row);
+    this.size++;
+  }
+
   remove(runs: RunTable, row: number): void {
     const next = runs.next.get(row);
     const previous = runs.previous.get(row);

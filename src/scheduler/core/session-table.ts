@@ -12,6 +12,7 @@ const weightDefault = 100;
 const answeredWithinMs = 4_000;
 /** The pause after a reservation that has reached its time limit, as a multiple of that limit. */
 const pausesPerReservation = 4;
+const soleIsolationMs = 10_000;
 const toUtf8 = new TextEncoder();
 
 /** All sessions of a shard, the current session of each worker, and the sessions that can get leases. */
@@ -215,6 +216,22 @@ export class SessionTable {
       queue.app.hasReserved = true;
     }
     return undefined;
+  }
+
+  /**
+   * Lets an app's only worker take other runs again, if a suspect has run there for `soleIsolationMs`. Otherwise one
+   * long suspect would stop the whole app. Other suspects still wait until the worker is idle.
+   */
+  limitIsolation(app: App, monoMs: number): void {
+    if (app.isolatedMs === undefined || monoMs - app.isolatedMs < soleIsolationMs) return;
+    const sessions = [...this.#byId.values()].filter(
+      (session) => session.info.appId === app.id && this.#isResponsive(session, monoMs),
+    );
+    if (!sessions.some(({ isAlone }) => isAlone)) app.isolatedMs = undefined;
+    else if (sessions.length === 1) {
+      sessions[0]!.isAlone = false;
+      this.makeAvailable(sessions[0]!, monoMs);
+    }
   }
 
   /** Ends the app's reservations. Call this once none of its runs needs to be tried alone. */

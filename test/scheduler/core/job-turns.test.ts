@@ -240,3 +240,18 @@ t.test('a job says if it is stuck behind a run of its former processor', (t) => 
   t.equal(h.core.job(7, 'j')!.problem, '');
   t.end();
 });
+
+t.test('returned runs keep their order, before younger runs', (t) => {
+  const { h, session } = withWorker();
+  const runs = Array.from({ length: 7 }, () => h.client(encode.submit({})));
+  const leases = h.take('dispatch');
+  h.core.draining(session);
+  for (const i of [2, 0, 3, 1]) h.core.returned(session, [leases[i]!.run], [leases[i]!.token]);
+  h.settle();
+  h.worker('other', { capacity: 10 });
+  t.same(
+    h.take('dispatch').map(({ run }) => run),
+    runs,
+  );
+  t.end();
+});

@@ -80,3 +80,16 @@ t.test('a cancelled run that blocks its worker keeps the turn of its job during 
   t.equal(h.state(run), RunState.CANCELLING);
   t.end();
 });
+
+t.test("a long suspect doesn't keep an app's only worker to itself", (t) => {
+  const { h } = withSuspects(2);
+  h.pass(2_000);
+  const session = h.worker();
+  h.dispatch();
+  const other = h.client(encode.submit({}));
+  h.pass(9_000, [session]);
+  t.same(h.take('dispatch'), []);
+  h.pass(2_000, [session]);
+  t.equal(h.dispatch().run, other, 'the second suspect still waits');
+  t.end();
+});
