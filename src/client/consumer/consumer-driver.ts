@@ -413,6 +413,7 @@ export class ConsumerDriver {
   async #close(): Promise<void> {
     const wasRunning = this.#state === 'running';
     this.#state = 'closing';
+    this.#groupless?.close();
     this.#commitTimer?.cancel();
     const limitMs = this.#settings.closeTimeoutMs;
     if (wasRunning) {

@@ -12,6 +12,7 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
+import type { Timer } from '../../runtime/clock.js';
 import type { TopicMetadata } from '../topic-directory.js';
 import type { BrokerNetwork } from '../topic-producer.js';
 import type { ConsumerSettings } from './consumer-options.js';
@@ -40,6 +41,8 @@ const findMs = 15_000;
 const positionsMs = 10_000;
 /** How often to check whether a deleted topic exists again. */
 const lookMs = 1_000;
+/** How often to check whether a topic has gained partitions. */
+const growthMs = 10_000;
 
 export class GrouplessTopics {
   readonly #network: BrokerNetwork;
@@ -56,6 +59,7 @@ export class GrouplessTopics {
    * same id, and reading resumes at these offsets.
    */
   readonly #resumeOffsets = new Map<number, number>();
+  #growthTimer: Timer | undefined;
 
   constructor(
     network: BrokerNetwork,
@@ -85,9 +89,35 @@ export class GrouplessTopics {
         false,
       );
       this.checkEnd();
+      if (!this.#settings.stopAtEnd && this.#settings.partitions === undefined) this.#planGrowthCheck();
     } catch (error) {
       this.#events.failed(error);
     }
+  }
+
+  close(): void {
+    this.#growthTimer?.cancel();
+  }
+
+  #planGrowthCheck(): void {
+    if (!this.#events.isRunning()) return;
+    this.#growthTimer = this.#network.runtime.clock.timer(growthMs, () => {
+      // Errors are not reported here: the readers of the other partitions report outages, and the next check retries.
+      void Promise.allSettled(this.#settings.topics.map((topic) => this.#readAdded(topic))).then(() =>
+        this.#planGrowthCheck(),
+      );
+    });
+  }
+
+  async #readAdded(topic: string): Promise<void> {
+    const metadata = await this.#network.topics.find(topic);
+    if (metadata === undefined || !this.#events.isRunning()) return;
+    const open = [...this.#consumption.partitions].filter(({ topicId }) => topicId === metadata.topicId);
+    // If none is open, the topic was deleted and created again, and `#await` reads it.
+    if (open.length === 0) return;
+    const known = new Set(open.map(({ partition }) => partition));
+    const added = this.#partitionsOf(metadata).filter(({ partition }) => !known.has(partition));
+    if (added.length > 0) await this.#read(added, true);
   }
 
   /** Call this after records were processed or read. */
@@ -145,7 +175,7 @@ export class GrouplessTopics {
     });
   }
 
-  /** `isNew`: the topic was created after the consumer started. */
+  /** `isNew`: the partitions were created after the consumer started. */
   async #read(partitions: readonly OpenPartition[], isNew: boolean): Promise<void> {
     for (const partition of partitions) this.#consumption.partitions.add(partition);
     await this.#events.assigned(partitions);

@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import t from 'tap';
 import { ErrorCode, TaskdError } from '../../../src/base/errors.js';
@@ -328,4 +329,19 @@ t.test('the partitions of a recreated topic are opened once, even if an offset l
   const open = () => consumer.stats.partitions.filter(({ doneOffset }) => doneOffset !== undefined);
   while (open().length < 2) await nextTurn();
   t.equal(consumer.assignment.length, 2);
+});
+
+t.test('a consumer without a group reads partitions that are added later', async (t) => {
+  const { network, consume, send } = await setUp(t);
+  await send('old');
+  const texts: string[] = [];
+  const consumer = consume();
+  const seen = new EventEmitter();
+  void consumer.run((record) => void seen.emit('record', texts.push(record.text())));
+  await once(seen, 'record');
+  const next = once(seen, 'record');
+  await new Topics(network.topics).alter('orders', { partitions: 2 });
+  await send({ value: 'new', partition: 1 });
+  await next;
+  t.same(texts, ['old', 'new']);
 });
