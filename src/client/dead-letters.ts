@@ -51,7 +51,12 @@ export class DeadLetters {
       return { offset: stored.offset, jobsTopicId: app.jobsTopicId };
     });
     try {
-      await this.#schedulers.ask(shard, getRun, { shard, run: offset, atLeast: offset, jobsTopicId });
+      await this.#schedulers.confirm(`the replay of run ${id}`, shard, getRun, {
+        shard,
+        run: offset,
+        atLeast: offset,
+        jobsTopicId,
+      });
     } catch (error) {
       if (error instanceof TaskdError && error.code === ErrorCode.NOT_FOUND) {
         throw new TaskdError(ErrorCode.CONFLICT, `run ${id} has already been replayed: list the dead letters again`);

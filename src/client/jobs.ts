@@ -112,7 +112,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     let view: taskd.RunView;
     try {
       const request = { shard, run, atLeast: run, jobsTopicId };
-      view = (await this.#schedulers.ask(shard, getRun, request)).run as taskd.RunView;
+      view = (await this.#schedulers.confirm(`run ${formatRunId(shard, run)}`, shard, getRun, request))
+        .run as taskd.RunView;
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no job ${name} in app ${appName}`);
@@ -207,7 +208,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   async #decided(name: string, { app, offset }: Stored): Promise<Job> {
     const { shard, appId, jobsTopicId } = app;
     const request = { shard, appId, jobsTopicId, name, atLeast: offset, decided: offset };
-    const { job } = await this.#schedulers.ask(shard, getJob, request);
+    const { job } = await this.#schedulers.confirm(`the change of job ${name}`, shard, getJob, request);
     return jobOf(job as taskd.JobView);
   }
 }

@@ -199,7 +199,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const { offset } = await this.#log.append(app, taskd.RecordType.RUN_CANCEL, value);
       return { atLeast: offset, jobsTopicId: app.jobsTopicId };
     });
-    const answer = await this.#schedulers.ask(shard, getRun, { shard, run, atLeast, jobsTopicId });
+    const answer = await this.#schedulers.confirm(`the cancellation of run ${id}`, shard, getRun, {
+      shard,
+      run,
+      atLeast,
+      jobsTopicId,
+    });
     return runOf(answer.run as taskd.RunView);
   }
 

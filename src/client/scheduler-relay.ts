@@ -32,6 +32,8 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
   readonly #topics: TopicDirectory;
   readonly #listeners = new Set<() => void>();
   #scheduler: Address | undefined;
+  /** The scheduler of the last failed call. */
+  #failed: Address | undefined;
   #isSearching = false;
   #silentMs = silentMsMin;
 
@@ -51,9 +53,10 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   forget(): void {}
 
-  /** Called when the current scheduler failed to store a batch. Looks up a scheduler again. */
+  /** Called after a failed call. Looks up a scheduler again, unless the call had gone to an earlier scheduler. */
   stale(): void {
-    const failed = this.#scheduler;
+    const failed = this.#failed;
+    if (failed !== undefined && this.#scheduler !== undefined && !isSame(failed, this.#scheduler)) return;
     this.#scheduler = undefined;
     void this.#findScheduler(failed);
   }
@@ -80,7 +83,12 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
       this.#silentMs = silentMsMin;
       return answer;
     } catch (error) {
-      if (isTaskdError(error, ErrorCode.DEADLINE) && address === this.#scheduler) {
+      this.#failed = address;
+      if (
+        isTaskdError(error, ErrorCode.DEADLINE) &&
+        this.#scheduler !== undefined &&
+        isSame(address, this.#scheduler)
+      ) {
         this.#silentMs *= 2;
         this.#network.report?.(address, error);
         this.stale();
@@ -94,13 +102,15 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     if (this.#isSearching) return;
     this.#isSearching = true;
     const all = await this.#network.schedulers().catch(() => []);
-    const first = all.find((each) => failed === undefined || formatAddress(each) !== formatAddress(failed)) ?? all[0];
+    const first = all.find((each) => failed === undefined || !isSame(each, failed)) ?? all[0];
     if (first === undefined) await new Promise<void>((resolve) => this.#network.clock.timer(retryMs, resolve));
     this.#isSearching = false;
     this.#scheduler = first;
     for (const listener of this.#listeners) listener();
   }
 }
+
+const isSame = (a: Address, b: Address): boolean => formatAddress(a) === formatAddress(b);
 
 type TimedCall<A> = (deadlineMs: number) => Promise<A>;
 type Timed = <A>(call: TimedCall<A>, deadlineMs: number) => Promise<A>;
@@ -117,13 +127,16 @@ class RelayCaller implements Caller {
 
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
     if (method.id === checkMarks.id) {
-      return this.#caller.call(checkShardMarks as unknown as typeof method, request, options);
+      return this.#call(checkShardMarks as unknown as typeof method, request, options);
     }
-    if (method.id !== produce.id) return this.#caller.call(method, request, options);
+    if (method.id !== produce.id) return this.#call(method, request, options);
     const { topicId, partition, batchClass, startId } = request as taskd.ProduceRequest.$Properties;
     const append = appendRecords as unknown as Method<Q, A, object, AIn>;
-    const message = { shard: partition, batchClass, startId, jobsTopicId: topicId };
-    const call = (deadlineMs: number) => this.#caller.call(append, message, { ...options, deadlineMs });
+    return this.#call(append, { shard: partition, batchClass, startId, jobsTopicId: topicId }, options);
+  }
+
+  #call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
+    const call = (deadlineMs: number) => this.#caller.call(method, request, { ...options, deadlineMs });
     return this.#timed(call, options?.deadlineMs ?? callDeadlineMs);
   }
 

@@ -223,6 +223,22 @@ export class Schedulers {
   }
 
   /**
+   * Like `ask`, for the result of a command that is already stored. If no scheduler answers, rejects with
+   * OUTCOME_UNKNOWN, because other codes would tell the caller to repeat the command. `what` names the command.
+   */
+  async confirm<Q, A, QIn, AIn>(what: string, shard: number, method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
+    try {
+      return await this.ask(shard, method, request);
+    } catch (cause) {
+      if (!isTaskdError(cause)) throw cause;
+      if (!isRetriable(cause) && !isTaskdError(cause, ErrorCode.DEADLINE, ErrorCode.CANCELLED)) throw cause;
+      const text = `${what} is stored, but no scheduler has confirmed it (${cause.message})`;
+      const remedy = 'the next scheduler will accept or refuse it, so check the result before you repeat the call';
+      throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: ${remedy}`, { cause });
+    }
+  }
+
+  /**
    * Returns the scheduler that last answered for this shard. If there is none, returns all schedulers that discovery
    * knows.
    */

@@ -34,4 +34,8 @@ t.test('batches go to another scheduler if the current one is silent', async (t)
     [2, 16_000],
     [2, 2_000],
   ]);
+
+  await t.rejects(relay.to({ host: 'h', port: 1 }).call(produce, {}));
+  relay.stale();
+  t.equal(relay.locate()?.port, 2, 'a late failure of the earlier scheduler changes nothing');
 });

@@ -268,3 +268,30 @@ t.test('topics can be listed and created', async (t) => {
   t.match(await client.topics.list(), [{ topicId: 2, name: 'a', partitions: 3, internal: false }]);
   t.match(await client.topics.create('b', { partitions: 4 }), { topicId: 3, name: 'b', partitions: 4 });
 });
+
+t.test('if no scheduler confirms a stored command, its outcome is unknown', async (t) => {
+  const { client, network } = open({});
+  const answerUntilStored = (answer: object) => {
+    const stored = network.sent.length;
+    return () => {
+      if (network.sent.length === stored) return answer;
+      throw new TaskdError(ErrorCode.NOT_SENT, 'no connection');
+    };
+  };
+  const calls = [
+    [taskd.RunState.READY, () => client.jobs.put('shop', 'j', { processor: 'p' })],
+    [taskd.RunState.READY, () => client.jobs.remove('shop', 'j')],
+    [taskd.RunState.READY, () => client.runs.cancel('3:8')],
+    [taskd.RunState.DEAD, () => client.dead.replay('3:8')],
+  ] as const;
+  for (const [state, call] of calls) {
+    network.handlers['scheduler.getJob'] = answerUntilStored({ job: { name: 'j' } });
+    network.handlers['scheduler.getRun'] = answerUntilStored({ run: { shard: 3, run: 8, app: 'shop', state } });
+    const failed = t.rejects(call() as Promise<unknown>, {
+      code: ErrorCode.OUTCOME_UNKNOWN,
+      message: /is stored, but/,
+    });
+    await network.clock.advance(11_000);
+    await failed;
+  }
+});
