@@ -137,7 +137,9 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         const info = { attempt, leaseToken, job, runId, dueMs, traceparent };
         host.script.post({ kind: 'run', arguments: args, context: info, deadline, span } satisfies HostMessage);
       });
-      if (this.#hosts.has(host)) this.#idle.add(host);
+      // Kill the process of a stopped run, so that the programs that it has started end too.
+      if (signal.aborted && this.#runIn === 'process') host.script.kill();
+      else if (this.#hosts.has(host)) this.#idle.add(host);
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report);
       return report.result;
     } catch (error) {

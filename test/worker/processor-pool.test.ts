@@ -146,24 +146,28 @@ t.test('the log has the output of programs that a process starts, and its unfini
   t.equal(texts.at(-1), ' ');
 });
 
-t.test('programs that a process has started end with it', async (t) => {
-  const folder = t.testdir({
-    'p.mjs': `import { spawn } from 'node:child_process';
-      export default ({ sign }) => new Promise(() => spawn(process.execPath, ['-e', 'net.connect(+process.argv[1], "127.0.0.1")', sign]));`,
+for (const way of ['ignore', 'obey'])
+  t.test(`programs that a stopped run has started end: ${way} the signal`, async (t) => {
+    const folder = t.testdir({
+      'p.mjs': `import { spawn } from 'node:child_process';
+      export default ({ way, sign }, { signal }) => new Promise((_, reject) => {
+        spawn(process.execPath, ['-e', 'net.connect(+process.argv[1], "127.0.0.1")', sign]);
+        if (way === 'obey') signal.onabort = reject;
+      });`,
+    });
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    t.teardown(() => server.close());
+    const clock = new ManualClock();
+    const pool = new ProcessorPool(clock, 'pooled', { file: join(folder, 'p.mjs'), runIn: 'process' });
+    const attempt = attemptOf(pool, way, String((server.address() as AddressInfo).port));
+    const failed = t.rejects(attempt.call() as Promise<unknown>);
+    const [program] = await once(server, 'connection');
+    const ended = once(program.resume(), 'close');
+    attempt.stop('timed-out');
+    if (way === 'ignore') await clock.advance(5_000);
+    await Promise.all([failed, ended]);
   });
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  t.teardown(() => server.close());
-  const clock = new ManualClock();
-  const pool = new ProcessorPool(clock, 'pooled', { file: join(folder, 'p.mjs'), runIn: 'process' });
-  const attempt = attemptOf(pool, 'spawn', String((server.address() as AddressInfo).port));
-  const failed = t.rejects(attempt.call() as Promise<unknown>, /was killed/);
-  const [program] = await once(server, 'connection');
-  const ended = once(program.resume(), 'close');
-  attempt.stop('timed-out');
-  await clock.advance(5_000);
-  await Promise.all([failed, ended]);
-});
 
 t.test('a run is not lost if SIGTERM ends its process during the start', async (t) => {
   const folder = t.testdir({
