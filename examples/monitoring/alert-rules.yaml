@@ -15,20 +15,20 @@ groups:
       # A job's counters appear with its first ended run, and increase() misses a counter that starts above 0. So the
       # next two alerts compare with the value of 10 minutes ago, or with 0 if there was none. The counters are
       # computed from the log, so a restart doesn't reset them.
-      - record: job:taskd_runs_failed:max
+      - record: job:runs_failed:max
         expr: sum by (app, job) (max by (app, job, state) (taskd_runs_ended_total{state=~"dead|timed_out"}))
-      - record: job:taskd_fires_skipped:max
+      - record: job:fires_skipped:max
         expr: max by (app, job) (taskd_job_fires_skipped_total)
       - alert: TaskdDeadRuns
         expr: >-
-          job:taskd_runs_failed:max >
-          (last_over_time(job:taskd_runs_failed:max[1d] offset 10m) or 0 * job:taskd_runs_failed:max)
+          job:runs_failed:max >
+          (last_over_time(job:runs_failed:max[1d] offset 10m) or 0 * job:runs_failed:max)
         annotations:
           summary: "Runs of {{ $labels.app }} {{ $labels.job }} failed for the last time: see taskctl dlq ls {{ $labels.app }}"
       - alert: TaskdFiresSkipped
         expr: >-
-          job:taskd_fires_skipped:max >
-          (last_over_time(job:taskd_fires_skipped:max[1d] offset 10m) or 0 * job:taskd_fires_skipped:max)
+          job:fires_skipped:max >
+          (last_over_time(job:fires_skipped:max[1d] offset 10m) or 0 * job:fires_skipped:max)
         annotations:
           summary: "Job {{ $labels.job }} of {{ $labels.app }} skipped a fire: its runs take longer than its interval"
       - alert: TaskdDiskLow
