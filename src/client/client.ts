@@ -66,6 +66,9 @@ export type { AnyTasks, Json, RunId, Task, TaskMap } from './tasks.js';
 export type { TopicProducer } from './topic-producer.js';
 export type { PartitionInfo, TopicChange, TopicDescription, TopicInfo, TopicOptions } from './topics.js';
 
+/** How long `close` waits for commands that are in progress. */
+const commandsMsMax = 5_000;
+
 /**
  * `Retry` has two meanings:
  * - The constant lists the ways to react to an error, as in `error.retry === Retry.AFTER`.
@@ -164,7 +167,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Closes the consumers and producers, then the connections. Consumers wait for their handlers, up to
-   * `closeTimeoutMs`. Pending records and submissions get up to 5 seconds to be stored. Pending queries reject with
+   * `closeTimeoutMs`. Pending records, submissions and changes get up to 5 seconds to be stored. Pending queries reject with
    * CANCELLED.
    *
    * A consumer's handler may await this method without deadlocking: the promise resolves even though that handler is
@@ -178,9 +181,11 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   }
 
   async #closeAll(): Promise<void> {
+    // Consumers close first, because their handlers may use this client.
+    await Promise.all([...this.#consumers].map((consumer) => consumer.closeAll()));
+    await this.#schedulers.commandsEnded(commandsMsMax);
     this.#schedulers.close();
     this.#groups?.close();
-    await Promise.all([...this.#consumers].map((consumer) => consumer.closeAll()));
     await Promise.all([...this.#producers].map((producer) => producer.close()));
     await this.#network.close();
   }

@@ -45,11 +45,12 @@ export class DeadLetters {
   async replay(id: string): Promise<{ readonly id: string }> {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunReplay.encode({ run }).finish();
-    const { offset, jobsTopicId } = await this.#schedulers.current(async () => {
+    const storing = this.#schedulers.current(async () => {
       const app = await this.#schedulers.app((await this.get(id)).app, false);
       const stored = await this.#log.append(app, taskd.RecordType.RUN_REPLAY, value);
       return { offset: stored.offset, jobsTopicId: app.jobsTopicId };
     });
+    const { offset, jobsTopicId } = await this.#schedulers.command(storing);
     try {
       await this.#schedulers.confirm(`the replay of run ${id}`, shard, getRun, {
         shard,

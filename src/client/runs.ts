@@ -189,7 +189,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   async cancel(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunCancel.encode({ run }).finish();
-    const { atLeast, jobsTopicId } = await this.#schedulers.current(async () => {
+    const storing = this.#schedulers.current(async () => {
       const { app: appName, state } = await this.get(id);
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
@@ -199,6 +199,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const { offset } = await this.#log.append(app, taskd.RecordType.RUN_CANCEL, value);
       return { atLeast: offset, jobsTopicId: app.jobsTopicId };
     });
+    const { atLeast, jobsTopicId } = await this.#schedulers.command(storing);
     const answer = await this.#schedulers.confirm(`the cancellation of run ${id}`, shard, getRun, {
       shard,
       run,

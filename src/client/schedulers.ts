@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { Verb } from '../rpc/access.js';
 import type { Caller } from '../rpc/caller.js';
-import type { Clock } from '../runtime/clock.js';
+import type { Clock, Timer } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { type Method, resolveApp } from '../wire/methods.js';
@@ -56,6 +56,8 @@ export class Schedulers {
   readonly #owners: Map<number, Address> = new Map<number, Address>();
   readonly #apps: Map<string, App> = new Map<string, App>();
   #isClosed = false;
+  #commands = 0;
+  readonly #stepEnded: (() => void)[] = [];
 
   constructor(network: SchedulerNetwork) {
     this.#network = network;
@@ -64,6 +66,29 @@ export class Schedulers {
   /** Pending and later requests reject with CANCELLED. */
   close(): void {
     this.#isClosed = true;
+  }
+
+  /** Resolves when no command, such as a submission or the change of a job, is in progress, or after `limitMs`. */
+  async commandsEnded(limitMs: number): Promise<void> {
+    if (this.#commands === 0) return;
+    const { clock } = this.#network;
+    let timer: Timer | undefined;
+    await new Promise<void>((resolve) => {
+      timer = clock.timer(limitMs, resolve);
+      // Check at the end of the turn, because the command may begin its next step first.
+      this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && resolve()));
+    });
+    timer?.cancel();
+  }
+
+  /** Counts `step` as a command in progress. */
+  async command<T>(step: Promise<T>): Promise<T> {
+    this.#commands++;
+    try {
+      return await step;
+    } finally {
+      if (--this.#commands === 0) for (const listener of this.#stepEnded) listener();
+    }
   }
 
   /** The app's location if it is cached; sends no request. */
@@ -78,13 +103,14 @@ export class Schedulers {
 
   /**
    * Calls `use()` with the app's location. If the location turns out to be stale, retries as described at `current()`.
-   * The parameters `create` and `verb` are passed to `app()`.
+   * The parameters `create` and `verb` are passed to `app()`. With a `verb`, the call counts as a command.
    */
   using<T>(name: string, create: boolean, verb: Verb | undefined, use: (app: App) => Promise<T>): Promise<T> {
-    return this.current(() => {
+    const using = this.current(() => {
       const known = this.#apps.get(name);
       return known === undefined ? this.app(name, create, verb).then(use) : use(known);
     });
+    return verb === undefined ? using : this.command(using);
   }
 
   /**
@@ -228,7 +254,7 @@ export class Schedulers {
    */
   async confirm<Q, A, QIn, AIn>(what: string, shard: number, method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     try {
-      return await this.ask(shard, method, request);
+      return await this.command(this.ask(shard, method, request));
     } catch (cause) {
       if (!isTaskdError(cause)) throw cause;
       if (!isRetriable(cause) && !isTaskdError(cause, ErrorCode.DEADLINE, ErrorCode.CANCELLED)) throw cause;

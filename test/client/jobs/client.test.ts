@@ -295,3 +295,22 @@ t.test('if no scheduler confirms a stored command, its outcome is unknown', asyn
     await failed;
   }
 });
+
+t.test('close waits for commands that are still looking up their app or their confirmation', async (t) => {
+  const { client, network } = open({
+    'scheduler.getJob': () => ({ job: { name: 'j' } }),
+    'scheduler.getRun': () => ({ run: { shard: 3, run: 8, app: 'shop', state: taskd.RunState.READY } }),
+  });
+  const commands = Promise.allSettled([
+    client.runs.submit('shop', { processor: 'p' }),
+    client.jobs.update('shop', 'j', { processor: 'p', paused: true }),
+    client.runs.cancel('3:8'),
+  ]);
+  const closed = client.close();
+  await network.clock.advance(1);
+  await closed;
+  t.same(
+    (await commands).map(({ status }) => status),
+    ['fulfilled', 'fulfilled', 'fulfilled'],
+  );
+});
