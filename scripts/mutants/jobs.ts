@@ -40,7 +40,7 @@ export const jobsMutants: MutantList = {
           `        this.#unsyncedBytes += length;
         return baseOffset;`,
           `        this.#unsyncedBytes += length;
-        this.#runtime.clock.defer(() => {
+        queueMicrotask(() => {
             if (this.#syncedEnd >= end) return;
             this.#syncedEnd = end;
             this.#tailCache.synced(end);

@@ -26,6 +26,11 @@ export function addNameServerMetrics(
   const overfull = 'Changes and snapshots from other name servers that were not applied';
   metrics.counter('nameserver_peer_refused_total', overfull, () => core.refused);
   metrics.counter('nameserver_frames_malformed_total', 'Unreadable frames from peers', () => core.malformed);
+  metrics.counter(
+    'nameserver_log_mismatches_total',
+    "Copies of a peer's log that had a wrong checksum",
+    () => core.mismatches,
+  );
   metrics.gauge('nameserver_ready', '1 if this name server answers clients', () => Number(core.isReady));
   metrics.gauge('nameserver_frozen', '1 if this name server cannot reach a majority of the cluster', () =>
     Number(core.viewState().isFrozen),

@@ -42,6 +42,8 @@ export class Digests {
   readonly #boot: number;
   #nextBeatMs: number;
   #nextDigestMs: number;
+  /** How often a copy of a log differed from the original at the same position. */
+  mismatches = 0;
 
   constructor(time: LiveTime, logs: LogTable, owners: Owners, readiness: Readiness, random: Random, boot: number) {
     this.#time = time;
@@ -129,6 +131,7 @@ export class Digests {
       ) {
         // The positions are equal, but the checksums differ. The sender owns this log, so its copy is the correct one.
         // Pull the whole log.
+        this.mismatches++;
         behind.push({ owner, isWhole: true });
       }
     }

@@ -149,6 +149,11 @@ export class RegistryCore {
     return this.#exchange.malformed;
   }
 
+  /** See `Digests.mismatches`. */
+  get mismatches(): number {
+    return this.#digests.mismatches;
+  }
+
   /** See `PeerExchange.refused`. */
   get refused(): number {
     return this.#exchange.refused;

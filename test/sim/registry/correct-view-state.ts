@@ -21,6 +21,7 @@ const movedMs = 30_000;
  *   2. Some time after it has reached a majority, a name server shows every live instance whose client can reach all
  *      name servers.
  *   3. While a name server runs, its copies of the others' logs never get shorter, and are never ahead of the originals.
+ *   4. A copy of a log never has another checksum than the original at the same position.
  */
 export class CorrectViewState {
   readonly #world: SimWorld;
@@ -68,6 +69,7 @@ export class CorrectViewState {
       this.#fail(`${node.name} claims to be complete, without a majority for ${noticedMs / 1_000} s`);
     }
     this.#checkPositions(node, revision);
+    if (node.nameServer.core.mismatches > 0) this.#fail(`${node.name} had a copy of a log with a wrong checksum`);
     if (node.isReady && nowMs - (this.#minorityMs.get(node) ?? 0) > movedMs) this.#checkShown(node);
   }
 
