@@ -160,6 +160,23 @@ export class QueryService {
    * doesn't own the shard.
    */
   whenApplied<A>(driver: ShardDriver, atLeast: number | null | undefined, call: ServerCall<A>, then: () => void): void {
+    const answer = (): void => {
+      try {
+        this.#whenApplied(driver, atLeast, call, then);
+      } catch (error) {
+        call.fail(error);
+      }
+    };
+    if (driver.state === 'active') driver.staleGuard.whenFresh(answer);
+    else answer();
+  }
+
+  #whenApplied<A>(
+    driver: ShardDriver,
+    atLeast: number | null | undefined,
+    call: ServerCall<A>,
+    then: () => void,
+  ): void {
     if (driver.state !== 'active') call.fail(driver.notOwner());
     else if (atLeast == null || atLeast < driver.core.nextOffset) then();
     else {

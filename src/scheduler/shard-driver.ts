@@ -33,6 +33,7 @@ import { SessionService } from './session-service.js';
 import type { SessionStream } from './session-stream.js';
 import { beingTakenOver, needsRepair, notOwnedHere, outOfService } from './shard-refusals.js';
 import { ShardWarnings } from './shard-warnings.js';
+import { StaleGuard } from './stale-guard.js';
 import { Waiters } from './waiters.js';
 
 /** Maximum number of appends in flight. At the limit, further decisions wait and are batched into one append. */
@@ -56,6 +57,7 @@ export class ShardDriver {
   readonly core: ShardCore;
   readonly sessions: SessionService;
   readonly waiters: Waiters = new Waiters();
+  readonly staleGuard: StaleGuard;
   /** Reads records that the core no longer keeps. */
   readonly records: RecordReader;
   readonly #runtime: Runtime;
@@ -90,6 +92,7 @@ export class ShardDriver {
     this.shard = shard;
     this.#log = log;
     this.records = new RecordReader(log, runtime.clock);
+    this.staleGuard = new StaleGuard(runtime.clock, () => this.#subscription?.poke());
     this.#scheduler = owner;
     this.#warnings = new ShardWarnings(runtime, shard);
     this.core = new ShardCore(runtime.clock.wallMs(), { planner: planJob });
@@ -151,6 +154,7 @@ export class ShardDriver {
     this.#retry?.cancel();
     this.sessions.endAll(this.notOwner());
     this.waiters.failAll(this.notOwner());
+    this.staleGuard.release();
     const last = release === undefined ? reports : [...reports, release];
     try {
       if (last.length > 0) await this.#log.append(last, BatchClass.OWNER);
@@ -201,6 +205,7 @@ export class ShardDriver {
         this.#logReadMs = this.#runtime.clock.monotonicMs();
         this.core.caughtUp(nextOffset, beganMs, this.#logReadMs);
         this.waiters.logChecked(beganMs);
+        this.staleGuard.logChecked(beganMs);
         if (this.#state === 'reading' && this.#retry === undefined) this.#setState('following');
         if (this.#state === 'following' && this.#mayAcquire()) void this.#acquire();
         else if (this.#state === 'active' && this.core.rules < replayRulesNewest) void this.#renewRules();
