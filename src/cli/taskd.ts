@@ -3,6 +3,7 @@ import { withoutTokens } from '../base/secrets.js';
 import { parseCommandLine } from './command-line.js';
 import { ConfigError, type DaemonConfig, readConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
+import { keepHeapHeadroom } from './heap-headroom.js';
 
 /** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -28,6 +29,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     }
     throw error;
   }
+  keepHeapHeadroom();
   // Load the rest of the program only now, so that `--help` and error messages appear quickly.
   const { Daemon } = await import('./daemon.js');
   await new Daemon(config).run();
