@@ -18,14 +18,20 @@ interface Period {
 export class HandledTimes {
   /** Disjoint, in ascending order. */
   #periods: Period[] = [];
-  /** The period that the next fire extends. Undefined after fires were missed, so the next fire starts a new period. */
+  /** The period that the next fire extends. If undefined, the next fire starts a new period. */
   #current: Period | undefined;
 
   /**
-   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. Starts a new
-   * period, unless an existing period already contains `atMs`.
+   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. The next
+   * fire starts a new period: `atMs` is by the broker's clock, and the scheduler's clock may be years ahead of it.
    */
   planned(atMs: number): void {
+    this.#begin(atMs);
+    this.#current = undefined;
+  }
+
+  /** Starts a new period, unless an existing period already contains `atMs`. */
+  #begin(atMs: number): void {
     const known = this.#periods.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs);
     this.#current = known ?? { fromMs: atMs, toMs: atMs };
     if (known === undefined) this.#add(this.#current);
@@ -33,7 +39,7 @@ export class HandledTimes {
 
   /** Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after it were missed. */
   fired(fireMs: number, hasMissed: boolean): void {
-    if (this.#current === undefined) this.planned(fireMs);
+    if (this.#current === undefined) this.#begin(fireMs);
     // Extend the last period that starts at or before `fireMs`. Extending an earlier period could cover unhandled
     // fires.
     const current = this.#periods.findLast(({ fromMs }) => fromMs <= fireMs) ?? this.#current!;
