@@ -1,0 +1,158 @@
+/**
+ * The input of the checks: the load that the user expects, and the readings that machine.ts takes. A reading is
+ * undefined if this system doesn't provide it.
+ */
+
+export interface Load {
+  /** Concurrent connections of clients, workers and other servers. */
+  readonly connections: number;
+  /** 0 if the system chooses the port. */
+  readonly port: number;
+  /** Absolute path. The folder need not exist. */
+  readonly dataFolder: string;
+  /** A running taskd. If undefined, the doctor reads its own limits and cgroup, which it inherited from the shell. */
+  readonly pid: number | undefined;
+  readonly memoryBytes: number;
+  /** Longest acceptable median time of a disk sync. */
+  readonly syncMsMax: number;
+  /** taskd's `--min-free`. Undefined for the default. */
+  readonly minFree: number | { readonly share: number } | undefined;
+  /** Time between the two samples of each counter. */
+  readonly sampleMs: number;
+}
+
+/** A counter that the kernel only increases. */
+export interface Counter {
+  readonly total: number;
+  /** The increase between the two samples. */
+  readonly recent: number;
+}
+
+/** The sysctls whose value is one number. */
+export const sysctlNames = [
+  'net.core.somaxconn',
+  'net.ipv4.tcp_max_syn_backlog',
+  'net.ipv4.tcp_syncookies',
+  'net.ipv4.tcp_synack_retries',
+  'net.ipv4.tcp_abort_on_overflow',
+  'net.ipv4.tcp_max_tw_buckets',
+  'net.ipv4.tcp_tw_reuse',
+  'net.ipv4.tcp_timestamps',
+  'net.ipv4.tcp_keepalive_time',
+  'net.ipv4.tcp_keepalive_intvl',
+  'net.ipv4.tcp_keepalive_probes',
+  'fs.nr_open',
+  'vm.dirty_ratio',
+  'vm.dirty_bytes',
+  'vm.dirty_background_ratio',
+  'vm.dirty_background_bytes',
+] as const;
+export type SysctlName = (typeof sysctlNames)[number];
+export type Sysctls = { readonly [name in SysctlName]?: number | undefined };
+
+/** Counters in the section TcpExt of /proc/net/netstat. */
+export const tcpCounterNames = [
+  'ListenOverflows',
+  'ListenDrops',
+  'TCPReqQFullDoCookies',
+  'TCPTimeWaitOverflow',
+] as const;
+export type TcpCounters = { readonly [name in (typeof tcpCounterNames)[number]]?: Counter | undefined };
+
+/** Includes both ends. */
+export type PortRange = readonly [first: number, last: number];
+
+export interface TcpSocket {
+  readonly state: 'listen' | 'time-wait' | 'other';
+  readonly localHost: string;
+  readonly localPort: number;
+  readonly remoteHost: string;
+  readonly remotePort: number;
+  /** For a listening socket: connections that the program has not accepted yet. Otherwise 0. */
+  readonly waiting: number;
+}
+
+export type SyncReading =
+  | { readonly timesMs: readonly number[] }
+  /** `error` is the code of the system's error, such as EROFS. */
+  | { readonly error: string };
+
+export interface DiskReading {
+  readonly state: 'found';
+  /** The data folder, or its nearest existing parent. */
+  readonly folder: string;
+  /** Such as `xfs`. Undefined if the type is unknown. */
+  readonly fileSystem: string | undefined;
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly freeInodes: number;
+  /** 0 if the file system has no fixed number of inodes. */
+  readonly totalInodes: number;
+  /** Undefined if the file system is in memory. */
+  readonly sync: SyncReading | undefined;
+}
+
+export type DiskProblem =
+  | { readonly state: 'not-a-folder' | 'broken-link'; readonly path: string }
+  | { readonly state: 'unreadable'; readonly error: string }
+  | { readonly state: 'stalled'; readonly waitedMs: number };
+
+export interface Cgroup {
+  readonly version: 1 | 2;
+  /** The cgroup's folder, usually below /sys/fs/cgroup. */
+  readonly folder: string;
+}
+
+export interface MemoryCgroup extends Cgroup {
+  /** The limits are Infinity if they are not set. */
+  readonly maxBytes: number;
+  /** Version 2 only: the kernel slows the processes down above this limit. */
+  readonly highBytes: number;
+  /** Version 1 only: the limit for memory and swap together. */
+  readonly withSwapBytes: number;
+  /** Anonymous and shared memory. Excludes the page cache, which the kernel can reclaim. */
+  readonly usedBytes: number | undefined;
+  readonly oomKills: Counter | undefined;
+}
+
+export interface CpuCgroup extends Cgroup {
+  readonly quotaUs: number;
+  readonly periodUs: number;
+  readonly periods: Counter | undefined;
+  readonly throttledPeriods: Counter | undefined;
+}
+
+export interface PidsCgroup extends Cgroup {
+  readonly max: number;
+  readonly current: number | undefined;
+  /** Threads and processes that could not be started. */
+  readonly refused: Counter | undefined;
+}
+
+/** For each controller: the process's cgroup and its ancestors, outermost first. Only those with a limit are listed. */
+export interface CgroupReadings {
+  readonly memory: readonly MemoryCgroup[] | undefined;
+  readonly cpu: readonly CpuCgroup[] | undefined;
+  readonly pids: readonly PidsCgroup[] | undefined;
+}
+
+export interface Readings {
+  /** The name of the program that `Load.pid` runs. */
+  readonly processName: string | undefined;
+  /** True if `Load.pid` is in another network namespace. Its `net.*` sysctls can't be read from here. */
+  readonly isOtherNetwork: boolean;
+  readonly sysctls: Sysctls;
+  readonly portRange: PortRange | undefined;
+  readonly reservedPorts: readonly PortRange[] | undefined;
+  readonly tcpCounters: TcpCounters;
+  readonly sockets: readonly TcpSocket[] | undefined;
+  readonly fileLimit: { readonly soft: number; readonly hard: number } | undefined;
+  /** Descriptors that `Load.pid` has open. */
+  readonly openFiles: number | undefined;
+  readonly systemFiles: { readonly open: number; readonly max: number } | undefined;
+  readonly totalMemoryBytes: number | undefined;
+  readonly disk: DiskReading | DiskProblem;
+  /** The kernel's upper bound for the error of the clock. */
+  readonly clockErrorMs: number | undefined;
+  readonly cgroups: CgroupReadings;
+}
