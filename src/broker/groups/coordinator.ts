@@ -374,9 +374,10 @@ export class GroupCoordinator {
     const { memberId } = member;
     const partitions = topicPartitionsOf(keys);
     const written = this.write([partitionsReleased({ group: group.name, memberId, memberEpoch, partitions })]);
-    this.#logFailure(written, () => {
+    this.#logFailure(written, (isWritten) => {
       session.isReleasePending = false;
-      if (this.#sessions.get(member) === session) this.#release(group, session);
+      // After a failure, the next heartbeat tries again. A write that fails at once would otherwise block the process.
+      if (isWritten && this.#sessions.get(member) === session) this.#release(group, session);
     });
   }
 
@@ -470,12 +471,15 @@ export class GroupCoordinator {
   }
 
   /** For writes that no caller awaits: logs any failure. If the write is still needed, a later tick tries again. */
-  #logFailure(write: Promise<readonly GroupVerdict[]>, done: () => void = () => {}): void {
-    write.then(done, (error: unknown) => {
-      done();
-      if (this.#state !== 'active') return;
-      this.#runtime.logger.warn({ error: String(error) }, 'a record of the consumer groups could not be written');
-    });
+  #logFailure(write: Promise<readonly GroupVerdict[]>, done: (isWritten: boolean) => void = () => {}): void {
+    write.then(
+      () => done(true),
+      (error: unknown) => {
+        done(false);
+        if (this.#state !== 'active') return;
+        this.#runtime.logger.warn({ error: String(error) }, 'a record of the consumer groups could not be written');
+      },
+    );
   }
 }
 

@@ -24,6 +24,24 @@ t.test('a member without heartbeats is removed after its session timeout', async
   t.same(a.last.assigned, [{ topicId, partitions: [0, 1, 2, 3] }]);
 });
 
+t.test('if the release of partitions cannot be written, the next heartbeat tries again', async (t) => {
+  const rig = new CoordinatorRig();
+  await rig.start();
+  const a = await rig.join({ memberId: 'a' });
+  const b = await rig.join({ memberId: 'b' });
+  const append = rig.log.append.bind(rig.log);
+  let failures = 0;
+  rig.log.append = (...args) => (++failures < 100 ? Promise.reject(new Error('the disk is full')) : append(...args));
+  rig.beat('a', a.epoch, []);
+  await rig.clock.settle();
+  t.equal(failures, 1, 'the write is not repeated in a loop');
+  t.same(b.last.assigned, []);
+  rig.log.append = append;
+  rig.beat('a', a.epoch, []);
+  await rig.clock.settle();
+  t.equal(b.last.assigned?.[0]?.partitions?.length, 2);
+});
+
 t.test("pauses of the coordinator don't count as missing heartbeats", async (t) => {
   const rig = new CoordinatorRig();
   await rig.start();
