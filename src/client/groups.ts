@@ -1,3 +1,4 @@
+import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { checkBoolean } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { formatAddress } from '../runtime/net.js';
@@ -6,8 +7,10 @@ import { describeGroup, listGroups, movePartition, removeGroup, resetOffsets } f
 import { LeaderCaller } from './consumer/leader-caller.js';
 import type { TopicPartition } from './consumer/open-partition.js';
 import { checkPartitions, checkPosition, type Position } from './consumer/positions.js';
+import { retryTopicName } from './consumer/retry-ladder.js';
 import { checkName } from './job-definition.js';
 import type { BrokerNetwork } from './topic-producer.js';
+import { Topics } from './topics.js';
 
 /** `MOVING`: some partitions are being moved from one member to another. */
 export type GroupState = 'EMPTY' | 'STABLE' | 'MOVING';
@@ -171,10 +174,29 @@ export class Groups {
     await this.#leaders.askCoordinator(name, movePartition, { group: name, memberId, topic, partition }, deadlineMs);
   }
 
-  /** Deletes a group with its offsets. Rejects with CONFLICT while the group has members. */
+  /** Deletes a group with its offsets and retries. Its dead letters stay. Rejects with CONFLICT while it has members. */
   async remove(name: string): Promise<void> {
     checkName(name, 'the group');
-    await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
+    try {
+      await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
+    } catch (error) {
+      // An earlier call may have ended between the two steps.
+      if (isTaskdError(error, ErrorCode.NOT_FOUND) && (await this.#removeRetries(name)) > 0) return;
+      throw error;
+    }
+    await this.#removeRetries(name);
+  }
+
+  /** Deletes the retry topics, which a new group of this name would read from their beginning. Returns their number. */
+  async #removeRetries(group: string): Promise<number> {
+    const topics = new Topics(this.#network.topics);
+    const prefix = retryTopicName(group, '');
+    // In the first release, retry.a.b.c could belong to the group a.b. Keep such a topic if that group exists.
+    const others = (await this.list(`${group}.`)).map(({ name }) => `retry.${name}.`);
+    const isOwn = (name: string): boolean => name.startsWith(prefix) && !others.some((other) => name.startsWith(other));
+    const own = (await topics.list()).filter(({ name }) => isOwn(name));
+    for (const { name } of own) await topics.remove(name);
+    return own.length;
   }
 
   close(): void {

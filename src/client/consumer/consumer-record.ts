@@ -4,6 +4,17 @@ import type { Failure } from './failure.js';
 
 export type RecordHeaders = Readonly<Record<string, Buffer>>;
 
+interface StoredFields {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly key: Buffer | undefined;
+  readonly value: Buffer | undefined;
+  readonly timestampMs: number;
+  readonly headers: readonly RecordHeader[];
+  readonly failure: Failure | undefined;
+}
+
 /** A record as handlers receive it. You may keep its buffers, but must not change their bytes. */
 export class ConsumerRecord {
   /**
@@ -22,19 +33,10 @@ export class ConsumerRecord {
   readonly attempt: number;
   /** The errors of earlier attempts; undefined on the first attempt. */
   readonly failure: Failure | undefined;
-  readonly #rawHeaders: readonly RecordHeader[];
+  readonly #stored: StoredFields;
   #headers: RecordHeaders | undefined;
 
-  constructor(fields: {
-    readonly topic: string;
-    readonly partition: number;
-    readonly offset: number;
-    readonly key: Buffer | undefined;
-    readonly value: Buffer | undefined;
-    readonly timestampMs: number;
-    readonly headers: readonly RecordHeader[];
-    readonly failure: Failure | undefined;
-  }) {
+  constructor(fields: StoredFields) {
     const { failure } = fields;
     this.topic = failure?.topic ?? fields.topic;
     this.partition = failure?.partition ?? fields.partition;
@@ -44,14 +46,19 @@ export class ConsumerRecord {
     this.timestampMs = fields.timestampMs;
     this.attempt = (failure?.attempts ?? 0) + 1;
     this.failure = failure;
-    this.#rawHeaders = fields.headers;
+    this.#stored = fields;
+  }
+
+  /** Returns the record as it was read, even if a handler has assigned to its fields. @internal */
+  asStored(): ConsumerRecord {
+    return new ConsumerRecord(this.#stored);
   }
 
   /** Headers by name. If a name occurs several times, the last value wins. */
   get headers(): RecordHeaders {
     if (this.#headers === undefined) {
       const headers: Record<string, Buffer> = Object.create(null) as Record<string, Buffer>;
-      for (const { name, value } of this.#rawHeaders) headers[name] = asBuffer(value);
+      for (const { name, value } of this.#stored.headers) headers[name] = asBuffer(value);
       this.#headers = headers;
     }
     return this.#headers;

@@ -282,7 +282,7 @@ export class HandlerRunner {
           return;
         }
         try {
-          await storeFailed(record, reason, verdict);
+          await storeFailed(record.asStored(), reason, verdict);
           break;
         } catch (error) {
           const problem = isTaskdError(error) ? error.message : String(error);

@@ -72,8 +72,8 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // The copy was rejected. Either adding `failureHeader` made it too large or gave it too many headers, or the
-    // handler modified the record. To keep the partition moving, store a dead letter, without the value if necessary.
+    // The copy was rejected. Adding `failureHeader` made it too large, or gave it too many headers. To
+    // keep the partition moving, store a dead letter, without the value if necessary.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };
@@ -102,7 +102,11 @@ export class RetryTopics {
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;
     if (!this.#made.has(name)) {
-      const { partitions } = await topics.named(origin, undefined, 'consume');
+      const { partitions } = await topics.named(origin, undefined, 'consume').catch((error: unknown) => {
+        // The source topic was deleted while the record waited for its retry.
+        if (isTaskdError(error, ErrorCode.NOT_FOUND)) return { partitions: 1 };
+        throw error;
+      });
       const config = name === deadTopicName(this.#group, origin) ? { retentionMs: deadLettersKeptMs } : {};
       const request = { name, partitions, replicas: 1, ifAbsent: true, config: writeTopicConfig(config) };
       try {
