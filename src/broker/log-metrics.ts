@@ -35,7 +35,7 @@ export function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: P
   metrics.gauge(
     'disk_left_bytes',
     'Free bytes on the disk of the data folder, minus the bytes that are being written',
-    () => space.leftBytes,
+    () => Math.max(0, space.leftBytes),
   );
   metrics.gauge(
     'disk_min_free_bytes',

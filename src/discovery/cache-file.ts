@@ -32,6 +32,7 @@ export class CacheFile {
   readonly #path: string;
   readonly #lists = new CachedLists();
   #isDirty = false;
+  #hasFolder = false;
   #timer: Timer | undefined;
   #wroteMs = Number.NEGATIVE_INFINITY;
   #writing: Promise<void> = Promise.resolve();
@@ -103,7 +104,9 @@ export class CacheFile {
       const bytes = this.#lists.encode();
       isTooLarge = bytes.length > bytesMax;
       if (isTooLarge) throw new Error(`it would have ${bytes.length} bytes, more than ${bytesMax}`);
-      await files.makeFolder(path.slice(0, path.lastIndexOf('/')) || '/');
+      // Create the folder only once. It may be a data folder, which must not reappear after an operator has moved it.
+      if (!this.#hasFolder) await files.makeFolder(path.slice(0, path.lastIndexOf('/')) || '/');
+      this.#hasFolder = true;
       await replaceFile(files, path, bytes);
       this.#isFailing = false;
     } catch (error) {

@@ -280,7 +280,7 @@ export class LogStore {
     const { files, random } = this.#runtime;
     const state = await this.#newState(topicId, partition, random.u32());
     const path = `${this.#folder}/${replicaFolder(state)}`;
-    if (!(await files.exists(this.#folder))) {
+    if (!(await files.exists(`${this.#folder}/meta`))) {
       // Fail instead of recreating the folder. Records written to a new folder would be missing once taskd is restarted
       // on the original folder.
       throw storageFailed(`${this.#folder} was moved or deleted`, 'put it back, and restart taskd');

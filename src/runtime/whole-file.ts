@@ -60,6 +60,15 @@ export async function syncParents(files: Files, folder: string): Promise<void> {
   }
 }
 
+/**
+ * Creates a folder inside a data folder. Rejects with ENOENT if its parent is missing, because a data folder that was
+ * moved or deleted must not be created again. What is written there would be missing after the next start.
+ */
+export async function makeSubfolder(files: Files, folder: string): Promise<void> {
+  if (!(await files.exists(parentOf(folder)))) throw new FileError('ENOENT', parentOf(folder));
+  await files.makeFolder(folder);
+}
+
 function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/')) || '/';
 }

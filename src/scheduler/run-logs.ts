@@ -162,7 +162,8 @@ export class RunLogs {
     await this.#appends.get(partition);
     // `startedMs` is the start of the latest attempt. If there were earlier attempts, scan from the run's creation.
     const sinceMs = run.attempt + run.lost > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
-    const first = await log.offsetAt(Math.max(0, sinceMs - lateMs));
+    // A time in the future can't be looked up. It means that the clock was ahead during the run, so scan everything.
+    const first = await log.offsetAt(sinceMs - lateMs > this.#clock.wallMs() ? 0 : Math.max(0, sinceMs - lateMs));
     // Clamp the client's offset to the end of the log.
     const after = request.after == null ? 0 : Math.min(request.after, await log.offsetAt(Number.MAX_SAFE_INTEGER));
     return readPage(log, this.#clock, {

@@ -21,6 +21,7 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
 /** Returns the message title, which never contains user-supplied text. */
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
   if (kind === 'test') return 'taskd: a test message';
+  if (kind === 'stalled') return `taskd: ${isOver ? 'over: ' : ''}a scheduler can't use its logs`;
   const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
   return `taskd: ${isOver ? 'over: ' : ''}${count} ${noun}`;
 }
@@ -71,6 +72,11 @@ export function describe({ alarm }: AlarmChange): DescribedAlarm {
  */
 export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {
   if (message.kind === 'test') return ['This receiver gets alarms from taskd.'];
+  if (message.kind === 'stalled') {
+    const remedy =
+      'No runs start, and other alarms are delayed. Check that the broker runs and that its disk has room.';
+    return [message.isOver ? 'The scheduler can use its logs again.' : remedy];
+  }
   const lines: string[] = [];
   let size = sizeOf(more(message.count));
   let left = message.count;

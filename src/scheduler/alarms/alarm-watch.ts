@@ -49,6 +49,8 @@ export class AlarmWatch {
   readonly #startedMs: number;
   /** When a queue was first found to have no worker, by alarm key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
+  /** By app: since when its ready runs have due times in the future, after the clock was set back. Monotonic clock. */
+  #aheadSinceMs = new Map<number, number>();
   /** When the condition of an active alarm became false, by alarm key. Monotonic clock. */
   #calmSinceMs = new Map<string, number>();
   /** When a run was last seen waiting for a slot on its worker, by lease token. Wall clock. */
@@ -214,15 +216,17 @@ export class AlarmWatch {
       const limit = rule.limits.noWorker!;
       const sinceMs = this.#unservedMs.get(alarm.key!) ?? monoMs;
       unserved.set(alarm.key!, sinceMs);
-      const isDue = monoMs - sinceMs >= limit && wallMs - oldestDueMs >= limit;
+      const isDue = monoMs - sinceMs >= limit && (wallMs - oldestDueMs >= limit || oldestDueMs > wallMs);
       found.set(alarm.key!, { alarm: { ...alarm, processor, ready, limit }, isDue });
     }
     this.#unservedMs = unserved;
+    const ahead = new Map<number, number>();
     for (const [appId, { ready, oldestDueMs }] of apps) {
       const name = nameOf(appId);
+      if (oldestDueMs > wallMs) ahead.set(appId, this.#aheadSinceMs.get(appId) ?? monoMs);
       for (const [kind, value] of [
         ['queueLength', ready],
-        ['queueAge', wallMs - oldestDueMs],
+        ['queueAge', Math.max(wallMs - oldestDueMs, monoMs - (ahead.get(appId) ?? monoMs))],
       ] as const) {
         const rule = rules.find(kind, name);
         const limit = rule?.limits[kind] ?? 0;
@@ -231,6 +235,7 @@ export class AlarmWatch {
         found.set(alarm.key!, { alarm: { ...alarm, ready, limit }, isDue: true });
       }
     }
+    this.#aheadSinceMs = ahead;
   }
 
   #alarm(kind: AlarmKind, subject: string, { receivers }: AlarmRule, app: string, sinceMs: number): NewAlarm {

@@ -19,6 +19,7 @@ import { AlarmSender } from './alarm-sender.js';
 import { AlarmTable } from './alarm-table.js';
 import { AlarmWatch } from './alarm-watch.js';
 import { errorOf } from './run-error.js';
+import { StallAlarm } from './stall-alarm.js';
 
 export const alarmsTopicName = 'taskd.alarms';
 /** An active alarm outlives this retention period, because its record is written again long before it expires. */
@@ -44,6 +45,7 @@ export class Alarms {
   readonly #apps: AppDirectory;
   readonly #options: AlarmOptions;
   readonly #watches: readonly AlarmWatch[];
+  readonly #stall: StallAlarm;
   #rules: AlarmRules;
   #settings: AlarmOutlet['settings'];
   #table: AlarmTable;
@@ -65,6 +67,7 @@ export class Alarms {
     this.#apps = apps;
     this.#options = options;
     this.#watches = drivers.map(({ shard }) => new AlarmWatch(shard, runtime.clock.wallMs()));
+    this.#stall = new StallAlarm(runtime, options.outlet, drivers);
     this.#settings = options.outlet.settings;
     this.#rules = new AlarmRules(this.#settings.rules);
     this.#table = this.#newTable();
@@ -72,6 +75,7 @@ export class Alarms {
   }
 
   start(): void {
+    this.#stall.start(checkMs);
     void this.#open();
   }
 
@@ -81,6 +85,7 @@ export class Alarms {
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#stall.stop();
     this.#timer?.cancel();
     await this.#sender.ended();
     this.#log?.close();
