@@ -63,7 +63,7 @@ const packages: Record<string, readonly string[]> = {
 
 /** Modules of Node.js that other layers may import, because they only use pure functions from them. */
 const nodeModules: Record<string, readonly string[]> = {
-  base: ['node:util', 'node:zlib'],
+  base: ['node:crypto', 'node:util', 'node:zlib'],
 };
 
 /** True if the file may use clocks, files, sockets and the process directly. */

@@ -13,6 +13,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { parseArgs } from 'node:util';
+import { artifactMutants } from './artifacts.js';
 import { clockMutants } from './clocks.js';
 import { consumeMutants } from './consume.js';
 import { delayMutants } from './delay.js';
@@ -36,6 +37,7 @@ const lists: readonly MutantList[] = [
   consumeMutants,
   producerMutants,
   keepMutants,
+  artifactMutants,
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,

@@ -4,6 +4,7 @@ import { groupsTopic, groupsTopicPartitions } from '../base/group-partition.js';
 import { historyTopicName } from '../base/history-limits.js';
 import { partitionKey } from '../base/partition-key.js';
 import type { TopicConfig } from '../base/topic-config.js';
+import type { Schedulers } from '../client/schedulers.js';
 import type { TaskLog } from '../coordinator/task-log.js';
 import type { SpaceOptions } from '../log/disk-space.js';
 import { LogStore } from '../log/log-store.js';
@@ -29,6 +30,10 @@ import {
   produce,
   searchHistory,
 } from '../wire/methods.js';
+import type { TrimmableLog } from './artifacts/artifact-log.js';
+import { ArtifactService, artifactsTopic } from './artifacts/artifact-service.js';
+import { type ArtifactOptions, artifactDefaults } from './artifacts/artifact-store.js';
+import { namedFinder } from './artifacts/named.js';
 import { ClientQuota, noQuota, type QuotaRates } from './client-quota.js';
 import { Cluster } from './cluster.js';
 import { clusterTopic, type TopicInfo } from './cluster-shard.js';
@@ -67,6 +72,9 @@ export interface BrokerOptions {
   readonly delay?: DelayLevelsOptions;
   readonly groups?: GroupLogOptions;
   readonly history?: HistoryOptions;
+  readonly artifacts?: ArtifactOptions;
+  /** Asked which artifacts are in use. Without it, no job or run keeps an artifact. */
+  readonly schedulers?: Schedulers;
 }
 
 /** The parts of a broker that exist once its data folder is open. */
@@ -100,6 +108,7 @@ export class Broker {
   readonly #fetchQuota: ClientQuota;
   #parts: Parts | undefined;
   #groups: Groups | undefined;
+  #artifacts: ArtifactService | undefined;
   #isServing = false;
   #isStopped = false;
 
@@ -202,6 +211,7 @@ export class Broker {
       () => this.#parts?.produce.refused ?? 0,
     );
     this.#groups?.registerMetrics(metrics);
+    this.#artifacts?.registerMetrics(metrics);
     if (this.#parts !== undefined) {
       addLogMetrics(metrics, this.#parts.store, this.#parts.partitions, this.#parts.scrub);
     }
@@ -267,6 +277,7 @@ export class Broker {
     this.#isStopped = true;
     this.#isServing = false;
     this.#groups?.stop();
+    this.#artifacts?.stop();
     const parts = this.#parts;
     if (parts === undefined) {
       this.#timers.close();
@@ -348,18 +359,40 @@ export class Broker {
     await this.#startGroups(cluster, topics, partitions);
     delay.start();
     history.start();
+    this.#startArtifacts(this.#parts);
     this.#isServing = true;
+  }
+
+  #trimmable(topicId: number, number: number): TrimmableLog {
+    const partition = this.#needParts().partitions.get(topicId, number);
+    const trimBefore = (offset: number): Promise<void> => partition.trimBefore(offset);
+    return { tasks: this.taskLog(topicId, number), logStart: partition.logStart, trimBefore };
+  }
+
+  #startArtifacts({ cluster, store: { space }, history }: Parts): void {
+    const { dataFolder, artifacts = artifactDefaults, history: kept = historyDefaults, schedulers } = this.#options;
+    const hasJobs = (): boolean => cluster.shard.topicNamed('taskd.jobs') !== undefined;
+    this.#artifacts?.start({
+      folder: `${dataFolder}/artifacts`,
+      options: artifacts,
+      hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
+      openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
+      // Artifacts stop earlier than records, so that they can't keep jobs from running.
+      roomBytes: () => space.leftBytes - 2 * space.minFreeBytes,
+      findNamed: namedFinder(
+        this.#runtime.clock,
+        () => (hasJobs() ? schedulers : undefined),
+        history,
+        kept.retentionMs,
+      ),
+    });
   }
 
   /** Creates the `__groups` topic if it does not exist, and starts a group coordinator for each of its partitions. */
   async #startGroups(cluster: Cluster, topics: TopicService, partitions: Partitions): Promise<void> {
     const wanted = { name: groupsTopic, partitions: groupsTopicPartitions, replicas: 1, ifAbsent: true };
     const { topicId, partitions: count } = cluster.shard.topicNamed(groupsTopic) ?? (await topics.create(wanted));
-    const logs = Array.from({ length: count }, (_, number) => {
-      const partition = partitions.get(topicId, number);
-      const trimBefore = (offset: number): Promise<void> => partition.trimBefore(offset);
-      return { tasks: this.taskLog(topicId, number), logStart: partition.logStart, trimBefore };
-    });
+    const logs = Array.from({ length: count }, (_, number) => this.#trimmable(topicId, number));
     this.#groups?.start(logs, new BrokerTopics(cluster.shard, partitions), this.#options.groups);
     cluster.shard.onTopics = () => this.#groups?.topicsChanged();
   }
@@ -388,6 +421,7 @@ export class Broker {
 
   #register(services: ServiceRegistry): void {
     this.#groups = new Groups(this.#runtime, services);
+    this.#artifacts = new ArtifactService(this.#runtime, services);
     this.#serve(services, produce, (parts, request, call) => {
       parts.rights.check(call.peer.principal, 'produce', request.topicId);
       parts.produce.handle(request, call);

@@ -1,6 +1,7 @@
 /** Creates or changes the jobs of a file: all of them, or none. */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import type { Job } from '../client/job.js';
+import { argumentsOf } from '../client/job-change.js';
 import { type JobDefinition, jobPut, withFormat1 } from '../client/job-definition.js';
 import { planCron } from '../timer/cron-plan.js';
 import type { ControlClient } from './control-client.js';
@@ -87,7 +88,7 @@ function definitionOf(job: Job): JobDefinition {
   const { processor, priority, paused, cron, zone, dialect, timeoutMs, attemptsMax, delaysMs } = job;
   const definition = {
     ...{ processor, priority, paused, timeoutMs, retry: { ...(attemptsMax === 0 ? {} : { attemptsMax }), delaysMs } },
-    ...(job.arguments.length === 0 ? {} : { arguments: job.arguments }),
+    ...argumentsOf(job),
     ...(cron === '' ? {} : { cron }),
     ...(zone === '' ? {} : { zone }),
     ...(dialect === undefined || dialect === 'format-1' ? {} : { dialect }),

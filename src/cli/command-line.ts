@@ -23,7 +23,13 @@ Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data fol
  * Flags whose value is a list. They can't be given twice, because the second list would silently replace the first one.
  * Other flags may be given twice, and the last value wins, so that wrapper scripts can override earlier flags.
  */
-const lists: ReadonlySet<string> = new Set(['--role', '--name-servers', '--produce-quota', '--fetch-quota']);
+const lists: ReadonlySet<string> = new Set([
+  '--role',
+  '--name-servers',
+  '--produce-quota',
+  '--fetch-quota',
+  '--artifact-quota',
+]);
 
 /** Parses the command line. Throws a `CommanderError` after printing an error or the help. */
 export function parseCommandLine(

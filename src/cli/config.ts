@@ -5,7 +5,9 @@
 import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { z } from 'zod';
+import { keepMsMax } from '../base/artifact-limits.js';
 import { withoutTokens } from '../base/secrets.js';
+import { type ArtifactOptions, artifactDefaults } from '../broker/artifacts/artifact-store.js';
 import { noQuota, type QuotaRates } from '../broker/client-quota.js';
 import { type HistoryOptions, historyDefaults } from '../broker/history/history-store.js';
 import {
@@ -17,8 +19,8 @@ import {
 import type { SpaceOptions } from '../log/disk-space.js';
 import { type Address, formatAddress, isLoopback, parseAddress } from '../runtime/net.js';
 import { parsePath } from './paths.js';
-import { parseBytes, parseCount, parsePeriod, parseRate, parseShareOrBytes } from './quantities.js';
-import { parseQuota } from './quota-rates.js';
+import { parseBytes, parseCount, parseDurationTo, parsePeriod, parseRate, parseShareOrBytes } from './quantities.js';
+import { parseQuota, parseSizeQuota } from './quota-rates.js';
 import type { CertificateFiles } from './security/own-certificate.js';
 import { isEveryAddress } from './security/reachable.js';
 import {
@@ -80,6 +82,7 @@ export interface DaemonConfig {
   readonly scrubBytesPerSecond: number;
   readonly history: HistoryOptions;
   readonly writesHistory: boolean;
+  readonly artifacts: ArtifactOptions;
   /** Address of the HTTP API, `/metrics` and the health probes. Undefined if the admin port is off. */
   readonly adminListen: Address | undefined;
   readonly logLevel: LogLevel;
@@ -200,6 +203,8 @@ const schema = z.object({
   history: by(parseSwitch),
   historyTime: by(parsePeriod),
   historySize: by(parseBytes),
+  artifactTime: by(parseDurationTo(keepMsMax)).refine((ms) => ms >= 1_000, 'must be at least 1s'),
+  artifactQuota: by(parseSizeQuota),
   adminListen: listenAddress.refine(({ port }) => port !== 0, 'must name a port; --admin-port 0 turns it off'),
   adminPort: by(parseCount(0, 65_535), '0 turns it off'),
   logLevel: by(parseChoice(['debug', 'info', 'warn', 'error', 'silent'])),
@@ -404,6 +409,10 @@ export function readConfig(
     history: {
       retentionMs: values.historyTime ?? historyDefaults.retentionMs,
       retentionBytes: values.historySize ?? historyDefaults.retentionBytes,
+    },
+    artifacts: {
+      leaseMs: values.artifactTime ?? artifactDefaults.leaseMs,
+      quotas: values.artifactQuota ?? artifactDefaults.quotas,
     },
     adminListen: adminListen.port === 0 ? undefined : adminListen,
     logLevel: values.logLevel ?? 'info',

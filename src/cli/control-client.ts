@@ -1,5 +1,6 @@
 import type { Alarms } from '../client/alarms.js';
 import type { Apps } from '../client/apps.js';
+import type { Artifacts } from '../client/artifacts/artifacts.js';
 import type { NodeInfo } from '../client/client-network.js';
 import type { Consumer } from '../client/consumer/consumer.js';
 import type { ConsumerOptions } from '../client/consumer/consumer-options.js';
@@ -23,6 +24,7 @@ export interface ControlClient {
   readonly groups: Pick<Groups, 'list' | 'describe' | 'reset' | 'remove' | 'move'>;
   readonly apps: Pick<Apps, 'list' | 'stats'>;
   readonly alarms: Pick<Alarms, 'list' | 'test'>;
+  readonly artifacts: Pick<Artifacts, keyof Artifacts>;
   readonly topics: Pick<Topics, 'list' | 'create' | 'alter' | 'remove' | 'describe'>;
   producer(): Pick<TopicProducer, 'send' | 'room' | 'flush'>;
   consumer(options: ConsumerOptions): Pick<Consumer, 'run' | 'close' | 'stats'>;

@@ -12,6 +12,7 @@ import type { Files } from '../runtime/files.js';
 import { parseAddress } from '../runtime/net.js';
 import { addAlarms } from './commands/alarms.js';
 import { addApps } from './commands/apps.js';
+import { addArtifacts } from './commands/artifacts.js';
 import { addCluster } from './commands/cluster.js';
 import { addConsume } from './commands/consume.js';
 import { addDeadLetters } from './commands/dead-letters.js';
@@ -44,6 +45,7 @@ Examples:
   taskctl runs ls mail --state running --json
   taskctl dlq ls mail
   taskctl alarms ls
+  taskctl artifacts put reports ./templates
   taskctl topics create orders --partitions 8
   taskctl produce orders '{"id":1}' --key customer-7
   taskctl consume orders --from-beginning --max 10
@@ -159,6 +161,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addRunHistory(addRuns(program, withSession), withSession);
   addDeadLetters(program, withSession);
   addAlarms(program, withSession);
+  addArtifacts(program, withSession, world.environment);
   addTopics(program, withSession);
   addDelayed(program, withSession);
   addProduce(program, withSession, () => world.lines());

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from 'commander';
 import { type JobDefinition, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
 import { jsonText, payloadValue } from './json.js';
-import { parseCount, parseDurationTo } from './quantities.js';
+import { parseCount, parseDigestText, parseDurationTo } from './quantities.js';
 import { readTextFile } from './text-file.js';
 import { parseChoice, parseCronText, parseSwitch, parseZone } from './typed-text.js';
 import { anything, type EntryKind, type ListEntry, one, readYamlList, several } from './yaml-list.js';
@@ -52,6 +52,7 @@ const jobs: EntryKind = {
     dialect: one(parseChoice(['cron', 'quartz', 'format-1'])),
     arguments: anything,
     argumentsBase64: base64,
+    argumentsArtifact: one(parseDigestText),
     attempts: one(parseCount(1, 100)),
     // Accept 0, because `taskctl jobs get` prints 0 if the job has the default.
     attemptsMax: one(parseCount(0, 100)),
@@ -74,6 +75,7 @@ interface JobSettings {
   readonly dialect?: 'cron' | 'quartz' | 'format-1';
   readonly arguments?: unknown;
   readonly argumentsBase64?: Uint8Array;
+  readonly argumentsArtifact?: string;
   readonly attempts?: number;
   readonly attemptsMax?: number;
   readonly delays?: readonly number[];
@@ -139,6 +141,8 @@ function entryOf({ settings, place, notes }: ListEntry): JobFileEntry {
     ...(zone === undefined ? {} : { zone }),
     ...(dialect === undefined || dialect === 'format-1' ? {} : { dialect }),
     ...(payload === undefined ? {} : { arguments: payload }),
+    // `jobs get` prints the arguments and their digest. The arguments win, because they may have been edited.
+    ...(payload === undefined && rest.argumentsArtifact ? { argumentsArtifact: rest.argumentsArtifact } : {}),
     ...(timeoutMs === undefined ? {} : { timeoutMs }),
     ...(priority === undefined ? {} : { priority }),
     ...(paused === undefined ? {} : { paused }),

@@ -52,6 +52,7 @@ export function jobJson(job: Job): Record<string, unknown> {
     arguments: payloadValue(job.arguments),
     // Also print the arguments in base64 if they can't be restored from the JSON value above.
     ...(isClear(job.arguments) ? {} : { argumentsBase64: Buffer.from(job.arguments).toString('base64') }),
+    ...(job.argumentsArtifact === undefined ? {} : { argumentsArtifact: job.argumentsArtifact }),
     cron: job.cron || null,
     zone: job.zone || null,
     dialect: job.dialect,

@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from 'commander';
 import { parse, stringify } from 'lossless-json';
-import { runArgumentsBytesMax } from '../base/limits.js';
+import { payloadBytesMax } from '../base/artifact-limits.js';
 import { parsePath } from './paths.js';
 import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
@@ -59,8 +59,7 @@ export function parseArguments(text: string): Uint8Array {
   const typed = text.trim();
   if (typed === '-' || typed.startsWith('@')) {
     const path = typed === '-' ? typed : parsePath(typed.slice(1));
-    // Allow a file that is larger than the limit for arguments, because white space around the JSON is removed.
-    return checkedJson(readTextFile(path, 16 * runArgumentsBytesMax), `${path}: `);
+    return checkedJson(readTextFile(path, payloadBytesMax), `${path}: `);
   }
   return checkedJson(undamaged(text), '');
 }

@@ -198,6 +198,13 @@ export function parseOffset(text: string): number {
   return Number(plain);
 }
 
+/** Parses the digest of an artifact. Also accepts the bare hex digits that `sha256sum` prints. */
+export function parseDigestText(text: string): string {
+  const hex = /^(?:sha256:)?([0-9a-f]{64})$/.exec(plainText(text).toLowerCase())?.[1];
+  if (hex === undefined) throw new InvalidArgumentError('a digest must be "sha256:" and 64 hex digits.');
+  return `sha256:${hex}`;
+}
+
 /** Parses a run's id, `shard:offset`. */
 export function parseRunId(text: string): string {
   const plain = plainText(text);

@@ -1,41 +1,65 @@
+/** Parses quotas: one for everybody, and exceptions by name. */
 import { InvalidArgumentError } from 'commander';
+import type { ArtifactQuotas } from '../broker/artifacts/artifact-store.js';
 import type { QuotaRates } from '../broker/client-quota.js';
-import { parseRate } from './quantities.js';
+import { parseBytes, parseRate } from './quantities.js';
 
-const rateMin = 1024;
+const quotaMin = 1024;
 
-/** Parses a rate. If `text` is not a rate, returns 0 and the reason; otherwise `problem` is empty. */
-function rateOf(text: string): [rate: number, problem: string] {
-  try {
-    return [parseRate(text), ''];
-  } catch (error) {
-    return [0, ` (${(error as Error).message.replace(/[:.].*$/, '')})`];
-  }
+interface QuotaKind {
+  readonly noun: string;
+  readonly holder: string;
+  readonly example: string;
+  parse(text: string): number;
 }
+
+const rates: QuotaKind = { noun: 'rate', holder: 'client', example: '10MiB or importer=100MiB', parse: parseRate };
+const sizes: QuotaKind = { noun: 'size', holder: 'app', example: '10GiB or video=500GiB', parse: parseBytes };
 
 /**
  * Parses a list of rates. In `10MiB,importer=100MiB`, the client with the id `importer` gets 100 MiB/s, and every other
  * client gets 10 MiB/s.
  */
 export function parseQuota(text: string): QuotaRates {
-  const rates = new Map<string, number>();
+  const [perClient, clients] = parseList(text, rates);
+  return { perClient, clients };
+}
+
+/** Like `parseQuota`, for sizes by app. */
+export function parseSizeQuota(text: string): ArtifactQuotas {
+  const [perApp, apps] = parseList(text, sizes);
+  return { perApp, apps };
+}
+
+function parseList(text: string, kind: QuotaKind): [general: number | undefined, byName: Map<string, number>] {
+  const { noun, holder, example } = kind;
+  const quotas = new Map<string, number>();
   if (/(?:^|[=, ])\d+,\d/.test(text)) {
-    throw new InvalidArgumentError('commas separate rates: write decimals with a point, as in 1.5MiB');
+    throw new InvalidArgumentError(`commas separate ${noun}s: write decimals with a point, as in 1.5MiB`);
   }
   for (const part of text.split(',')) {
     const [, typed, size = ''] = /^(?:(.*)=)?(.*)$/s.exec(part.trim()) ?? [];
     const name = typed?.trim();
-    const [rate, problem] = rateOf(size);
-    if (rate < rateMin || name === '') {
-      const what = `${JSON.stringify(part.trim())} is not a rate of at least 1KiB${problem}`;
-      throw new InvalidArgumentError(`${what}: write 10MiB or importer=100MiB`);
+    const [quota, problem] = quotaOf(size, kind);
+    if (quota < quotaMin || name === '') {
+      const what = `${JSON.stringify(part.trim())} is not a ${noun} of at least 1KiB${problem}`;
+      throw new InvalidArgumentError(`${what}: write ${example}`);
     }
-    if (rates.has(name ?? '')) {
-      throw new InvalidArgumentError(`there are two rates for ${name ?? 'every client'}: leave one out`);
+    if (quotas.has(name ?? '')) {
+      throw new InvalidArgumentError(`there are two ${noun}s for ${name ?? `every ${holder}`}: leave one out`);
     }
-    rates.set(name ?? '', rate);
+    quotas.set(name ?? '', quota);
   }
-  const perClient = rates.get('');
-  rates.delete('');
-  return { perClient, clients: rates };
+  const general = quotas.get('');
+  quotas.delete('');
+  return [general, quotas];
+}
+
+/** If `text` can't be parsed, returns 0 and the reason. Otherwise `problem` is empty. */
+function quotaOf(text: string, { parse }: QuotaKind): [quota: number, problem: string] {
+  try {
+    return [parse(text), ''];
+  } catch (error) {
+    return [0, ` (${(error as Error).message.replace(/[:.].*$/, '')})`];
+  }
 }

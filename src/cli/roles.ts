@@ -15,9 +15,11 @@
  */
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
+import type { ArtifactOptions } from '../broker/artifacts/artifact-store.js';
 import { Broker } from '../broker/broker.js';
 import { noQuota, type QuotaRates } from '../broker/client-quota.js';
 import type { HistoryOptions } from '../broker/history/history-store.js';
+import { Schedulers } from '../client/schedulers.js';
 import { brokerService, type NewInstance, nameServerService, schedulerService } from '../discovery/instance.js';
 import { Registry } from '../discovery/registry.js';
 import type { SpaceOptions } from '../log/disk-space.js';
@@ -80,6 +82,8 @@ export interface RolesOptions {
   readonly scrubBytesPerSecond?: number;
   /** How long a broker keeps ended runs. Default: see `historyDefaults`. */
   readonly history?: HistoryOptions;
+  /** Leases and quotas of a broker's artifacts. Default: see `artifactDefaults`. */
+  readonly artifacts?: ArtifactOptions;
   /** Whether a scheduler copies ended runs to the history. Default true. */
   readonly writesHistory?: boolean;
 }
@@ -142,6 +146,8 @@ class RolesProcess implements RunningRoles {
   readonly #server: RpcServer;
   readonly #connections: Connections;
   readonly #rivals: Rivals;
+  /** For the broker, which asks schedulers before it deletes artifacts. */
+  readonly #schedulers: Schedulers;
   #registry: Registry | undefined;
   #membership: Membership | undefined;
   #nameServer: NameServer | undefined;
@@ -172,10 +178,17 @@ class RolesProcess implements RunningRoles {
     this.#self = { clientId: this.nodeId, kind: options.roles.join('+'), credentials };
     this.#connections = new Connections(runtime, this.#self);
     this.#rivals = new Rivals(runtime, this.#self, this.#identity);
+    const own = formatAddress(this.address);
+    this.#schedulers = new Schedulers({
+      clock: runtime.clock,
+      schedulers: async () => ((await this.#registry?.known(schedulerService)) ?? []).flatMap((each) => each.addresses),
+      // This process may not be able to reach its own advertised address.
+      callerTo: (to) => this.#connections.to(formatAddress(to) === own ? this.#listen : to, 'bulk'),
+    });
   }
 
   async start(metrics: MetricSet): Promise<void> {
-    const { dataFolder, shards, segmentBytes, space, scrubBytesPerSecond, history } = this.#options;
+    const { dataFolder, shards, segmentBytes, space, scrubBytesPerSecond, history, artifacts } = this.#options;
     const { produceQuota = noQuota, fetchQuota = noQuota, autoCreateTopics = false } = this.#options;
     const runtime = this.#runtime;
     const server = this.#server;
@@ -195,6 +208,8 @@ class RolesProcess implements RunningRoles {
         ...(space === undefined ? {} : { space }),
         ...(scrubBytesPerSecond === undefined ? {} : { scrubBytesPerSecond }),
         ...(history === undefined ? {} : { history }),
+        ...(artifacts === undefined ? {} : { artifacts }),
+        schedulers: this.#schedulers,
       });
       identity.clusterId = this.#broker.clusterId;
       this.#broker.registerMetrics(metrics);
@@ -275,6 +290,7 @@ class RolesProcess implements RunningRoles {
     this.#options.protection?.stop();
     this.#membership?.stop();
     this.#outageCheck?.cancel();
+    this.#schedulers.close();
     const released = this.#scheduler?.stop() ?? Promise.resolve();
     await Promise.all([this.#registry?.close(), this.#within(releaseMsMax, released)]);
     await this.#within(releaseMsMax, this.#logs?.close() ?? Promise.resolve());

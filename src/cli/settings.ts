@@ -41,6 +41,8 @@ export type SettingName =
   | 'history'
   | 'historyTime'
   | 'historySize'
+  | 'artifactTime'
+  | 'artifactQuota'
   | 'adminListen'
   | 'adminPort'
   | 'logLevel'
@@ -203,6 +205,18 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--history-size <size>',
     env: 'TASKD_HISTORY_SIZE',
     help: 'maximum size of the run history per app; the oldest runs are deleted first (default: 1GiB)',
+    commands: both,
+  },
+  artifactTime: {
+    flag: '--artifact-time <duration>',
+    env: 'TASKD_ARTIFACT_TIME',
+    help: 'how long a broker keeps an artifact after its last use, if no job or run names it (default: 48h)',
+    commands: both,
+  },
+  artifactQuota: {
+    flag: '--artifact-quota <sizes>',
+    env: 'TASKD_ARTIFACT_QUOTA',
+    help: 'maximum size of the artifacts of each app, such as 10GiB or 10GiB,video=500GiB (default: no limit)',
     commands: both,
   },
   adminListen: {

@@ -2,6 +2,9 @@ import { Retry as ErrorRetry } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
 import { Alarms } from './alarms.js';
 import { Apps } from './apps.js';
+import { Artifacts } from './artifacts/artifacts.js';
+import { LargePayloads } from './artifacts/large-payloads.js';
+import { Transfers } from './artifacts/transfers.js';
 import { type ClientNetwork, type ClientOptions, connect, type NodeInfo } from './client-network.js';
 import { Consumer } from './consumer/consumer.js';
 import type { ConsumerOptions } from './consumer/consumer-options.js';
@@ -23,6 +26,13 @@ export { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 export type { FullTopicConfig, TopicConfig } from '../base/topic-config.js';
 export type { Alarm, AlarmList, AlarmReceiver } from './alarms.js';
 export type { AppPlacement, AppStats, AttachedWorker } from './apps.js';
+export type {
+  Artifact,
+  ArtifactList,
+  RemovedArtifacts,
+  StoredArtifact,
+  VerifiedArtifacts,
+} from './artifacts/artifacts.js';
 export type { ClientOptions, NodeInfo } from './client-network.js';
 export type { Consumer, ConsumerStats, PartitionOffset, PartitionStats } from './consumer/consumer.js';
 export type { ConsumerOptions, LostData } from './consumer/consumer-options.js';
@@ -93,6 +103,9 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly apps: Apps;
   readonly alarms: Alarms;
   readonly topics: Topics;
+  readonly artifacts: Artifacts;
+  /** @internal */
+  readonly payloads: LargePayloads;
   readonly #network: ClientNetwork;
   readonly #schedulers: Schedulers;
   readonly #producers = new Set<TopicProducer>();
@@ -109,8 +122,11 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     const schedulers = new Schedulers(network);
     this.#schedulers = schedulers;
     const log = new ShardLog(network.sender);
-    this.jobs = new Jobs(schedulers, log);
-    this.runs = new Runs(network.clock, schedulers, log, network.topics);
+    const transfers = new Transfers({ anyBroker: (...call) => network.brokerNetwork().topics.anyBroker(...call) });
+    this.artifacts = new Artifacts(transfers);
+    this.payloads = new LargePayloads(schedulers, transfers);
+    this.jobs = new Jobs(schedulers, log, this.payloads);
+    this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads);
     this.dead = new DeadLetters(schedulers, log, this.runs);
     this.apps = new Apps(schedulers);
     this.alarms = new Alarms(schedulers);

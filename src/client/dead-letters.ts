@@ -14,10 +14,10 @@ import type { ShardLog } from './shard-log.js';
 export class DeadLetters {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
-  readonly #runs: Pick<Runs, 'get' | 'list'>;
+  readonly #runs: Pick<Runs, 'get' | 'find' | 'list'>;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog, runs: Pick<Runs, 'get' | 'list'>) {
+  constructor(schedulers: Schedulers, log: ShardLog, runs: Pick<Runs, 'get' | 'find' | 'list'>) {
     this.#schedulers = schedulers;
     this.#log = log;
     this.#runs = runs;
@@ -30,12 +30,7 @@ export class DeadLetters {
 
   /** Rejects with NOT_FOUND if the run is unknown, and with CONFLICT if it is not a dead letter. */
   async get(id: string): Promise<Run> {
-    const run = await this.#runs.get(id);
-    if (deadStates.includes(run.state)) return run;
-    throw new TaskdError(
-      ErrorCode.CONFLICT,
-      `run ${id} is ${run.state}, not ${deadStates.join(' or ')}: only dead letters can be replayed`,
-    );
+    return dead(await this.#runs.get(id));
   }
 
   /**
@@ -46,7 +41,7 @@ export class DeadLetters {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunReplay.encode({ run }).finish();
     const storing = this.#schedulers.current(async () => {
-      const app = await this.#schedulers.app((await this.get(id)).app, false);
+      const app = await this.#schedulers.app(dead(await this.#runs.find(id)).app, false);
       const stored = await this.#log.append(app, taskd.RecordType.RUN_REPLAY, value);
       return { offset: stored.offset, jobsTopicId: app.jobsTopicId };
     });
@@ -66,4 +61,13 @@ export class DeadLetters {
     }
     return { id: formatRunId(shard, offset) };
   }
+}
+
+/** Throws CONFLICT unless the run is a dead letter. */
+function dead(run: Run): Run {
+  if (deadStates.includes(run.state)) return run;
+  throw new TaskdError(
+    ErrorCode.CONFLICT,
+    `run ${run.id} is ${run.state}, not ${deadStates.join(' or ')}: only dead letters can be replayed`,
+  );
 }

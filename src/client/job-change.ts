@@ -16,6 +16,7 @@ import type { ProcessorName, TaskMap } from './tasks.js';
 export interface JobChange {
   readonly processor?: string;
   readonly arguments?: Payload | null;
+  readonly argumentsArtifact?: string;
   readonly cron?: string | null;
   readonly dialect?: Dialect;
   readonly zone?: string | null;
@@ -46,6 +47,7 @@ type DefinitionChange = Omit<JobChange, 'paused' | 'expectedVersion'>;
 const definitionNames: OptionNames<DefinitionChange> = {
   processor: true,
   arguments: true,
+  argumentsArtifact: true,
   cron: true,
   dialect: true,
   zone: true,
@@ -71,6 +73,12 @@ export function jobChange(change: JobChange): {
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
 }
 
+/** Returns the option with which another definition gets the arguments of `job`. */
+export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argumentsArtifact'> {
+  if (job.argumentsArtifact !== undefined) return { argumentsArtifact: job.argumentsArtifact };
+  return job.arguments.length === 0 ? {} : { arguments: job.arguments };
+}
+
 /**
  * Returns the complete new definition of `job`: its current settings with `change` applied.
  *
@@ -81,7 +89,7 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;
   const now: JobDefinition = {
     processor: job.processor,
-    arguments: job.arguments,
+    ...(change.arguments === undefined && change.argumentsArtifact === undefined ? argumentsOf(job) : {}),
     cron: job.cron,
     dialect: job.dialect === 'quartz' ? 'quartz' : 'cron',
     zone: job.zone,

@@ -1,4 +1,5 @@
 /** The options of jobs and runs. They are checked here, so that an invalid option fails the call that passed it. */
+import { formatDigest, parseDigest } from '../base/digest.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { newNameProblem } from '../base/name-rules.js';
@@ -35,8 +36,10 @@ export interface Retry {
 export interface Work {
   /** Name of the processor, as the workers register it. */
   readonly processor: string;
-  /** Bytes are passed unchanged, anything else as JSON. At most 64 KiB. */
+  /** Bytes are passed unchanged, anything else as JSON. At most 64 MiB; above 64 KiB, they become an artifact. */
   readonly arguments?: Payload;
+  /** Instead of `arguments`: the digest of an artifact whose content is the arguments. */
+  readonly argumentsArtifact?: string;
   readonly retry?: Retry;
   /** Time limit for one attempt, counted from its start; at most 7 days. Default: no limit. */
   readonly timeoutMs?: number;
@@ -80,6 +83,7 @@ export type WorkFor<W, T extends TaskMap<T>, P extends ProcessorName<T>> = Omit<
 const workNames: OptionNames<Work> = {
   processor: true,
   arguments: true,
+  argumentsArtifact: true,
   retry: true,
   timeoutMs: true,
   priority: true,
@@ -174,9 +178,15 @@ function checkRetry(retry: Retry | undefined): taskd.RetryPolicy.$Properties | n
 interface WorkFields {
   processor: string;
   arguments: Uint8Array;
+  argumentsArtifact: string;
   retry: taskd.RetryPolicy.$Properties | null;
   timeoutMs: number;
   priority: number;
+}
+
+function checkedArtifact(work: Work): string {
+  if (work.arguments !== undefined) throw invalid('arguments and argumentsArtifact are both given: give one of them');
+  return formatDigest(parseDigest(work.argumentsArtifact, 'argumentsArtifact'));
 }
 
 function workFields(work: Work): WorkFields {
@@ -185,6 +195,7 @@ function workFields(work: Work): WorkFields {
   return {
     processor: work.processor,
     arguments: encodePayload(work.arguments, 'the arguments'),
+    argumentsArtifact: work.argumentsArtifact === undefined ? '' : checkedArtifact(work),
     retry: checkRetry(work.retry),
     timeoutMs: work.timeoutMs ?? 0,
     priority: work.priority ?? 0,
@@ -254,11 +265,12 @@ export function runSubmit(appId: number, submission: Submission, clock?: Clock):
     throw invalid(`traceparent is ${shown(traceparent)}: give a W3C traceparent (00-TRACEID-SPANID-FLAGS), or omit it`);
   }
   // Copy the fields explicitly, because object spread is much slower.
-  const { processor, arguments: given, retry, timeoutMs, priority } = workFields(submission);
+  const { processor, arguments: given, argumentsArtifact, retry, timeoutMs, priority } = workFields(submission);
   return {
     appId,
     processor,
     arguments: given,
+    argumentsArtifact,
     retry,
     timeoutMs,
     priority,

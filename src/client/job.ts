@@ -17,6 +17,8 @@ export interface Job {
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
+  /** Set if the arguments are stored as an artifact: its digest. Only `jobs.get` loads them into `arguments` then. */
+  readonly argumentsArtifact?: string;
   readonly cron: string;
   /** Determines how the fields `cron` and `zone` are interpreted. */
   readonly dialect: JobDialect;
@@ -54,6 +56,7 @@ export function jobOf(view: taskd.JobView): Job {
     version: view.version,
     processor: view.processor,
     arguments: new Uint8Array(view.arguments),
+    ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
     cron: view.cron,
     dialect: dialectNames[view.dialect],
     zone: view.zone,

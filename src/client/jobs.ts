@@ -3,6 +3,7 @@ import { countLimit } from '../base/option-values.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { taskd } from '../wire/generated/messages.js';
 import { getJob, getRun, listJobs } from '../wire/methods.js';
+import { type LargePayloads, needsArtifact } from './artifacts/large-payloads.js';
 import { type Job, jobOf } from './job.js';
 import { changedJob, type JobChange, type JobChangeFor, jobChange } from './job-change.js';
 import { checkName, type JobDefinition, jobPut, type WorkFor } from './job-definition.js';
@@ -43,9 +44,11 @@ const runNames: OptionNames<RunOptions<unknown>> = { arguments: true };
 export class Jobs<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
+  readonly #payloads: LargePayloads;
 
   /** @internal */
-  constructor(schedulers: Schedulers, log: ShardLog) {
+  constructor(schedulers: Schedulers, log: ShardLog, payloads: LargePayloads) {
+    this.#payloads = payloads;
     this.#schedulers = schedulers;
     this.#log = log;
   }
@@ -74,7 +77,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     checkName(name, 'the job');
     const updated = await this.#schedulers.using(appName, false, 'manage', async (app) => {
       for (let tries = 1; ; tries++) {
-        const job = await this.get(appName, name);
+        const job = await this.#find(appName, name);
         if (expectedVersion !== undefined && expectedVersion !== job.version) {
           const message = `job ${name} is at version ${job.version}, not ${expectedVersion}: read it again`;
           throw new TaskdError(ErrorCode.CONFLICT, message);
@@ -105,7 +108,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     const given = options.arguments === undefined ? null : encodePayload(options.arguments, 'the arguments');
     const { shard, run, jobsTopicId } = await this.#schedulers.using(appName, false, 'submit', async (app) => {
       await this.#schedulers.requireRules(app, jobRunRules, 'jobs.run');
-      const value = taskd.JobRun.encode({ appId: app.appId, name, arguments: given }).finish();
+      const record = { appId: app.appId, name, arguments: given };
+      const value = taskd.JobRun.encode(
+        needsArtifact(record) ? await this.#payloads.stored(app, record) : record,
+      ).finish();
       const { offset } = await this.#log.append(app, taskd.RecordType.JOB_RUN, value);
       return { ...app, run: offset };
     });
@@ -124,6 +130,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /** Rejects with NOT_FOUND if there is no such job. */
   async get(appName: string, name: string): Promise<Job> {
+    return this.#payloads.job(await this.#find(appName, name));
+  }
+
+  async #find(appName: string, name: string): Promise<Job> {
     checkName(name, 'the job');
     return this.#schedulers.using(appName, false, undefined, async (app) => {
       const { job } = await this.#schedulers.ask(app.shard, getJob, { ...appFields(app), name });
@@ -184,7 +194,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<Stored> {
     checkName(name, 'the job');
     return this.#schedulers.using(appName, false, 'manage', async (app) => {
-      await this.get(appName, name);
+      await this.#find(appName, name);
       const value = codec.encode({ appId: app.appId, name }).finish();
       const { offset } = await this.#log.append(app, type, value);
       return { app, offset };
@@ -196,7 +206,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
       await this.#schedulers.requireRules(app, jobRunRules, "dialect 'quartz'");
     }
     record.appId = app.appId;
-    const value = taskd.JobPut.encode(record).finish();
+    const value = taskd.JobPut.encode(
+      needsArtifact(record) ? await this.#payloads.stored(app, record) : record,
+    ).finish();
     const { offset } = await this.#log.append(app, taskd.RecordType.JOB_PUT, value);
     return this.#decided(name, { app, offset });
   }

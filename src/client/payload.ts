@@ -2,8 +2,8 @@
  * Arguments and results of runs are stored as bytes. Clients and workers convert values by the same rule: a
  * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else becomes JSON in UTF-8.
  */
+import { payloadBytesMax } from '../base/artifact-limits.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { runArgumentsBytesMax } from '../base/limits.js';
 
 /** Arguments or results of a run: bytes, or anything that `JSON.stringify` accepts. */
 export type Payload = unknown;
@@ -12,16 +12,17 @@ const noBytes = new Uint8Array(0);
 
 /**
  * Encodes `value`. Throws INVALID if the value can't be written as JSON (a function, a cycle, a bigint), and TOO_LARGE
- * above 64 KiB. The parameter `what` is the value's name in these errors.
+ * above 64 MiB. The parameter `what` is the value's name in these errors.
  */
 export function encodePayload(value: Payload, what: string): Uint8Array {
   if (value === undefined) return noBytes;
   const bytes = value instanceof Uint8Array ? value : encodeJson(value, what);
-  if (bytes.length > runArgumentsBytesMax) {
-    const limit = `${what} have ${bytes.length} bytes; at most ${runArgumentsBytesMax} are allowed`;
-    throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data elsewhere and pass its address`);
+  if (bytes.length > payloadBytesMax) {
+    const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
+    throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
   }
-  return bytes;
+  // Copy the caller's bytes, because they may be sent only after the caller has reused them.
+  return bytes === value ? Buffer.from(bytes) : bytes;
 }
 
 function encodeJson(value: unknown, what: string): Uint8Array {

@@ -50,9 +50,12 @@ export interface Run {
   readonly replayOf?: string;
   /** What the run is waiting for, as text. */
   readonly waitsFor: string;
-  /** Set only by `runs.get` and `runs.result`; empty in lists. */
+  /** Set only by `runs.get` and `runs.result`; empty in lists. `runs.result` doesn't load an `argumentsArtifact`. */
   readonly arguments: Uint8Array;
   readonly result: Uint8Array;
+  /** Set if the arguments or the result are stored as an artifact: its digest. */
+  readonly argumentsArtifact?: string;
+  readonly resultArtifact?: string;
   /** The full size of the arguments. Set only if the history truncated them to 8 KiB. */
   readonly argumentsBytes?: number;
   /** The full size of the result. Set only if the history truncated it to 8 KiB. */
@@ -117,6 +120,8 @@ export function runOf(view: taskd.RunView): Run {
     // Copy the bytes. A received array may be a view of a much larger buffer, which would stay in memory.
     arguments: new Uint8Array(view.arguments),
     result: new Uint8Array(view.result),
+    ...(view.argumentsArtifact ? { argumentsArtifact: view.argumentsArtifact } : {}),
+    ...(view.resultArtifact ? { resultArtifact: view.resultArtifact } : {}),
     ...(view.replayOf == null ? {} : { replayOf: formatRunId(view.shard, view.replayOf) }),
   };
 }

@@ -5,6 +5,7 @@ import type { Clock } from '../runtime/clock.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../wire/fields.js';
 import { taskd } from '../wire/generated/messages.js';
 import { checkShardMarks, getRun, listRuns } from '../wire/methods.js';
+import { type LargePayloads, needsArtifact } from './artifacts/large-payloads.js';
 import type { TopicSource } from './client-network.js';
 import { dataReplaced } from './data-replaced.js';
 import { checkName, runSubmit, type Submission, type WorkFor } from './job-definition.js';
@@ -63,9 +64,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   readonly #log: ShardLog;
   readonly #folders = new RunFolders();
   readonly #brokers: Pick<TopicSource, 'ask'>;
+  readonly #payloads: LargePayloads;
 
   /** @internal */
-  constructor(clock: Clock, schedulers: Schedulers, log: ShardLog, brokers: Pick<TopicSource, 'ask'>) {
+  constructor(
+    clock: Clock,
+    schedulers: Schedulers,
+    log: ShardLog,
+    brokers: Pick<TopicSource, 'ask'>,
+    payloads: LargePayloads,
+  ) {
+    this.#payloads = payloads;
     this.#clock = clock;
     this.#schedulers = schedulers;
     this.#log = log;
@@ -86,8 +95,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       throw new TaskdError(ErrorCode.INVALID, `runs.submit takes two arguments: ${remedy}`);
     }
     const record = runSubmit(0, submission, this.#clock);
+    const isLarge = needsArtifact(record);
     const known = this.#schedulers.known(appName);
-    if (known !== undefined) {
+    if (known !== undefined && !isLarge) {
       try {
         const stored = await this.#log.send(known, taskd.RecordType.RUN_SUBMIT, encoded(record, known));
         return this.#submitted(known, stored);
@@ -99,7 +109,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       }
     }
     return this.#schedulers.using(appName, true, 'submit', async (app) => {
-      const stored = await this.#log.append(app, taskd.RecordType.RUN_SUBMIT, encoded(record, app));
+      const value = encoded(isLarge ? await this.#payloads.stored(app, record) : record, app);
+      const stored = await this.#log.append(app, taskd.RecordType.RUN_SUBMIT, value);
       return this.#submitted(app, stored);
     });
   }
@@ -118,6 +129,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * - The broker was restored from an older copy, and the id now belongs to a different run.
    */
   async get(id: string): Promise<Run> {
+    const run = await this.find(id);
+    return (run.argumentsArtifact ?? run.resultArtifact) === undefined ? run : this.#payloads.run(run, true);
+  }
+
+  /** Like `get`, but doesn't load artifacts. @internal */
+  async find(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
     const range = this.#folders.of(shard, run);
     const request = { shard, run, atLeast: run, jobsTopicId: range?.jobsTopicId ?? 0 };
@@ -190,7 +207,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     const { shard, run } = parseRunId(id);
     const value = taskd.RunCancel.encode({ run }).finish();
     const storing = this.#schedulers.current(async () => {
-      const { app: appName, state } = await this.get(id);
+      const { app: appName, state } = await this.find(id);
       if (finalStates.has(state)) {
         const message = `run ${id} is already ${state}: only an unfinished run can be cancelled`;
         throw new TaskdError(ErrorCode.CONFLICT, message);
@@ -238,11 +255,15 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       const deadlineMs = Math.min(longPollMs, leftMs);
       try {
         const request = { shard, run, atLeast: run, untilFinal: true, jobsTopicId };
-        const view = await this.#orFromHistory(
-          id,
-          this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs),
-        );
+        let view = await this.#orFromHistory(id, this.#schedulers.ask(shard, getRun, request, deadlineMs, deadlineMs));
         if (isNewer(view, range) && (await this.#isReplaced(shard, range))) break;
+        if (view.resultArtifact !== undefined) view = await this.#payloads.run(view, false);
+        if (view.resultArtifact !== undefined && view.result.length === 0) {
+          throw new TaskdError(
+            ErrorCode.NOT_FOUND,
+            `the result of run ${id} is no longer stored: ${view.resultArtifact}`,
+          );
+        }
         if (view.resultBytes !== undefined) {
           const message = `the full result of run ${id} is no longer stored: runs.get returns its first 8 KiB`;
           throw new TaskdError(ErrorCode.NOT_FOUND, message);
@@ -294,8 +315,9 @@ function encoded(record: taskd.RunSubmit.$Properties, { appId }: App): Uint8Arra
   const traceparent = record.traceparent ?? '';
   const { arguments: given, runAtMs, delayMs } = record;
   const retry = record.retry && taskd.RetryPolicy.encode(record.retry).finish();
-  const textBytes = textBytesMax(processor) + textBytesMax(traceparent);
-  fields.begin(9 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0));
+  const artifact = record.argumentsArtifact ?? '';
+  const textBytes = textBytesMax(processor) + textBytesMax(traceparent) + textBytesMax(artifact);
+  fields.begin(10 * fieldBytesMax + textBytes + (given?.length ?? 0) + (retry?.length ?? 0));
   fields.number(0x08, appId);
   fields.text(0x12, processor);
   if (given) fields.bytes(0x1a, given);
@@ -305,5 +327,6 @@ function encoded(record: taskd.RunSubmit.$Properties, { appId }: App): Uint8Arra
   if (retry) fields.bytes(0x3a, retry);
   fields.number(0x40, record.timeoutMs ?? 0);
   fields.text(0x4a, traceparent);
+  fields.text(0x52, artifact);
   return fields.finish();
 }

@@ -202,6 +202,7 @@ export class Schedulers {
     request: QIn,
     deadlineMs: number = callDeadlineMs,
     tryMs: number = answerMsMax,
+    payload?: readonly Uint8Array[],
   ): Promise<A> {
     const { clock } = this.#network;
     const endMs = clock.monotonicMs() + deadlineMs;
@@ -226,7 +227,7 @@ export class Schedulers {
           try {
             const { message } = await this.#network
               .callerTo(next)
-              .call(method, request, { deadlineMs: Math.min(leftMs, tryMs) });
+              .call(method, request, { deadlineMs: Math.min(leftMs, tryMs), ...(payload && { payload }) });
             this.#network.report?.(next);
             this.#owners.set(shard ?? anyShard, next);
             return message;

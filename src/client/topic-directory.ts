@@ -160,15 +160,27 @@ export class TopicDirectory {
     this.#answeredMs.clear();
   }
 
+  /** Calls a method of any broker: see `anyBroker`. */
+  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, deadlineMs: number = lookupDeadlineMs): Promise<A> {
+    return this.anyBroker('calls', deadlineMs, async (caller, leftMs) => {
+      const askedMs = this.#runtime.clock.monotonicMs();
+      const { message } = await caller.call(method, request, { deadlineMs: leftMs });
+      if (method.id === describeTopics.id) {
+        this.clock.heard((message as taskd.IDescribeTopicsResponse).serverTimeMs, askedMs);
+      }
+      return message;
+    });
+  }
+
   /**
    * Tries each broker in turn until one answers, with backoff between rounds. Rejects with the last error at the
-   * deadline, or immediately on a permanent error. The method must be safe to retry.
+   * deadline, or immediately on a permanent error. `call` must be safe to retry.
    */
-  async ask<Q, A, QIn, AIn>(
-    method: Method<Q, A, QIn, AIn>,
-    request: QIn,
-    deadlineMs: number = lookupDeadlineMs,
-  ): Promise<A> {
+  async anyBroker<T>(
+    kind: ConnectionKind,
+    deadlineMs: number,
+    call: (caller: Caller, leftMs: number) => Promise<T>,
+  ): Promise<T> {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + deadlineMs;
     let problem: TaskdError = noBroker();
@@ -185,13 +197,9 @@ export class TopicDirectory {
         const leftMs = endMs - clock.monotonicMs();
         if (leftMs <= 0) throw problem;
         try {
-          const askedMs = clock.monotonicMs();
-          const { message } = await this.#callers.to(address).call(method, request, { deadlineMs: leftMs });
-          if (method.id === describeTopics.id) {
-            this.clock.heard((message as taskd.IDescribeTopicsResponse).serverTimeMs, askedMs);
-          }
+          const result = await call(this.#callers.to(address, kind), leftMs);
           this.#source.report?.(address);
-          return message;
+          return result;
         } catch (error) {
           this.#source.report?.(address, error);
           if (!mayRepeat(error)) throw error;

@@ -12,7 +12,7 @@ import type { ServerCall } from '../rpc/service.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { AppDirectory } from './app-directory.js';
 import { CommandCheck } from './command-rights.js';
-import { replayRulesRequests } from './core/replay-rules.js';
+import { replayRulesArtifacts, replayRulesRequests } from './core/replay-rules.js';
 import type { QueryService } from './query-service.js';
 import type { ProduceCall, SchedulerDeps } from './scheduler.js';
 import type { ShardDriver } from './shard-driver.js';
@@ -71,6 +71,8 @@ export class CommandService {
       );
     }
     checkRequestId(requestId, driver);
+    const work = request.submit ?? request.putJob ?? request.runJob;
+    if (work?.argumentsArtifact) checkRules(driver, replayRulesArtifacts, 'artifacts as arguments');
     const keyed = requestId === '' ? record : { ...record, key: Buffer.from(requestId) };
     const [offset = 0] = await this.#deps.taskLog(this.#jobsTopicId, shard).append([keyed], BatchClass.CLIENT);
     const answerFor = <A>(reply: (message: A) => void): ServerCall<A> => new InnerCall(call, reply);
@@ -109,7 +111,7 @@ export class CommandService {
         const submit = request.submit!;
         if (submit.processor === '') throw invalid('the processor is missing: specify which processor to run');
         if ((submit.arguments?.length ?? 0) > runArgumentsBytesMax) {
-          const limit = `at most ${runArgumentsBytesMax} bytes of arguments are allowed: store the data elsewhere`;
+          const limit = `at most ${runArgumentsBytesMax} bytes of arguments are allowed: store the data as an artifact, and set arguments_artifact`;
           throw new TaskdError(ErrorCode.TOO_LARGE, limit);
         }
         return this.#forApp(request, call, true, RecordType.RUN_SUBMIT, (appId) =>
@@ -179,8 +181,12 @@ function checkRequestId(requestId: string, driver: ShardDriver): void {
   if (requestId.length > requestIdLengthMax) {
     throw invalid(`request_id has ${requestId.length} characters; at most ${requestIdLengthMax} are allowed`);
   }
-  if (driver.core.rules >= replayRulesRequests) return;
-  const message = 'request ids are unavailable while a scheduler of an older release is still running: update it first';
+  checkRules(driver, replayRulesRequests, 'request ids');
+}
+
+function checkRules(driver: ShardDriver, rules: number, what: string): void {
+  if (driver.core.rules >= rules) return;
+  const message = `${what} are unavailable while a scheduler of an older release is still running: update it first`;
   throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
 }
 

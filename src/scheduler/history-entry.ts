@@ -7,12 +7,13 @@ const fields = new FieldWriter();
 
 /** Encodes an `EndedRun` (proto/history.proto) field by field. The generated codec is several times slower. */
 export function historyEntry(shard: number, app: string, run: RunSnapshot, details: RunDetails): Uint8Array {
-  const { arguments: given, result, error, replayOf } = details;
+  const { arguments: given, result, error, replayOf, argumentsArtifact = '', resultArtifact = '' } = details;
   const givenBytes = Math.min(given.length, historyPayloadBytesMax);
   const resultBytes = Math.min(result.length, historyPayloadBytesMax);
   const nameBytes =
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
-  fields.begin((24 + run.delaysMs.length) * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytesMax(error));
+  const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
+  fields.begin((26 + run.delaysMs.length) * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -35,6 +36,8 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   if (replayOf !== null) fields.optional(0x98, replayOf);
   fields.number(0xa8, run.timeoutMs);
   for (const delayMs of run.delaysMs) fields.optional(0xb0, delayMs);
+  fields.text(0xba, argumentsArtifact);
+  fields.text(0xc2, resultArtifact);
   fields.close(view);
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);

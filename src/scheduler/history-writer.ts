@@ -256,7 +256,7 @@ export class HistoryWriter {
     // If a run uses the arguments of its job's current version, take them from memory instead of reading the log.
     const jobArguments = runs.map((run) => {
       const job = run.job === '' ? undefined : driver.core.job(run.appId, run.job);
-      const known = job?.version === run.argumentsAt ? job.arguments : undefined;
+      const known = job?.version === run.argumentsAt && job.argumentsArtifact === '' ? job.arguments : undefined;
       offsets.push(run.isReplay ? run.run : -1, known === undefined ? run.argumentsAt : -1, run.causeAt);
       return known;
     });

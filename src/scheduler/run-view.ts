@@ -1,6 +1,6 @@
 import type { StoredRecord } from '../batch/record.js';
 import { taskd } from '../wire/generated/messages.js';
-import { argumentsOf } from './core/arguments-cache.js';
+import { argumentsOf, digestIn } from './core/arguments-cache.js';
 import { newReportFields, noBytes, readReport } from './core/hot-records.js';
 import { jobRunProblem } from './core/job-machine.js';
 import type { JobSnapshot, RunSnapshot } from './core/snapshots.js';
@@ -51,6 +51,8 @@ export async function wholeRunView(shard: number, app: string, run: RunSnapshot,
 export interface RunDetails {
   arguments: Uint8Array;
   result: Uint8Array;
+  argumentsArtifact?: string;
+  resultArtifact?: string;
   error: string;
   replayOf: number | null;
 }
@@ -72,12 +74,13 @@ export function runDetails(
 ): RunDetails {
   const details: RunDetails = { arguments: noBytes, result: noBytes, error: '', replayOf: null };
   if (origin?.value !== undefined) details.replayOf = taskd.RunReplay.decode(origin.value).run;
-  if (source !== undefined) details.arguments = argumentsOf(source);
+  if (source !== undefined) Object.assign(details, argumentsOf(source));
   if (cause === undefined) return details;
   const { type, value = noBytes } = cause;
   if (type === taskd.RecordType.RUN_REPORT && readReport(value, report)) {
     const { result, error } = report;
     if (result.end > result.start) details.result = value.subarray(result.start, result.end);
+    details.resultArtifact = digestIn(value, report.artifact);
     if (error.end > error.start) details.error = fromUtf8.decode(value.subarray(error.start, error.end));
   } else details.error = errorWithoutReport(run, type, value);
   return details;
@@ -130,6 +133,7 @@ export function jobView(
     dialect: job.dialect,
     problem: job.problem,
     warning: jobWarning(job),
+    argumentsArtifact: job.argumentsArtifact,
     ...(withArguments ? { arguments: job.arguments } : {}),
   };
 }

@@ -25,6 +25,7 @@ import {
   listJobs,
   listRuns,
   type Method,
+  namedArtifacts,
   readRunLogs,
   reports,
   resolveApp,
@@ -39,6 +40,7 @@ import { type AlarmOptions, Alarms } from './alarms/alarms.js';
 import { AppDirectory } from './app-directory.js';
 import { CommandService } from './command-service.js';
 import { HistoryWriter } from './history-writer.js';
+import { answerNamedArtifacts } from './named-artifacts.js';
 import { QueryService } from './query-service.js';
 import { RunLogs } from './run-logs.js';
 import { addRunMetrics } from './run-metrics.js';
@@ -370,6 +372,7 @@ export class Scheduler {
     this.#onQuery(services, getRun, (driver, request, call, queries) => queries.getRun(driver, request, call));
     this.#onQuery(services, listRuns, (driver, request, call, queries) => queries.listRuns(driver, request, call));
     this.#onQuery(services, appStats, (driver, request, call, queries) => queries.appStats(driver, request, call));
+    this.#onQuery(services, namedArtifacts, answerNamedArtifacts);
     this.#onQuery(services, appendRecords, (driver, request, call) => {
       this.#needParts().commands.append(driver, request, call);
     });

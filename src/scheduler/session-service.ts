@@ -108,6 +108,7 @@ export class SessionService {
       slots: request.slots,
       processorSlots: [...request.processorSlots],
       announces: request.announces,
+      readsArtifacts: request.readsArtifacts,
     });
     if (!isAccepted) {
       stream.end(this.#deps.notOwner());

@@ -112,12 +112,13 @@ export class SessionStream {
     this.#claim = call;
   }
 
-  claimed(epoch: number, kept: readonly number[]): void {
+  claimed(epoch: number, kept: readonly number[], takesArtifacts: boolean): void {
     this.#claim?.reply({
       epoch,
       kept: [...kept],
       sessionKey: this.key,
       takesLogs: true,
+      takesArtifacts,
       readOffset: this.#lastRead.offset,
       readAppendMs: this.#lastRead.appendMs,
     });

@@ -24,7 +24,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { taskd } from '../wire/generated/messages.js';
 import { argumentsOf } from './core/arguments-cache.js';
 import type { DispatchEffect, Effect } from './core/effects.js';
-import { replayRulesNewest } from './core/replay-rules.js';
+import { replayRulesArtifacts, replayRulesNewest } from './core/replay-rules.js';
 import { ShardCore } from './core/shard-core.js';
 import { planJob } from './job-cron.js';
 import { RecordReader } from './record-reader.js';
@@ -125,6 +125,11 @@ export class ShardDriver {
   /** True if the shard can't be served until an operator has repaired its log. */
   get isDamaged(): boolean {
     return this.#damage !== undefined;
+  }
+
+  /** True while decisions or reports are being written. */
+  get isWriting(): boolean {
+    return this.#appendsInFlight > 0;
   }
 
   start(): void {
@@ -378,7 +383,9 @@ export class ShardDriver {
         this.sessions.find(effect.sessionId)?.pong(effect.sentMs, effect.epoch);
         break;
       case 'claimed':
-        this.sessions.find(effect.sessionId)?.claimed(effect.epoch, effect.kept);
+        this.sessions
+          .find(effect.sessionId)
+          ?.claimed(effect.epoch, effect.kept, this.core.rules >= replayRulesArtifacts);
         break;
       case 'notOwner': {
         const session = this.sessions.find(effect.sessionId);
@@ -441,7 +448,7 @@ export class ShardDriver {
           this.#argumentsLost(session, effect, 'they are no longer in the log');
           return;
         }
-        session.dispatch({ ...effect, arguments: argumentsOf(record) });
+        session.dispatch({ ...effect, ...argumentsOf(record) });
         // A cancel was sent while the arguments were being read. The worker ignored it, because the dispatch hadn't
         // arrived yet. So send the cancel again.
         if (lease === 'cancelling') session.cancel(effect.token);

@@ -12,7 +12,7 @@ const logEach = 1_000;
 const notices: Readonly<Record<Notice, string>> = {
   lost: "a run's worker exited or disconnected: the run will be retried if it has attempts left",
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
-  skipped: 'a job did not fire, because its previous run had not ended',
+  skipped: 'a job did not fire: its previous run had not ended, or the scheduler could not fire it in time',
 };
 
 /** Logs problems of one shard that need an operator. */

@@ -6,6 +6,7 @@ import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
 import { type MethodOf, method, rows } from './method-rows.js';
 
+export * from './artifact-methods.js';
 export type { AuthRole, Codec, Method, MethodShape } from './method.js';
 export type { MethodOf } from './method-rows.js';
 
@@ -473,5 +474,9 @@ export const searchHistory: MethodOf<typeof taskd.SearchHistoryRequest, typeof t
   { role: 'observer', idempotent: true, size: 'data' },
 );
 
+// 9: artifacts, in artifact-methods.ts
+
 /** All methods by id. */
-export const methods: ReadonlyMap<number, Method> = new Map(rows.map((row) => [row.id, row]));
+export const methods: ReadonlyMap<number, Method> = new Map(
+  rows.toSorted((a, b) => a.id - b.id).map((row) => [row.id, row]),
+);

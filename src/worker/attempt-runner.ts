@@ -7,11 +7,13 @@
  * ```
  */
 import { callHandler, type HandlerKind } from '../base/handler-calls.js';
+import { runArgumentsBytesMax } from '../base/limits.js';
 import { resultValue } from '../client/payload.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Timers } from '../timer/timers.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
+import type { AttemptArtifacts } from './attempt-artifacts.js';
 import { type LeaseCore, LeasePhase } from './lease-core.js';
 import { ProcessorPool } from './processor-pool.js';
 import { failureReport, type Report, resultReport, stoppedOutcome } from './report.js';
@@ -22,19 +24,27 @@ import type { WorkerEmitter } from './worker-emitter.js';
 const stopGraceMs = 10_000;
 
 export class AttemptRunner {
+  readonly artifacts: AttemptArtifacts;
   readonly #runtime: Runtime;
   readonly #core: LeaseCore<Attempt>;
   readonly #events: WorkerEmitter;
   readonly #ended: (attempt: Attempt) => void;
   readonly #timers: Timers;
   readonly #kind: HandlerKind<Attempt> = {
-    call: (attempt) => attempt.call(),
+    call: (attempt) => (attempt.argumentsArtifact === '' ? attempt.call() : this.#loadAndCall(attempt)),
     returned: (attempt, value) => this.#succeeded(attempt, value),
     threw: (attempt, error) => this.#failed(attempt, error),
   };
 
   /** `ended` is called with each attempt as soon as its report is ready. */
-  constructor(runtime: Runtime, core: LeaseCore<Attempt>, events: WorkerEmitter, ended: (attempt: Attempt) => void) {
+  constructor(
+    runtime: Runtime,
+    core: LeaseCore<Attempt>,
+    events: WorkerEmitter,
+    artifacts: AttemptArtifacts,
+    ended: (attempt: Attempt) => void,
+  ) {
+    this.artifacts = artifacts;
     this.#runtime = runtime;
     this.#core = core;
     this.#events = events;
@@ -94,8 +104,16 @@ export class AttemptRunner {
     report.token = attempt.token;
     if (wasRunning) report.ranMs = Math.round(now - attempt.startedMs);
     attempt.report = report;
+    this.artifacts.ended(attempt);
     this.#ended(attempt);
     return true;
+  }
+
+  async #loadAndCall(attempt: Attempt): Promise<unknown> {
+    const bytes = await this.artifacts.load(attempt);
+    if (attempt.stopCause !== undefined) throw attempt.signal.reason;
+    attempt.setArguments(bytes);
+    return await attempt.call();
   }
 
   #succeeded(attempt: Attempt, value: unknown): void {
@@ -107,6 +125,17 @@ export class AttemptRunner {
       this.#failed(attempt, error);
       return;
     }
+    if (report.result!.length <= runArgumentsBytesMax) {
+      this.#completed(attempt, report, value);
+      return;
+    }
+    this.artifacts.store(attempt, report.result!).then(
+      (resultArtifact) => this.#completed(attempt, { ...report, result: null, resultArtifact }, value),
+      (error: unknown) => this.#failed(attempt, error),
+    );
+  }
+
+  #completed(attempt: Attempt, report: Report, value: unknown): void {
     if (!this.finish(attempt, report)) return;
     const isElsewhere = attempt.processor instanceof ProcessorPool;
     this.#events.completed(attempt, isElsewhere ? resultValue(value as Uint8Array) : value);

@@ -33,8 +33,10 @@ export class Attempt extends HeldLease implements RunContext {
   readonly processorName: string;
   readonly processor: Processor | undefined;
   readonly #shard: number;
-  readonly #text: string;
-  readonly #bytes: Uint8Array;
+  /** The digest of the artifact that has the arguments, or empty. */
+  readonly argumentsArtifact: string;
+  #text = '';
+  #bytes: Uint8Array = noBytes;
   #controller: AbortController | undefined;
   #stopped: AttemptStopped | undefined;
   startedMs = 0;
@@ -67,11 +69,15 @@ export class Attempt extends HeldLease implements RunContext {
     this.processor = processor;
     this.#shard = shard;
     this.#sink = sink;
-    const bytes = dispatch.arguments;
-    const isText = typeof processor === 'function' && bytes.length > 0;
-    this.#text = isText ? payloadText(bytes) : '';
+    this.argumentsArtifact = dispatch.argumentsArtifact;
+    this.setArguments(dispatch.arguments);
+  }
+
+  setArguments(bytes: Uint8Array): void {
+    if (bytes.length === 0) return;
+    if (typeof this.processor === 'function') this.#text = payloadText(bytes);
     // Don't use `slice` to copy: the bytes are a Buffer, and `slice` of a Buffer returns a view.
-    this.#bytes = isText || bytes.length === 0 ? noBytes : new Uint8Array(bytes);
+    else this.#bytes = new Uint8Array(bytes);
   }
 
   get leaseToken(): number {

@@ -1,6 +1,8 @@
+import { payloadBytesMax } from '../base/artifact-limits.js';
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
+import { Transfers } from '../client/artifacts/transfers.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import type { LogMark } from '../client/log-mark.js';
 import { Schedulers } from '../client/schedulers.js';
@@ -10,6 +12,7 @@ import { type ClientIdentity, dial } from '../rpc/connection.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { watchLoop } from '../watch/watch-loop.js';
+import type { PayloadStore } from './attempt-artifacts.js';
 import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js';
 
 /** If a worker's event loop is blocked for this long, its unstarted runs are reassigned to other workers. */
@@ -19,6 +22,9 @@ const stallMs = 1_000;
  * Connects a worker to a real cluster. Each session has a connection of its own. All other requests share connections.
  */
 export class ClusterLink implements OwnerLink {
+  readonly payloads: PayloadStore;
+  /** A run with larger arguments fails. */
+  argumentsBytesMax: number = payloadBytesMax;
   readonly #runtime: Runtime;
   readonly #self: ClientIdentity;
   readonly #app: string;
@@ -42,6 +48,11 @@ export class ClusterLink implements OwnerLink {
     this.#app = app;
     this.#network = new ClusterNetwork(runtime, servers, this.#self, discoveryCache);
     this.#schedulers = new Schedulers(this.#network);
+    const transfers = new Transfers(this.#network.topics);
+    this.payloads = {
+      load: (digest) => transfers.load(app, digest, this.argumentsBytesMax),
+      store: (bytes) => transfers.store(app, bytes),
+    };
   }
 
   async locate(silent?: Address): Promise<AppLocation> {

@@ -3,6 +3,7 @@ import type { LogMark } from '../client/log-mark.js';
 import type { Caller } from '../rpc/caller.js';
 import type { Address } from '../runtime/net.js';
 import type { Method } from '../wire/methods.js';
+import type { PayloadStore } from './attempt-artifacts.js';
 
 /** A connection to a scheduler. The session ends when the connection closes. */
 export interface SessionConnection extends Caller {
@@ -32,6 +33,7 @@ export interface AppLocation {
 
 /** How a worker reaches its app's shard: both the scheduler that owns the shard, and the shard's log. */
 export interface OwnerLink {
+  readonly payloads: PayloadStore;
   /**
    * Finds the app's shard and the scheduler that owns it. Creates the app if it doesn't exist. Rejects if no server can
    * answer. `silent` is the address of an unresponsive scheduler, which is tried last.

@@ -57,7 +57,7 @@ export interface SessionEvents {
    * The owner has answered the claim, so the session can get runs. `gone` lists the running attempts whose leases this
    * worker has lost.
    */
-  claimed(gone: readonly Attempt[]): void;
+  claimed(gone: readonly Attempt[], takesArtifacts: boolean): void;
   /** The broker was restored from an older copy of its data, and the leases of `attempts` no longer exist. */
   replaced(attempts: readonly Attempt[]): void;
   /** The worker may now be able to start runs or send messages. */
@@ -261,6 +261,7 @@ export class OwnerSession {
         weight: slots,
         slots,
         announces: true,
+        readsArtifacts: true,
         processorSlots: [...processorSlots],
       },
       pushCredit,
@@ -304,7 +305,7 @@ export class OwnerSession {
     if (message.sessionKey !== 0) {
       session.unwatch = this.#link.watch(location, { key: message.sessionKey, incarnation }, signals.memory);
     }
-    this.#events.claimed(this.#core.claimed(message.epoch, message.kept));
+    this.#events.claimed(this.#core.claimed(message.epoch, message.kept), message.takesArtifacts);
   }
 
   /**

@@ -32,7 +32,7 @@ export interface RunContext {
 }
 
 /**
- * Handles a run. Its return value is the run's result, of at most 64 KiB. Bytes are stored as they are, and any other
+ * Handles a run. Its return value is the run's result, of at most 64 MiB. Bytes are stored as they are, and any other
  * value as JSON. If the processor throws, the attempt fails. Throw `NonRetryable` to prevent retries, or `RetryAfter`
  * to set the delay until the next attempt.
  *

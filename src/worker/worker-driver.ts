@@ -19,6 +19,7 @@ import { announcedMax, type LoopSignals } from '../watch/loop-signals.js';
 import { taskd } from '../wire/generated/messages.js';
 import { beginLeases, reports, returnLeases, startedLeases } from '../wire/methods.js';
 import { Attempt } from './attempt.js';
+import { AttemptArtifacts } from './attempt-artifacts.js';
 import { AttemptRunner } from './attempt-runner.js';
 import { LeaseCore, LeasePhase } from './lease-core.js';
 import type { AppLocation, OwnerLink } from './owner-link.js';
@@ -43,6 +44,8 @@ const reportsBytesMax = 512 * 1_024;
  * acknowledgement of its last reports.
  */
 const serverGraceMs = 5_000;
+/** How long a draining worker waits for large arguments and results to be transferred. */
+const transferGraceMs = 30_000;
 /**
  * If a processor calls `drain` on its own worker and is still running after this long, assume that the processor is
  * waiting for `drain` to resolve.
@@ -109,7 +112,8 @@ export class WorkerDriver {
       () => this.#checkWaits(),
     );
     this.#core = new LeaseCore(options.slots, runtime.clock.monotonicMs());
-    this.#runner = new AttemptRunner(runtime, this.#core, this.events, (attempt) => {
+    const artifacts = new AttemptArtifacts(link.payloads, () => this.#checkWaits());
+    this.#runner = new AttemptRunner(runtime, this.#core, this.events, artifacts, (attempt) => {
       this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);
       this.#checkWaits();
@@ -125,7 +129,8 @@ export class WorkerDriver {
     };
     this.#session = new OwnerSession(runtime, link, this.#core, profile, {
       pushed: (push, location) => this.#pushed(push, location),
-      claimed: (gone) => {
+      claimed: (gone, takesArtifacts) => {
+        artifacts.mayStore = takesArtifacts;
         for (const attempt of gone) this.#runner.stop(attempt, 'lease-lost');
         for (const { resolve } of this.#attached.splice(0)) resolve();
         this.#planPump();
@@ -208,11 +213,14 @@ export class WorkerDriver {
 
   async #drainAll(): Promise<void> {
     const core = this.#core;
+    const { artifacts } = this.#runner;
+    const isComputing = (): boolean => core.runningCount > core.beginningCount + artifacts.count;
     do {
-      await this.#until(() => core.runningCount === core.beginningCount);
-      // Only guarded leases remain. Wait up to `serverGraceMs` for the owner to confirm their starts.
+      await this.#until(() => !isComputing());
+      // The remaining attempts wait for a server: to confirm their starts, or for their arguments or results.
       await this.#until(() => core.beginningCount === 0, serverGraceMs);
-    } while (core.runningCount > core.beginningCount);
+      await this.#until(() => artifacts.count === 0 || isComputing(), transferGraceMs);
+    } while (isComputing() && this.#state !== 'stopped');
     await this.#until(() => core.isIdle && this.#logs.isEmpty, serverGraceMs);
     if (core.unreportedCount > 0 && this.#state !== 'stopped') {
       const message =

@@ -28,6 +28,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
     produceQuota: { perClient: undefined, clients: new Map() },
     fetchQuota: { perClient: undefined, clients: new Map() },
     space: { reserveBytesMax: 64 * 1024 * 1024 },
+    artifacts: { leaseMs: 48 * 3_600_000, quotas: { perApp: undefined, apps: new Map() } },
     scrubBytesPerSecond: 4 * 1024 * 1024,
     writesHistory: true,
     history: { retentionMs: 30 * 24 * 3_600_000, retentionBytes: 1024 ** 3 },

@@ -75,7 +75,8 @@ t.test('the worker in Java', { skip: hasJava ? false : 'not run: there is no Jav
   const stop = await start(t, 'java', 'Worker.java');
   t.match(await result('shout', { name: 'a "b"\n', ok: true }), { result: { NAME: 'A "B"\n', OK: true } });
   // In upper case, this letter needs three bytes instead of two.
-  t.match(await result('shout', 'ŉ'.repeat(30_000)), { state: 'DEAD', lost: 0, error: /at most 65536/ });
+  t.match(await result('shout', 'ŉ'.repeat(40_000)), { result: 'ʼN'.repeat(40_000) });
+  t.match(await result('shout', 'ŉ'.repeat(400_000)), { state: 'DEAD', lost: 0, error: /larger than 1048576/ });
   await stop();
   t.same((await ask('GET', '/apps/hello')).workers, [], 'it has logged out');
 });

@@ -166,6 +166,7 @@ export class Rig {
 
   worker(app: string, processors: Record<string, Processor>, workerId = 'worker-1', slots = 64): WorkerDriver {
     const link: OwnerLink = {
+      payloads: {} as OwnerLink['payloads'],
       locate: async () => {
         const { message } = await this.#connections.to(this.address!).call(resolveApp, { app, create: true });
         const owner = message.owner as taskd.Endpoint;

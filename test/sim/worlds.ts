@@ -1,3 +1,4 @@
+import { runArtifactsSeed } from './artifacts-scenario.js';
 import { runConsumeSeed } from './consume-scenario.js';
 import { runDelayedSeed } from './delayed-scenario.js';
 import { runGroupSeed } from './group-scenario.js';
@@ -21,5 +22,6 @@ export const worlds: readonly World[] = [
   { name: 'groups', run: runGroupSeed },
   { name: 'consume', run: runConsumeSeed },
   { name: 'keep', run: runKeepSeed },
+  { name: 'artifacts', run: runArtifactsSeed },
   { name: 'registry', run: runRegistrySeed },
 ];

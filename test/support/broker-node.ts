@@ -38,15 +38,16 @@ export class BrokerNode {
   static async start(
     runtime: Runtime,
     dataFolder: string,
-    options: Partial<BrokerOptions> & { port?: number } = {},
+    options: Partial<BrokerOptions> & Partial<Address> = {},
   ): Promise<BrokerNode> {
     const identity = { nodeId: 'broker-1', incarnation: 1, roles: ['broker'], clusterId: '' };
     const server = new RpcServer(runtime, identity);
-    let address: Address = { host: '127.0.0.1', port: options.port ?? 0 };
-    const { port: _, ...given } = options;
+    let address: Address = { host: options.host ?? '127.0.0.1', port: options.port ?? 0 };
+    const { host: _host, port: _port, ...given } = options;
     const all = { autoCreateTopics: false, ...given, dataFolder };
     const broker = await Broker.start(runtime, server, identity, () => address, all);
-    address = await server.listen(address);
+    // Only simulated brokers have another host.
+    address = await server.listen(address, options.host !== undefined);
     return new BrokerNode(broker, server, address);
   }
 

@@ -19,10 +19,10 @@ t.test('arguments and result are encoded as in a real run', async (t) => {
   t.same(await runProcessor(() => {}), { outcome: 'succeeded', value: undefined });
   const swap = { bytes: true, run: async (bytes: Uint8Array) => bytes.map((byte) => byte ^ 0xff) } as const;
   t.same(await runProcessor(swap, Uint8Array.of(1)), { outcome: 'succeeded', value: Uint8Array.of(254) });
-  t.match(await runProcessor(() => 'x'.repeat(70_000)), { outcome: 'failed', isRetryable: false });
+  t.match(await runProcessor(() => 'x'.repeat(2 ** 26)), { outcome: 'failed', isRetryable: false });
   await t.rejects(
-    runProcessor(() => 1, 'x'.repeat(70_000)),
-    { message: /at most 65536/ },
+    runProcessor(() => 1, 'x'.repeat(2 ** 26)),
+    { message: /at most 67108864/ },
   );
   await t.rejects(runProcessor('greet' as never), { message: /is "greet", not a function/ });
   await t.rejects(

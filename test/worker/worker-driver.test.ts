@@ -100,7 +100,7 @@ t.test('whatever a processor throws, the worker sends a report', async (t) => {
   t.equal(of('later').retryAfterMs, 1_500);
   t.equal(of('odd').error, 'text');
   t.match(of('trap').error, /trapped/);
-  t.match(of('big').error, /70002 bytes; at most 65536/);
+  t.match(of('big').error, /70002 bytes, but a scheduler of an older release allows only 64 KiB/);
   t.ok(of('big').nonRetryable);
   t.match(of('cyclic').error, /can't be written as JSON/);
   t.equal(of('long').error.length, 4_096);

@@ -89,6 +89,8 @@ export class FakeSession implements SessionConnection {
 }
 
 export class FakeOwner implements OwnerLink {
+  /** No transfer ever ends, as if the broker were away. */
+  readonly payloads: OwnerLink['payloads'] = { load: () => new Promise(() => {}), store: () => new Promise(() => {}) };
   readonly sessions: FakeSession[] = [];
   readonly appended: NewRecord[] = [];
   epoch = 50;

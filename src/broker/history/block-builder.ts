@@ -1,8 +1,9 @@
 import { ByteInterner } from '../../base/byte-interner.js';
+import { digestsIn } from '../../base/digest.js';
 import { formatRunId } from '../../client/run-id.js';
 import type { Range } from '../../wire/fields.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
+import { type BlockHead, type EncodedBlock, type Ends, encodeBlock } from './block-file.js';
 import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './block-index.js';
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
@@ -36,6 +37,8 @@ export class BlockBuilder {
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
+  /** By the index of an app's name: the hex digits of the artifacts that its runs name. */
+  readonly #artifacts = new Map<number, Set<string>>();
   #entries: Buffer;
   #bytes = 0;
   #dead = 0;
@@ -83,6 +86,16 @@ export class BlockBuilder {
     this.#appBytes[app] = (this.#appBytes[app] ?? 0) + value.length;
     if (isDead(entry.state)) this.#dead++;
     if (entry.replayOf >= 0) this.#replays.push(formatRunId(entry.shard, entry.replayOf));
+    if (entry.argumentsArtifact.end > 0) this.#addArtifact(app, value, entry.argumentsArtifact);
+    if (entry.resultArtifact.end > 0) this.#addArtifact(app, value, entry.resultArtifact);
+  }
+
+  /** See `BlockHead.artifacts`. */
+  get artifacts(): NonNullable<BlockHead['artifacts']> {
+    return Array.from(this.#artifacts, ([app, digests]) => [
+      this.#index.names[0][app]!,
+      Buffer.from([...digests].join(''), 'hex').toString('base64'),
+    ]);
   }
 
   index(): Promise<BlockIndex> {
@@ -111,9 +124,15 @@ export class BlockBuilder {
       { ...this.#index, signatures, signatureBytes: size },
       {
         ...{ base: this.base, end: this.end, fromMs: this.fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
-        ...{ apps, dead: this.#dead, replays: this.#replays, ends },
+        ...{ apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },
       },
     );
+  }
+
+  #addArtifact(app: number, value: Uint8Array, { start, end }: Range): void {
+    for (const hex of digestsIn(value.subarray(start, end))) {
+      this.#artifacts.set(app, (this.#artifacts.get(app) ?? new Set<string>()).add(hex));
+    }
   }
 
   #append(value: Uint8Array): void {

@@ -39,6 +39,11 @@ export class HistoryService {
     return (await this.#opened())?.ends ?? [];
   }
 
+  /** See `HistoryStore.artifactsOf`. */
+  async artifactsOf(app: string): Promise<Uint8Array[]> {
+    return (await this.#opened())?.artifactsOf(app) ?? [];
+  }
+
   search(request: taskd.SearchHistoryRequest, call: ServerCall<taskd.SearchHistoryResponse.$Properties>): void {
     const query = queryOf(request, call);
     if (this.#searches >= searchesMax) {

@@ -14,7 +14,7 @@ import { AgeClock } from '../../runtime/age-clock.js';
 import type { Timer } from '../../runtime/clock.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import { replaceFile, syncParents } from '../../runtime/whole-file.js';
+import { makeSubfolder, replaceFile, syncParents } from '../../runtime/whole-file.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { BlockBuilder } from './block-builder.js';
 import { BlockFile, blockName, type Ends, parseBlockName } from './block-file.js';
@@ -97,6 +97,13 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
+  /** Returns lists with the digests of the artifacts that have arguments or results of an app's runs. */
+  artifactsOf(app: string): Uint8Array[] {
+    const blocks = [...this.#files.map(({ head }) => head), ...this.#full.map(({ builder }) => builder), this.#open];
+    const lists = blocks.flatMap(({ artifacts = [] }) => artifacts.filter(([name]) => name === app));
+    return lists.map(([, digests]) => Buffer.from(digests, 'base64'));
+  }
+
   /** Returns all blocks, newest first. */
   blocks(): SearchedBlock[] {
     const files = this.#files.map((file) => ({
@@ -133,7 +140,7 @@ export class HistoryStore {
   async #openFiles(): Promise<void> {
     const { files } = this.#runtime;
     if (!(await files.exists(this.#folder))) {
-      await files.makeFolder(this.#folder);
+      await makeSubfolder(files, this.#folder);
       await syncParents(files, this.#folder);
     }
     const names = (await files.list(this.#folder)).map(({ name }) => name);

@@ -112,7 +112,7 @@ Examples:
   groups
     .command('rm')
     .addArgument(new Argument('<group>', 'name of the group'))
-    .description('delete a group with its offsets; the group must have no members')
+    .description('delete a group with its offsets and retries; the group must have no members')
     .addHelpText('after', '\nExample:\n  taskctl groups rm billing')
     .action((group: string) =>
       withSession(async ({ client, output }) => {

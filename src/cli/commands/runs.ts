@@ -219,7 +219,9 @@ export function runJson(run: Run): Record<string, unknown> {
     error: run.error || null,
     waitsFor: run.waitsFor || null,
     replayOf: run.replayOf ?? null,
-    // Only for runs in the history whose arguments or results were truncated.
+    ...(run.argumentsArtifact === undefined ? {} : { argumentsArtifact: run.argumentsArtifact }),
+    ...(run.resultArtifact === undefined ? {} : { resultArtifact: run.resultArtifact }),
+    // Only for runs whose arguments or results were truncated.
     ...(run.argumentsBytes === undefined ? {} : { argumentsBytes: run.argumentsBytes }),
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
   };

@@ -15,7 +15,7 @@ import type { ApiCall } from './route.js';
 import { RouteTable, routes } from './routes.js';
 
 const prefix = '/api/v1';
-const bodyBytesMax = 1024 * 1024;
+export const bodyBytesMax: number = 1024 * 1024;
 const noQuery: z.ZodType = z.strictObject({});
 const challenge = { 'www-authenticate': 'Bearer' };
 

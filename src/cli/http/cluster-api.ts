@@ -7,7 +7,7 @@ import { ClusterLink } from '../../worker/cluster-link.js';
 import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../name-servers.js';
 import type { Protection } from '../security/protection.js';
-import { HttpApi } from './api.js';
+import { bodyBytesMax, HttpApi } from './api.js';
 
 /**
  * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the
@@ -25,12 +25,15 @@ export function clusterApi(
   };
   return new HttpApi({
     access: protection?.access,
-    connect: (token) => ({
-      client: new TaskdClient({ servers: serversFor(token), runtime }),
-      names: new NameServerClient(parseServers(serversFor(token))),
-    }),
+    connect: (token) => {
+      const client = new TaskdClient({ servers: serversFor(token), runtime });
+      // Here and below: converting larger payloads to JSON would block the server.
+      client.payloads.loadedBytesMax = bodyBytesMax;
+      return { client, names: new NameServerClient(parseServers(serversFor(token))) };
+    },
     createDriver: (token, worker, { app, processors, slots }) => {
       const link = new ClusterLink(runtime, parseServers(serversFor(token)), app, worker.id);
+      link.argumentsBytesMax = bodyBytesMax;
       return new WorkerDriver(runtime, link, {
         workerId: worker.id,
         incarnation: runtime.clock.wallMs(),

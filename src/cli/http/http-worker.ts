@@ -1,5 +1,4 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
-import { encodePayload } from '../../client/payload.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { type Report, ReportedFailure } from '../../worker/report.js';
@@ -110,12 +109,10 @@ export class HttpWorker {
     else context.progress(progress, text);
   }
 
-  /** Throws TOO_LARGE if the result is too large; the run then continues. */
   succeeded(token: number, result: Uint8Array): void {
     const run = this.#requireRun(token);
-    const bytes = encodePayload(result, 'the results');
     this.#runs.delete(token);
-    run.resolve(bytes);
+    run.resolve(result);
   }
 
   failed(token: number, { error, isFinal, retryAfterMs }: HttpFailure): void {

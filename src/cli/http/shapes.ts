@@ -17,6 +17,7 @@ export const instant: z.ZodISODateTime = z.iso.datetime({
   error: 'must be a time such as 2030-01-31T08:00:00Z; in a URL, write the + of an offset as %2B',
 });
 const time = instant.nullable();
+const artifact = text.optional().describe('Set above 64 KiB: the digest of the artifact that has the whole value');
 const payload = z.unknown().describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
 
 /** Settings that jobs and single runs share. When a job is changed, null resets a setting to its default. */
@@ -30,7 +31,7 @@ export interface WorkBody {
 
 const processor = text.describe('Name of the processor, as the workers register it');
 const workShape = {
-  arguments: z.unknown().optional().describe('Arguments for the processor: any JSON value, at most 64 KiB'),
+  arguments: z.unknown().optional().describe('Arguments for the processor: any JSON value'),
   attemptsMax: z.int().nullable().optional().describe('Maximum number of attempts, 1 to 100. Default 14'),
   delaysMs: z.array(z.int()).nullable().optional().describe('Delays before the 2nd, 3rd … attempt'),
   timeoutMs: z.int().nullable().optional().describe('Time limit for one attempt. Default: none'),
@@ -91,6 +92,8 @@ export const run: z.ZodType = z.strictObject({
   waitsFor: text.nullable().describe('Why the run has not started yet'),
   replayOf: text.nullable(),
   argumentsBase64: text.optional().describe('Set if "arguments" is not enough to restore the bytes'),
+  argumentsArtifact: artifact,
+  resultArtifact: artifact,
   argumentsBytes: count.optional().describe('Full size of the arguments, if they were truncated to 8 KiB'),
   resultBytes: count.optional().describe('Full size of the result, if it was truncated to 8 KiB'),
 });
@@ -98,6 +101,7 @@ export const run: z.ZodType = z.strictObject({
 export const job: z.ZodType = z.strictObject({
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
   argumentsBase64: text.optional().describe('Set if "arguments" is not enough to restore the bytes'),
+  argumentsArtifact: artifact,
   ...{ cron: text.nullable(), zone: text.nullable(), dialect: z.enum(['format-1', 'cron', 'quartz']) },
   ...{ attemptsMax: count, delaysMs: z.array(count), timeoutMs: count.nullable(), priority: count },
   ...{ paused: z.boolean(), nextFire: time, fires: count, skipped: count },

@@ -109,13 +109,20 @@ export class AlarmFacts {
     for (const session of this.#sessions.attached()) {
       if (session.isCurrent && !session.isDraining) for (const queue of session.queues) served.add(queue);
     }
-    for (const { id, busy, suspectQueues } of queues.apps.values()) {
+    const found = new Map<ReadyQueue, { ready: number; oldestDueMs: number }>();
+    for (const { busy, suspectQueues } of queues.apps.values()) {
       if (busy.length + suspectQueues.size === 0) continue;
-      for (const queue of new Set([...busy, ...suspectQueues])) {
-        const ready = queue.size + queue.suspects.size;
-        const oldestDueMs = queue.earliestDueMs(runs);
-        yield { appId: id, processor: queue.processor, ready, oldestDueMs, hasWorker: served.has(queue) };
+      for (const queue of [...busy, ...suspectQueues]) {
+        found.set(queue, { ready: queue.size + queue.suspects.size, oldestDueMs: queue.earliestDueMs(runs) });
       }
+    }
+    this.#starts.eachUnstarted(undefined, (row) => {
+      const queue = queues.at(runs.queue.get(row));
+      const { ready = 0, oldestDueMs = Number.POSITIVE_INFINITY } = found.get(queue) ?? {};
+      found.set(queue, { ready: ready + 1, oldestDueMs: Math.min(oldestDueMs, runs.due.get(row)) });
+    });
+    for (const [queue, waiting] of found) {
+      yield { appId: queue.app.id, processor: queue.processor, ...waiting, hasWorker: served.has(queue) };
     }
   }
 

@@ -6,7 +6,10 @@
  * The run table stores the position of each run's arguments, so the cache needs no object per run. A position is
  * `chunk number * chunkBytes + offset within the chunk`.
  */
+
+import { digestTextLength } from '../../base/digest.js';
 import type { StoredRecord } from '../../batch/record.js';
+import type { Range } from '../../wire/fields.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { newSubmitFields, noBytes, readSubmit } from './hot-records.js';
 
@@ -98,17 +101,35 @@ export class ArgumentsCache {
 
 const submit = newSubmitFields();
 
-/** Returns the arguments in a RunSubmit, JobPut or JobRun, or an empty array for other records. */
-export function argumentsOf(record: StoredRecord): Uint8Array {
-  const value = record.value ?? noBytes;
-  if (record.type === taskd.RecordType.RUN_SUBMIT) {
-    return readSubmit(value, submit) ? value.subarray(submit.arguments.start, submit.arguments.end) : noBytes;
+const fromUtf8 = new TextDecoder();
+
+/** The arguments of a run: their bytes, or the digest of the artifact that has them. */
+export interface RunArguments {
+  readonly arguments: Uint8Array;
+  readonly argumentsArtifact: string;
+}
+
+const noArguments: RunArguments = { arguments: noBytes, argumentsArtifact: '' };
+
+/** Returns the text of a field that has a digest. A longer text is cut, so that it can't overflow a frame. */
+export function digestIn(value: Uint8Array, { start, end }: Range): string {
+  return start === end ? '' : fromUtf8.decode(value.subarray(start, Math.min(end, start + digestTextLength)));
+}
+
+/** Returns the arguments in a RunSubmit, JobPut or JobRun. Other records have none. */
+export function argumentsOf({ type, value = noBytes }: StoredRecord): RunArguments {
+  if (type === taskd.RecordType.RUN_SUBMIT) {
+    if (!readSubmit(value, submit)) return noArguments;
+    const { start, end } = submit.arguments;
+    return { arguments: value.subarray(start, end), argumentsArtifact: digestIn(value, submit.artifact) };
   }
+  if (type !== taskd.RecordType.JOB_PUT && type !== taskd.RecordType.JOB_RUN) return noArguments;
   try {
-    if (record.type === taskd.RecordType.JOB_PUT) return taskd.JobPut.decode(value).arguments;
-    if (record.type === taskd.RecordType.JOB_RUN) return taskd.JobRun.decode(value).arguments ?? noBytes;
+    const message = (type === taskd.RecordType.JOB_PUT ? taskd.JobPut : taskd.JobRun).decode(value);
+    const argumentsArtifact = message.argumentsArtifact.slice(0, digestTextLength);
+    return { arguments: message.arguments ?? noBytes, argumentsArtifact };
   } catch {
     // A run that was created by a malformed record never starts, so its arguments aren't needed.
+    return noArguments;
   }
-  return noBytes;
 }

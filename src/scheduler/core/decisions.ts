@@ -39,8 +39,12 @@ export class DecisionsInFlight {
     return session;
   }
 
+  each(visit: (run: number) => void): void {
+    for (let i = this.#first; i < this.#runs.length; i++) visit(this.#runs[i]!);
+  }
+
   clear(each: (run: number) => void): void {
-    for (let i = this.#first; i < this.#runs.length; i++) each(this.#runs[i]!);
+    this.each(each);
     this.#runs = [];
     this.#sessions = [];
     this.#first = 0;

@@ -9,7 +9,8 @@ import type { ShardState } from './shard-state.js';
  */
 export function cachePayloads(state: ShardState, row: number, record: StoredRecord, report: ReportFields): void {
   const position = state.runs.arguments.get(row);
-  if (state.keptAfter === Number.POSITIVE_INFINITY || position <= 0 || report.error.end > 0) return;
+  if (state.keptAfter === Number.POSITIVE_INFINITY || position <= 0) return;
+  if (report.error.end > 0 || report.artifact.end > 0) return;
   const given = state.arguments.get(position);
   if (given !== undefined) state.recentPayloads.add(record.offset, given, record.value!, report.result);
 }

@@ -3,7 +3,14 @@
  * would cost more per record than all the scheduler's other work on a run. The read functions fill a reusable object to
  * avoid allocations.
  */
+
+import { digestTextLength } from '../../base/digest.js';
+import { runArgumentsBytesMax } from '../../base/limits.js';
 import { clear, FieldReader, FieldWriter, fieldBytesMax, type Range, range, textBytesMax } from '../../wire/fields.js';
+import { taskd } from '../../wire/generated/messages.js';
+
+/** Longer error texts in reports are cut to this length. */
+const errorLengthMax = 4_096;
 
 export interface SubmitFields {
   appId: number;
@@ -18,6 +25,7 @@ export interface SubmitFields {
   readonly retry: Range;
   timeoutMs: number;
   readonly traceparent: Range;
+  readonly artifact: Range;
 }
 
 export interface LeasedFields {
@@ -37,6 +45,7 @@ export interface ReportFields {
   outcome: number;
   readonly result: Range;
   readonly error: Range;
+  readonly artifact: Range;
   nonRetryable: boolean;
   /** -1: absent. */
   retryAfterMs: number;
@@ -53,6 +62,7 @@ export const newSubmitFields = (): SubmitFields => ({
   retry: range(),
   timeoutMs: 0,
   traceparent: range(),
+  artifact: range(),
 });
 
 export const newLeasedFields = (): LeasedFields => ({
@@ -72,6 +82,7 @@ export const newReportFields = (): ReportFields => ({
   outcome: 0,
   result: range(),
   error: range(),
+  artifact: range(),
   nonRetryable: false,
   retryAfterMs: -1,
   ranMs: 0,
@@ -87,6 +98,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
   clear(into.arguments);
   clear(into.retry);
   clear(into.traceparent);
+  clear(into.artifact);
   reader.begin(bytes, 0, bytes.length);
   while (reader.hasMore) {
     const tag = reader.number();
@@ -99,6 +111,7 @@ export function readSubmit(bytes: Uint8Array, into: SubmitFields): boolean {
     else if (tag === 0x3a) reader.range(into.retry);
     else if (tag === 0x40) into.timeoutMs = reader.number();
     else if (tag === 0x4a) reader.range(into.traceparent);
+    else if (tag === 0x52) reader.range(into.artifact);
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -132,6 +145,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   into.retryAfterMs = -1;
   clear(into.result);
   clear(into.error);
+  clear(into.artifact);
   reader.begin(bytes, 0, bytes.length);
   while (reader.hasMore) {
     const tag = reader.number();
@@ -143,6 +157,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
     else if (tag === 0x30) into.nonRetryable = reader.number() !== 0;
     else if (tag === 0x38) into.retryAfterMs = reader.number();
     else if (tag === 0x40) into.ranMs = reader.number();
+    else if (tag === 0x4a) reader.range(into.artifact);
     else reader.skip(tag);
   }
   return reader.isWhole;
@@ -184,9 +199,10 @@ export class HotWriter {
     nonRetryable: boolean,
     retryAfterMs: number,
     ranMs: number,
+    artifact = '',
   ): Uint8Array {
     const fields = this.#fields;
-    fields.begin(8 * fieldBytesMax + result.length + textBytesMax(error));
+    fields.begin(9 * fieldBytesMax + result.length + textBytesMax(error) + textBytesMax(artifact));
     fields.number(0x08, run);
     fields.number(0x10, token);
     fields.number(0x18, outcome);
@@ -195,7 +211,27 @@ export class HotWriter {
     fields.number(0x30, nonRetryable ? 1 : 0);
     if (retryAfterMs >= 0) fields.optional(0x38, retryAfterMs);
     fields.number(0x40, ranMs);
+    fields.text(0x4a, artifact);
     return fields.finish();
+  }
+
+  /** Encodes a worker's report. If the result is too large for the log, the record says that the attempt has failed. */
+  workerReport(report: taskd.IRunReport): Uint8Array {
+    const result = report.result ?? noBytes;
+    const isTooLarge = result.length > runArgumentsBytesMax;
+    return this.report(
+      report.run ?? 0,
+      report.token ?? 0,
+      isTooLarge ? taskd.Outcome.OUTCOME_FAILED : (report.outcome ?? taskd.Outcome.OUTCOME_UNSPECIFIED),
+      isTooLarge ? noBytes : result,
+      isTooLarge
+        ? `the result has ${result.length} bytes; at most ${runArgumentsBytesMax} are allowed`
+        : (report.error ?? '').slice(0, errorLengthMax),
+      report.nonRetryable ?? false,
+      report.retryAfterMs ?? -1,
+      report.ranMs ?? 0,
+      report.resultArtifact ? report.resultArtifact.slice(0, digestTextLength) : '',
+    );
   }
 }
 

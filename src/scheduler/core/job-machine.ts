@@ -126,7 +126,7 @@ export class JobMachine {
   runRequested(message: taskd.JobRun, id: number, appendMs: number): boolean {
     const job = this.#state.jobs.find(message.appId, message.name);
     if (!job?.isInForce) return false;
-    this.#runs.requested(job, id, message.arguments != null, jobRunProblem(message, overlaps(job)), appendMs);
+    this.#runs.requested(job, id, message, jobRunProblem(message, overlaps(job)), appendMs);
     return true;
   }
 
@@ -175,7 +175,7 @@ export class JobMachine {
 
   #putInForce(job: Job, put: taskd.JobPut, version: number): void {
     const { jobs, queues, specs } = this.#state;
-    const queue = queues.internName(job.appId, put.processor);
+    const queue = queues.internName(job.appId, put.processor, put.argumentsArtifact !== '');
     const retry = put.retry == null ? new Uint8Array(0) : taskd.RetryPolicy.encode(put.retry).finish();
     const spec = specs.intern(retry, 0, retry.length, put.timeoutMs);
     if (job.isInForce) {

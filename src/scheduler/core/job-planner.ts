@@ -66,10 +66,12 @@ export class JobPlanner {
     const plan = this.#fromNow(job, proposal, wallMs, hasDialects);
     const { put = job.put } = proposal;
     if (!plan.accepted || job.nextFireMs === undefined || job.nextFireMs > wallMs) return plan;
-    // A fire is due, but hasn't created its run yet, for example after an outage. Keep it if the schedule stays the same.
+    // A fire is due, but hasn't created its run yet, for example after an outage. Keep it if the new schedule has it.
     const isPaused = proposal.kind === 'pause' || proposal.put?.paused === true;
     const isSameSchedule = put!.cron === job.put!.cron && put!.zone === job.put!.zone;
-    return isSameSchedule && !isPaused ? { ...plan, nextFireMs: job.nextFireMs } : plan;
+    const hasFire = (fireMs: number): boolean =>
+      isSameSchedule || (put!.cron !== '' && this.#plan(put!, plan.dialect).next(fireMs - 1) === fireMs);
+    return !isPaused && hasFire(job.nextFireMs) ? { ...plan, nextFireMs: job.nextFireMs } : plan;
   }
 
   #fromNow(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {

@@ -80,7 +80,7 @@ export class Owner implements Observer {
       session.timer = 0;
     });
     this.workerHeartbeats = new WorkerHeartbeats(state, this.sessions);
-    this.starts = new Starts(state, this.sessions, effects);
+    this.starts = new Starts(state, this.sessions, this.inFlight, effects);
   }
 
   /** Call this when records were read, or when the end of the log was checked. */

@@ -66,6 +66,8 @@ export class ReadyQueue {
   readonly index: number;
   readonly app: App;
   readonly processor: string;
+  /** True if the arguments of these runs are artifacts. Not every worker can read those, so they have their own queue. */
+  readonly needsArtifacts: boolean;
   readonly #byPriority: RunList[] = Array.from({ length: priorityMax + 1 }, () => new RunList());
   /** Bit `n` is set if there are runs with priority `n`. */
   #mask = 0;
@@ -77,7 +79,8 @@ export class ReadyQueue {
   /** Sessions whose workers have this processor and can accept more runs. Only the shard's owner sets this field. */
   sessions: SessionHeap | undefined;
 
-  constructor(index: number, app: App, processor: string) {
+  constructor(index: number, app: App, processor: string, needsArtifacts = false) {
+    this.needsArtifacts = needsArtifacts;
     this.index = index;
     this.app = app;
     this.processor = processor;
@@ -163,7 +166,8 @@ const toUtf8 = new TextEncoder();
 export class ReadyQueues {
   readonly apps: Map<number, App> = new Map<number, App>();
   readonly #queues: ByteInterner<ReadyQueue> = new ByteInterner(
-    (processor, appId, index) => new ReadyQueue(index, this.app(appId), fromUtf8.decode(processor)),
+    (processor, key, index) =>
+      new ReadyQueue(index, this.app(key < 0 ? -key - 1 : key), fromUtf8.decode(processor), key < 0),
   );
 
   app(appId: number): App {
@@ -177,14 +181,14 @@ export class ReadyQueues {
   }
 
   /** Returns the index of the processor's queue, and adds a reference to the queue. Call `release` when done. */
-  intern(appId: number, bytes: Uint8Array, start: number, end: number): number {
-    return this.#queues.intern(bytes, start, end, appId);
+  intern(appId: number, bytes: Uint8Array, start: number, end: number, needsArtifacts = false): number {
+    return this.#queues.intern(bytes, start, end, needsArtifacts ? -appId - 1 : appId);
   }
 
   /** Returns the index of the processor's queue, and adds a reference to the queue. Call `release` when done. */
-  internName(appId: number, processor: string): number {
+  internName(appId: number, processor: string, needsArtifacts = false): number {
     const bytes = toUtf8.encode(processor);
-    return this.#queues.intern(bytes, 0, bytes.length, appId);
+    return this.intern(appId, bytes, 0, bytes.length, needsArtifacts);
   }
 
   retain(index: number): void {

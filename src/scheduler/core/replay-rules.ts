@@ -15,5 +15,7 @@ export const replayRulesBegun = 3;
  * one takes effect.
  */
 export const replayRulesRequests = 4;
+/** Adds arguments and results that are artifacts. */
+export const replayRulesArtifacts = 5;
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesRequests;
+export const replayRulesNewest: number = replayRulesArtifacts;

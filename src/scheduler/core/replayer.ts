@@ -1,3 +1,4 @@
+import { digestTextLength } from '../../base/digest.js';
 import { ErrorCode } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import { BatchClass } from '../../batch/header.js';
@@ -135,6 +136,7 @@ export class Replayer {
         if (!isJobName(put.name)) return this.#misnamed(offset, put.name);
         // A copy, so that the job doesn't keep the whole batch in memory.
         put.arguments = put.arguments.slice();
+        put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
       }
       case RecordType.JOB_PAUSE:

@@ -66,8 +66,9 @@ export class RunMachine {
     const { processor, retry } = fields;
     // A run whose processor name is too long is refused, but stays in memory for some time. Don't store such a name.
     const isNamed = isRead && processor.end - processor.start <= nameLengthMax;
+    const isArtifact = isRead && fields.artifact.end > fields.artifact.start && this.#state.hasArtifacts;
     const queue = isNamed
-      ? queues.intern(fields.appId, value, processor.start, processor.end)
+      ? queues.intern(fields.appId, value, processor.start, processor.end, isArtifact)
       : queues.internName(isRead ? fields.appId : 0, '');
     const spec =
       isRead && retry.end - retry.start <= retryBytesMax
@@ -75,9 +76,8 @@ export class RunMachine {
         : specs.intern(noBytes, 0, 0, 0);
     const problem = isRead ? submitProblem(fields, specs.at(spec), appendMs) : 'the record is malformed';
     const row = this.#create(record.offset, queue, spec, Math.min(fields.priority, 9), appendMs);
-    const length = fields.arguments.end - fields.arguments.start;
-    if (isRead && length > 0) {
-      const position = this.#state.arguments.add(value, fields.arguments.start, fields.arguments.end);
+    if (isArtifact || (isRead && fields.arguments.end > fields.arguments.start)) {
+      const position = isArtifact ? 0 : this.#state.arguments.add(value, fields.arguments.start, fields.arguments.end);
       runs.arguments.set(row, position === 0 ? -record.offset - 1 : position);
     }
     this.#state.traces.add(record.offset, value, fields.traceparent);
@@ -94,18 +94,21 @@ export class RunMachine {
 
   /** RunScheduled: creates a run of the current version of `job`. */
   fired(job: Job, id: number, fireMs: number, appendMs: number): void {
-    const row = this.#createOf(job, id, appendMs);
+    this.#state.queues.retain(job.queue);
+    const row = this.#createOf(job, job.queue, id, appendMs);
     this.#turns.join(row, job);
     this.#startSoon(row, fireMs);
   }
 
   /**
-   * JobRun: creates a run as if the job had fired. If `hasArguments` is true, the run uses the arguments in the JobRun
-   * instead of the job's. A non-empty `problem` is a reason to refuse the run, which then ends as REFUSED at once.
+   * JobRun: creates a run as if the job had fired. Arguments in the message replace the job's. A non-empty
+   * `problem` is a reason to refuse the run, which then ends as REFUSED at once.
    */
-  requested(job: Job, id: number, hasArguments: boolean, problem: string, appendMs: number): void {
-    const { runs, queues } = this.#state;
-    const row = this.#createOf(job, id, appendMs);
+  requested(job: Job, id: number, message: taskd.JobRun, problem: string, appendMs: number): void {
+    const { runs, queues, hasArtifacts } = this.#state;
+    const hasArguments = message.arguments != null;
+    const isArtifact = hasArtifacts && (hasArguments ? message : job.put!).argumentsArtifact !== '';
+    const row = this.#createOf(job, queues.internName(job.appId, job.put!.processor, isArtifact), id, appendMs);
     queues.at(job.queue).app.submittedTotal++;
     if (hasArguments) runs.arguments.set(row, -id - 1);
     runs.due.set(row, appendMs);
@@ -290,9 +293,8 @@ export class RunMachine {
 
   /** Cancels a run of a deleted job if the run is waiting. */
   cancelWaiting(id: number, offset: number, appendMs: number): void {
-    const { runs } = this.#state;
-    const row = runs.find(id);
-    if (row !== 0 && runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
+    const row = this.#state.runs.find(id);
+    if (row !== 0 && this.#state.runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
   }
 
   /** Makes a due run READY, or *parks* it: queues it behind another run of the same job. Only the owner calls this. */
@@ -322,12 +324,11 @@ export class RunMachine {
     return row;
   }
 
-  /** Creates a run of the current version of `job`. */
-  #createOf(job: Job, id: number, appendMs: number): number {
-    const { runs, queues, specs } = this.#state;
-    queues.retain(job.queue);
+  /** Creates a run of the current version of `job`. The run takes over a reference to `queue`. */
+  #createOf(job: Job, queue: number, id: number, appendMs: number): number {
+    const { runs, specs } = this.#state;
     specs.retain(job.spec);
-    const row = this.#create(id, job.queue, job.spec, Math.min(job.put!.priority, 9), appendMs);
+    const row = this.#create(id, queue, job.spec, Math.min(job.put!.priority, 9), appendMs);
     runs.arguments.set(row, -job.version - 1);
     this.#link(row, job);
     return row;

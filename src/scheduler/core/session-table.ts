@@ -53,7 +53,9 @@ export class SessionTable {
     const { queues, workers } = this.#state;
     const name = toUtf8.encode(info.workerId);
     const worker = workers.intern(name, 0, name.length, info.incarnation);
-    const served = [...new Set(info.processors)].map((each) => queues.at(queues.internName(info.appId, each)));
+    const served = (info.readsArtifacts === true ? [false, true] : [false]).flatMap((needsArtifacts) =>
+      [...new Set(info.processors)].map((each) => queues.at(queues.internName(info.appId, each, needsArtifacts))),
+    );
     const index = this.#free.pop() ?? this.#byIndex.length;
     const session = new Session(index, info, worker, served);
     this.#byIndex[index] = session;

@@ -33,6 +33,8 @@ export interface SessionInfo {
    * start single-attempt runs. See starts.ts.
    */
   readonly announces?: boolean;
+  /** True if the worker can load arguments that are artifacts. */
+  readonly readsArtifacts?: boolean;
   /** The worker's share of the leases relative to other workers, from 1 to 10,000. 0 means 100. */
   readonly weight: number;
 }
@@ -148,10 +150,12 @@ export class Session {
     this.inHeap = new Uint8Array(queues.length);
     const { capacity, slots, processorSlots, announces } = info;
     this.#credit = new Credit(Math.min(slots || capacity, capacity), capacity);
-    const own = (processorSlots ?? []).slice(0, queues.length);
-    this.#ownCredits = own.some((count) => count > 0)
-      ? own.map((count) => (count === 0 ? undefined : new Credit(count, capacity)))
-      : [];
+    // The two queues of a processor share one limit.
+    const own = new Map<string, Credit>();
+    info.processors.forEach((name, i) => {
+      if (processorSlots?.[i]) own.set(name, new Credit(processorSlots[i], capacity));
+    });
+    this.#ownCredits = own.size === 0 ? [] : queues.map(({ processor }) => own.get(processor));
     this.#dispatched = new Uint32Array(announces === true ? 2 ** Math.ceil(Math.log2(capacity + 1) + 1) : 0);
   }
 

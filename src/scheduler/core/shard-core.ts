@@ -1,5 +1,4 @@
 import { sameBytes } from '../../base/bytes.js';
-import { runArgumentsBytesMax } from '../../base/limits.js';
 import type { NewRecord, StoredRecord } from '../../batch/record.js';
 import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -23,10 +22,7 @@ import type { WorkerHeartbeats } from './worker-heartbeats.js';
 
 export type { Planner };
 
-const { Outcome, RecordType } = taskd;
-
-/** Longer error texts in reports are cut to this length. */
-const errorLengthMax = 4_096;
+const { RecordType } = taskd;
 
 const argumentsBytesDefault = 16 * 1024 * 1024;
 
@@ -295,7 +291,7 @@ export class ShardCore {
     if (session === undefined || !this.#owner.isActive) return records;
     for (const report of reports) {
       if (this.#owner.takeReport(session, report)) {
-        records.push({ type: RecordType.RUN_REPORT, value: this.#writeReport(report) });
+        records.push({ type: RecordType.RUN_REPORT, value: this.#writer.workerReport(report) });
       }
     }
     return records;
@@ -411,6 +407,11 @@ export class ShardCore {
     return this.#views.stats(appId);
   }
 
+  /** See `Views.payloadOffsets`. */
+  payloadOffsets(appId: number, endedSinceMs: number): Float64Array {
+    return this.#views.payloadOffsets(appId, endedSinceMs);
+  }
+
   /** Estimated memory of the run table and its timers, in bytes. */
   get runBytes(): number {
     return this.#state.runs.bytes + this.#state.wheel.bytes;
@@ -469,24 +470,6 @@ export class ShardCore {
     this.#decider.drop();
     this.#owner.drop();
     this.#state.waits.drop();
-  }
-
-  /** Encodes a report. If the result is too large for the log, the report says that the attempt has failed. */
-  #writeReport(report: Report): Uint8Array {
-    const result = report.result ?? noBytes;
-    const isTooLarge = result.length > runArgumentsBytesMax;
-    return this.#writer.report(
-      report.run ?? 0,
-      report.token ?? 0,
-      isTooLarge ? Outcome.OUTCOME_FAILED : (report.outcome ?? Outcome.OUTCOME_UNSPECIFIED),
-      isTooLarge ? noBytes : result,
-      isTooLarge
-        ? `the result has ${result.length} bytes; at most ${runArgumentsBytesMax} are allowed`
-        : (report.error ?? '').slice(0, errorLengthMax),
-      report.nonRetryable ?? false,
-      report.retryAfterMs ?? -1,
-      report.ranMs ?? 0,
-    );
   }
 }
 

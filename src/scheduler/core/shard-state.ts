@@ -7,7 +7,7 @@ import { noBytes } from './hot-records.js';
 import { JobTable } from './job-table.js';
 import { ReadyQueues } from './ready-queue.js';
 import { RecentPayloads } from './recent-payloads.js';
-import { replayRulesFirst } from './replay-rules.js';
+import { replayRulesArtifacts, replayRulesFirst } from './replay-rules.js';
 import { RequestIds } from './request-ids.js';
 import { type RunSpec, runSpec } from './retry-policy.js';
 import { RunStats } from './run-stats.js';
@@ -98,7 +98,12 @@ export class ShardState {
     const jobIndex = runs.job.get(row);
     if (jobIndex === 0) return undefined;
     const job = jobs.at(jobIndex);
-    return job.version === -position - 1 ? job.put?.arguments : undefined;
+    return job.version === -position - 1 && job.put?.argumentsArtifact === '' ? job.put.arguments : undefined;
+  }
+
+  /** True if the field `arguments_artifact` of records has an effect. */
+  get hasArtifacts(): boolean {
+    return this.rules >= replayRulesArtifacts;
   }
 }
 

@@ -49,6 +49,8 @@ export interface JobSnapshot {
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
+  /** The digest of the artifact that has the arguments, or empty. */
+  readonly argumentsArtifact: string;
   readonly cron: string;
   readonly zone: string;
   readonly dialect: taskd.CronDialect;

@@ -1,3 +1,5 @@
+import { taskd } from '../../wire/generated/messages.js';
+import type { DecisionsInFlight } from './decisions.js';
 import type { EffectQueue } from './effects.js';
 import { Flag, Mark } from './run-table.js';
 import type { Session } from './session.js';
@@ -17,11 +19,13 @@ import type { ShardState } from './shard-state.js';
 export class Starts {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
+  readonly #inFlight: DecisionsInFlight;
   readonly #effects: EffectQueue;
   /** Guarded leases that workers want to start: run id → token. */
   readonly requested: Map<number, number> = new Map<number, number>();
 
-  constructor(state: ShardState, sessions: SessionTable, effects: EffectQueue) {
+  constructor(state: ShardState, sessions: SessionTable, inFlight: DecisionsInFlight, effects: EffectQueue) {
+    this.#inFlight = inFlight;
     this.#state = state;
     this.#sessions = sessions;
     this.#effects = effects;
@@ -56,6 +60,25 @@ export class Starts {
     if (runs.hasFlag(row, Flag.UNBEGUN)) return true;
     if (specs.at(runs.spec.get(row)).attemptsMax === 1) return false;
     return session?.info.announces === true && session.isClosedByWorker && !runs.hasMark(row, Mark.STARTED);
+  }
+
+  /**
+   * Visits the runs that have left their ready queue but have not started. Either their lease is being written, or they
+   * wait at a worker. Users see these runs as READY. With `appId`, visits only the runs of that app.
+   */
+  eachUnstarted(appId: number | undefined, visit: (row: number) => void): void {
+    const { runs, queues } = this.#state;
+    this.#inFlight.each((run) => {
+      const row = runs.find(run);
+      if (row === 0 || !runs.hasMark(row, Mark.OFF_QUEUE)) return;
+      if (appId === undefined || queues.at(runs.queue.get(row)).app.id === appId) visit(row);
+    });
+    for (const { info, leases } of this.#sessions.all()) {
+      if (appId !== undefined && info.appId !== appId) continue;
+      for (let row = leases.head; row !== 0; row = runs.next.get(row)) {
+        if (runs.state.get(row) === taskd.RunState.RUNNING && this.isWaiting(row)) visit(row);
+      }
+    }
   }
 
   /** True if a leased run still waits for a free slot at its worker, as far as this process knows. */

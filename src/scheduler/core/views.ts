@@ -2,8 +2,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import type { Job } from './job-table.js';
 import { isSuspect } from './ready-queue.js';
 import { ladderDefaultMs } from './retry-policy.js';
-import { Flag } from './run-table.js';
-import type { Session } from './session.js';
+import { Flag, Mark } from './run-table.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerSnapshot } from './snapshots.js';
@@ -72,19 +71,46 @@ export class Views {
     return this.#state.jobs.list(appId, after, max).map((job) => this.#job(job));
   }
 
+  /**
+   * Returns the offsets of the records with the arguments and results of an app's jobs and runs, sorted. Leaves out runs
+   * that ended before `endedSinceMs`, except dead letters.
+   */
+  payloadOffsets(appId: number, endedSinceMs: number): Float64Array {
+    const { runs, queues, jobs } = this.#state;
+    const offsets: number[] = [];
+    for (const job of jobs.all()) {
+      if (job.appId !== appId) continue;
+      if (job.isInForce) offsets.push(job.version);
+      for (const { offset } of job.proposals) offsets.push(offset);
+    }
+    runs.each((row) => {
+      if (queues.at(runs.queue.get(row)).app.id !== appId) return;
+      const isAlive = runs.isWaiting(row) || runs.isLeased(row) || runs.isDeadLetter(row);
+      if (!isAlive && runs.timer.get(row) < endedSinceMs) return;
+      if (runs.arguments.get(row) !== 0) offsets.push(runs.argumentsAt(row));
+      if (runs.state.get(row) === RunState.SUCCEEDED) offsets.push(runs.cause.get(row));
+    });
+    return new Float64Array(offsets).sort();
+  }
+
   stats(appId: number): AppSnapshot {
     const app = this.#state.queues.apps.get(appId);
     const workers: WorkerSnapshot[] = [];
-    let waiting = 0;
     for (const session of this.#sessions.attached()) {
       const { info, inUse } = session;
       if (info.appId !== appId) continue;
-      waiting += this.#waitingAt(session);
       const { workerId, incarnation, sessionId, capacity, processors } = info;
       workers.push({ workerId, incarnation, sessionId, capacity, leases: inUse, processors });
     }
     const queues = app === undefined ? [] : [...app.busy, ...app.suspectQueues];
-    const earliestDueMs = Math.min(...queues.map((queue) => queue.earliestDueMs(this.#state.runs)));
+    const { runs } = this.#state;
+    let earliestDueMs = Math.min(...queues.map((queue) => queue.earliestDueMs(runs)));
+    /** Leased runs that wait for a slot. */
+    let waiting = 0;
+    this.#starts.eachUnstarted(appId, (row) => {
+      earliestDueMs = Math.min(earliestDueMs, runs.due.get(row));
+      if (runs.isLeased(row)) waiting++;
+    });
     const count = (state: taskd.RunState): number => app?.counts[state] ?? 0;
     return {
       scheduled: count(RunState.SCHEDULED),
@@ -101,16 +127,6 @@ export class Views {
       earliestDueMs: Number.isFinite(earliestDueMs) ? earliestDueMs : undefined,
       workers,
     };
-  }
-
-  /** Number of runs that were dispatched to this worker and wait there for a slot. */
-  #waitingAt({ leases }: Session): number {
-    const { runs } = this.#state;
-    let waiting = 0;
-    for (let row = leases.head; row !== 0; row = runs.next.get(row)) {
-      if (runs.state.get(row) === RunState.RUNNING && this.#starts.isWaiting(row)) waiting++;
-    }
-    return waiting;
   }
 
   /**
@@ -181,6 +197,8 @@ export class Views {
     }
     if (state === RunState.RETRY_WAIT) return `its next try after attempt ${runs.attempts.get(row)}`;
     if (state === RunState.SCHEDULED) return 'its time';
+    if (runs.hasMark(row, Mark.OFF_QUEUE))
+      return 'its lease to be stored; if this lasts, check the broker and its disk';
     const queue = queues.at(runs.queue.get(row));
     let serving = 0;
     let setAside = 0;
@@ -188,6 +206,9 @@ export class Views {
       if (!session.isCurrent || session.isDraining || !session.queues.includes(queue)) continue;
       serving++;
       if (session.isReserved || session.isAlone) setAside++;
+    }
+    if (serving === 0 && queue.needsArtifacts) {
+      return `a worker with a processor ${queue.processor} that reads artifacts, because the arguments are one; none is connected, and older releases can't`;
     }
     if (serving === 0) return `a worker with a processor ${queue.processor}; none is connected`;
     if (isSuspect(runs, row)) return `an idle worker: it has lost ${runs.lost.get(row)} workers, so it is tried alone`;
@@ -199,8 +220,9 @@ export class Views {
   #blockedByOldRun(job: Job): string {
     const { runs, queues } = this.#state;
     const row = job.turn < 0 ? 0 : runs.find(job.turn);
-    if (row === 0 || runs.state.get(row) !== RunState.READY || runs.queue.get(row) === job.queue) return '';
+    if (row === 0 || runs.state.get(row) !== RunState.READY) return '';
     const queue = queues.at(runs.queue.get(row));
+    if (queue.processor === queues.at(job.queue).processor) return '';
     for (const session of this.#sessions.attached()) if (session.queues.includes(queue)) return '';
     return `an earlier run waits for the job's former processor ${queue.processor}, which no worker has: cancel the waiting runs of this job`;
   }
@@ -215,6 +237,7 @@ export class Views {
       version: job.version,
       processor: put.processor,
       arguments: put.arguments,
+      argumentsArtifact: put.argumentsArtifact,
       cron: put.cron,
       zone: put.zone,
       attemptsMax: spec.attemptsMax,

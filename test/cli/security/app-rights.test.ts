@@ -40,6 +40,10 @@ t.test('a token for one app can do nothing in another app of the same shard', as
   await admin.jobs.put('theirs', 'job', work);
   const { id: running } = await admin.runs.submit('theirs', work);
   const { servers, client } = await connect('manage:ours', 'work:ours');
+  const secret = Buffer.from('their secret');
+  const { digest } = await admin.artifacts.putBytes('theirs', secret);
+  await t.rejects(client.artifacts.read('ours', digest), { code: ErrorCode.NOT_FOUND }, 'a digest alone opens nothing');
+  t.same(await client.artifacts.findMissing('ours', [digest]), [digest], 'nor does it tell what another app has');
   const operations: Record<string, (app: string, run: string) => Promise<unknown>> = {
     submit: (app) => client.runs.submit(app, work),
     'get a run': (_, run) => client.runs.get(run),
@@ -56,6 +60,13 @@ t.test('a token for one app can do nothing in another app of the same shard', as
     'cancel a run': (_, run) => client.runs.cancel(run),
     'list dead letters': (app) => client.dead.list(app),
     'see the counts': (app) => client.apps.stats(app),
+    'upload an artifact': (app) => client.artifacts.putBytes(app, secret),
+    'ask for an artifact': (app) => client.artifacts.findMissing(app, [digest]),
+    'read an artifact': (app) => client.artifacts.read(app, digest),
+    'list artifacts': (app) => client.artifacts.list(app),
+    'verify artifacts': (app) => client.artifacts.verify(app),
+    'delete an artifact': (app) => client.artifacts.remove(app, digest),
+    'collect artifacts': (app) => client.artifacts.collect(app),
     'delete a job': (app) => client.jobs.remove(app, 'job'),
   };
   await client.jobs.put('ours', 'job', work);

@@ -455,7 +455,7 @@ t.test('the oldest ended runs are removed; arguments that are not in the cache a
   t.equal(dispatches[0]?.argumentsAt, runs[0]);
   t.equal(dispatches[29]?.arguments?.length, 60_000);
   const record = stored(encode.submit({ arguments: Buffer.from('abc') }), 1);
-  t.equal(Buffer.from(argumentsOf(record)).toString(), 'abc');
+  t.equal(Buffer.from(argumentsOf(record).arguments).toString(), 'abc');
   for (const { run, token } of dispatches) h.report(session, { run, token, outcome: ok });
   t.equal(h.state(runs[0]!), undefined);
   t.equal(h.state(runs[29]!), RunState.SUCCEEDED);

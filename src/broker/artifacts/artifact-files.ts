@@ -1,0 +1,177 @@
+/**
+ * The files of artifacts: `files/<number / 4096>/<hex digest>.<number>`. A file is synced, with its name, before the log
+ * names it, and it is deleted after the log has dropped it. So a crash leaves at most *orphans*, files that the log
+ * doesn't name. Each start begins a new folder, and removes the orphans from the older folders.
+ */
+
+import { digestOf, type Hasher, hexOf, newHasher } from '../../base/digest.js';
+import { inParallel } from '../../base/in-parallel.js';
+import { FileError, type FileHandle, type Files } from '../../runtime/files.js';
+import { makeSubfolder, syncParents } from '../../runtime/whole-file.js';
+import type { ArtifactFile } from './artifact-table.js';
+
+const folderFiles = 4_096;
+/** Files that are read, written or deleted at the same time. The limit leaves threads for the syncs of the logs. */
+export const parallelMax = 8;
+const hashStepBytes = 1024 * 1024;
+const namePattern = /^[0-9a-f]{64}\.(\d{1,16})$/;
+
+const folderNumber = (number: number): number => Math.floor(number / folderFiles);
+
+export const isMissing = (error: unknown): boolean => error instanceof FileError && error.code === 'ENOENT';
+
+/** Reads a whole file into `hasher`, and returns its size. */
+export async function hashFile(handle: FileHandle, hasher: Hasher): Promise<number> {
+  const buffer = Buffer.allocUnsafeSlow(Math.min(hashStepBytes, (await handle.size()) + 1));
+  for (let size = 0; ; ) {
+    const count = await handle.read(buffer, size);
+    hasher.update(buffer.subarray(0, count));
+    size += count;
+    if (count < buffer.length) return size;
+  }
+}
+
+export class ArtifactFiles {
+  readonly #files: Files;
+  readonly #folder: string;
+  readonly #root: string;
+  #nextNumber = 1;
+  /** The folders that existed at the start. */
+  #oldFolders: number[] = [];
+  /** The newest folder, which may still be being created. */
+  #newest: { readonly number: number; readonly created: Promise<void> } | undefined;
+
+  constructor(files: Files, folder: string) {
+    this.#files = files;
+    this.#folder = folder;
+    this.#root = `${folder}/files`;
+  }
+
+  /** `numberMax` is the highest number in the log. */
+  async open(numberMax: number): Promise<void> {
+    for (const folder of [this.#folder, this.#root]) await makeSubfolder(this.#files, folder);
+    await syncParents(this.#files, this.#root);
+    const names = (await this.#files.list(this.#root)).map(({ name }) => name);
+    this.#oldFolders = names.filter((name) => /^\d{1,12}$/.test(name)).map(Number);
+    const last = this.#oldFolders.reduce((most, each) => Math.max(most, each), folderNumber(numberMax));
+    this.#nextNumber = (last + 1) * folderFiles;
+  }
+
+  pathOf({ digest, number }: ArtifactFile): string {
+    return `${this.#root}/${folderNumber(number)}/${hexOf(digest)}.${number}`;
+  }
+
+  /** Writes new files. Resolves once they are durable. After a rejection, none of them is left. */
+  async write(contents: readonly { digest: Uint8Array; bytes: Uint8Array }[]): Promise<ArtifactFile[]> {
+    const written: ArtifactFile[] = [];
+    try {
+      await inParallel(contents, parallelMax, async ({ digest, bytes }) => {
+        const file = await this.#newFile(digest, bytes.length);
+        written.push(file);
+        const handle = await this.#files.open(this.pathOf(file), 'create');
+        try {
+          await handle.write([bytes], 0);
+          await handle.dataSync();
+        } finally {
+          await handle.close();
+        }
+      });
+      await this.#syncNames(written);
+      return written;
+    } catch (error) {
+      await this.remove(written).catch(() => {});
+      throw error;
+    }
+  }
+
+  /** Takes over the synced file at `path`. Resolves once its new name is durable. */
+  async adopt(path: string, digest: Uint8Array, size: number): Promise<ArtifactFile> {
+    const file = await this.#newFile(digest, size);
+    await this.#files.rename(path, this.pathOf(file));
+    await this.#syncNames([file]);
+    return file;
+  }
+
+  /** Returns the content of a file, or undefined if the file is missing or doesn't have its digest. */
+  async readChecked(file: ArtifactFile): Promise<Uint8Array | undefined> {
+    const bytes = Buffer.allocUnsafeSlow(file.size);
+    const count = await this.#reading(file, 'read', (handle) => handle.read(bytes, 0));
+    return count === file.size && Buffer.compare(digestOf(bytes), file.digest) === 0 ? bytes : undefined;
+  }
+
+  /** True if the file exists, can be read and has its digest. */
+  async isIntact(file: ArtifactFile): Promise<boolean> {
+    const hasher = newHasher();
+    const size = await this.#reading(file, 'background', (handle) => hashFile(handle, hasher));
+    return size === file.size && Buffer.compare(hasher.digest(), file.digest) === 0;
+  }
+
+  remove(files: readonly ArtifactFile[]): Promise<void> {
+    return inParallel(files, parallelMax, (file) => this.#remove(this.pathOf(file)));
+  }
+
+  /**
+   * Removes the orphans of earlier starts, and folders without files. `isNamed` says whether the log named a number at
+   * the start. Returns the number of orphans.
+   */
+  async removeOrphans(isNamed: (number: number) => boolean, isStopped: () => boolean): Promise<number> {
+    let count = 0;
+    for (const number of this.#oldFolders.splice(0)) {
+      if (isStopped()) break;
+      const folder = `${this.#root}/${number}`;
+      const entries = await this.#files.list(folder);
+      const orphans = entries.filter(({ name }) => {
+        const match = namePattern.exec(name);
+        return match !== null && !isNamed(Number(match[1]));
+      });
+      await inParallel(orphans, parallelMax, ({ name }) => this.#remove(`${folder}/${name}`));
+      if (orphans.length === entries.length) await this.#files.removeFolder(folder);
+      count += orphans.length;
+    }
+    return count;
+  }
+
+  async #newFile(digest: Uint8Array, size: number): Promise<ArtifactFile> {
+    const number = this.#nextNumber++;
+    const folder = folderNumber(number);
+    if (this.#newest?.number !== folder) {
+      const created = makeSubfolder(this.#files, `${this.#root}/${folder}`).then(() =>
+        this.#files.syncFolder(this.#root),
+      );
+      this.#newest = { number: folder, created };
+      // Try again with the next file, for example after a full disk.
+      created.catch(() => {
+        this.#newest = undefined;
+      });
+    }
+    await this.#newest.created;
+    return { digest, number, size };
+  }
+
+  async #syncNames(files: readonly ArtifactFile[]): Promise<void> {
+    for (const folder of new Set(files.map(({ number }) => folderNumber(number)))) {
+      await this.#files.syncFolder(`${this.#root}/${folder}`);
+    }
+  }
+
+  /** Returns undefined if the file is missing, or the disk can't read it. */
+  async #reading<T>(
+    file: ArtifactFile,
+    mode: 'read' | 'background',
+    read: (handle: FileHandle) => Promise<T>,
+  ): Promise<T | undefined> {
+    try {
+      const handle = await this.#files.open(this.pathOf(file), mode);
+      return await read(handle).finally(() => handle.close());
+    } catch (error) {
+      if (isMissing(error) || (error instanceof FileError && error.code === 'EIO')) return undefined;
+      throw error;
+    }
+  }
+
+  async #remove(path: string): Promise<void> {
+    await this.#files.remove(path).catch((error: unknown) => {
+      if (!isMissing(error)) throw error;
+    });
+  }
+}

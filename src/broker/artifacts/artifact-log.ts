@@ -1,0 +1,192 @@
+/**
+ * Stores the tables of artifacts in the topic __artifacts. The tables change first, and the record follows in the same
+ * turn. So a table may be ahead of the disk, and a caller must await `written` before it promises anything.
+ *
+ * Each record has the whole state of the artifacts that it names. So a record may be appended twice, and the log can be
+ * trimmed once all artifacts have been written again.
+ */
+import { digestAt, digestBytes } from '../../base/digest.js';
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { BatchClass } from '../../batch/header.js';
+import type { NewRecord } from '../../batch/record.js';
+import type { TaskLog } from '../../coordinator/task-log.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { ArtifactTable } from './artifact-table.js';
+
+const recordArtifactsMax = 10_000;
+const appendRecordsMax = 16;
+const retryMs = 1_000;
+
+export interface TrimmableLog {
+  readonly tasks: TaskLog;
+  readonly logStart: number;
+  trimBefore(offset: number): Promise<void>;
+}
+
+interface Waiter {
+  /** The waiter is done when this many records have been written. */
+  readonly count: number;
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
+export class ArtifactLog {
+  readonly tables: Map<string, ArtifactTable> = new Map<string, ArtifactTable>();
+  /** Why the last append failed. Undefined if it succeeded. */
+  problem: unknown;
+  readonly #runtime: Runtime;
+  readonly #log: TrimmableLog;
+  readonly #queue: NewRecord[] = [];
+  #waiters: Waiter[] = [];
+  #writtenRecords = 0;
+  #nextOffset = 0;
+  /** Number of artifacts in all records since the last trim. */
+  #entries = 0;
+  #isWriting = false;
+  #isStopped = false;
+
+  constructor(runtime: Runtime, log: TrimmableLog) {
+    this.#runtime = runtime;
+    this.#log = log;
+  }
+
+  /** Fills the tables from the log. Rejects if the log is damaged. */
+  load(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        subscription.close();
+        reject(error);
+      };
+      const subscription = this.#log.tasks.read(this.#log.logStart, {
+        batch: ({ records }) => {
+          for (const { value } of records) if (value !== undefined) this.#apply(taskd.ArtifactChange.decode(value));
+        },
+        caughtUp: (nextOffset) => {
+          this.#nextOffset = nextOffset;
+          subscription.close();
+          resolve();
+        },
+        lost: (_logStart, error) => fail(error),
+        trouble: fail,
+      });
+    });
+  }
+
+  /** Returns the table of an app, and creates it if necessary. */
+  table(app: string): ArtifactTable {
+    let table = this.tables.get(app);
+    if (table === undefined) this.tables.set(app, (table = new ArtifactTable(app, this.#runtime.random.u32())));
+    return table;
+  }
+
+  /** Writes the current state of these rows. */
+  changed(table: ArtifactTable, all: readonly number[]): void {
+    for (let from = 0; from < all.length; from += recordArtifactsMax) {
+      const rows = all.slice(from, from + recordArtifactsMax);
+      const { app, numbers, sizes, createdMs, keepUntilMs, folders } = table;
+      this.#append(rows.length, {
+        app,
+        digests: table.digestsOf(rows),
+        numbers: rows.map((row) => numbers[row]!),
+        sizes: rows.map((row) => sizes[row]!),
+        createdMs: rows.map((row) => createdMs[row]!),
+        keepUntilMs: rows.map((row) => keepUntilMs[row]!),
+        folders: rows.map((row) => folders.has(row)),
+      });
+    }
+  }
+
+  /** Removes these rows from the table, and writes that. */
+  remove(table: ArtifactTable, all: readonly number[]): void {
+    for (let from = 0; from < all.length; from += recordArtifactsMax) {
+      const rows = all.slice(from, from + recordArtifactsMax);
+      this.#append(rows.length, { app: table.app, digests: table.digestsOf(rows), removed: true });
+    }
+    for (const row of all) table.remove(row);
+  }
+
+  /** Resolves once all changes so far are on disk. After a rejection, they are still written when that is possible. */
+  written(): Promise<void> {
+    if (this.#queue.length === 0) return Promise.resolve();
+    if (this.#isStopped) return Promise.reject(stopping());
+    const count = this.#writtenRecords + this.#queue.length;
+    return new Promise((resolve, reject) => this.#waiters.push({ count, resolve, reject }));
+  }
+
+  /** If most of the log is outdated by more than `slack` entries, writes all artifacts again and trims the log. */
+  async compact(slack: number): Promise<void> {
+    let count = 0;
+    for (const table of this.tables.values()) count += table.count;
+    if (this.#entries <= 2 * count + slack) return;
+    const start = this.#nextOffset;
+    const entries = this.#entries;
+    for (const table of this.tables.values()) {
+      for (let row = 1; row < table.end; ) {
+        const rows: number[] = [];
+        for (; row < table.end && rows.length < recordArtifactsMax; row++) if (table.numbers[row] !== 0) rows.push(row);
+        this.changed(table, rows);
+        await this.written();
+      }
+    }
+    await this.#log.trimBefore(start);
+    this.#entries -= entries;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const { reject } of this.#waiters.splice(0)) reject(stopping());
+  }
+
+  #apply({ app, digests, removed, numbers, sizes, createdMs, keepUntilMs, folders }: taskd.ArtifactChange): void {
+    const table = this.table(app);
+    const count = digests.length / digestBytes;
+    this.#entries += count;
+    for (let i = 0; i < count; i++) {
+      if (removed) {
+        const row = table.find(digests, i);
+        if (row !== 0) table.remove(row);
+        continue;
+      }
+      const row = table.set({ digest: digestAt(digests, i), number: numbers[i]!, size: sizes[i]! }, createdMs[i]!);
+      table.keepUntilMs[row] = keepUntilMs[i]!;
+      if (folders[i] === true) table.folders.add(row);
+      else table.folders.delete(row);
+    }
+  }
+
+  #append(entries: number, change: taskd.ArtifactChange.$Properties): void {
+    this.#entries += entries;
+    this.#queue.push({ value: taskd.ArtifactChange.encode(change).finish() });
+    if (!this.#isWriting) void this.#write();
+  }
+
+  /** Has one append in flight, and repeats it until it succeeds. So the records keep their order. */
+  async #write(): Promise<void> {
+    this.#isWriting = true;
+    let records: NewRecord[] | undefined;
+    while (this.#queue.length > 0 && !this.#isStopped) {
+      records ??= this.#queue.slice(0, appendRecordsMax);
+      try {
+        this.#nextOffset = (await this.#log.tasks.append(records, BatchClass.OWNER)).at(-1)! + 1;
+      } catch (error) {
+        this.problem = error;
+        for (const { reject } of this.#waiters.splice(0)) reject(error);
+        if (!this.#isStopped) await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+        continue;
+      }
+      this.problem = undefined;
+      this.#queue.splice(0, records.length);
+      this.#writtenRecords += records.length;
+      records = undefined;
+      const waiters = this.#waiters;
+      this.#waiters = waiters.filter(({ count }) => count > this.#writtenRecords);
+      for (const { count, resolve } of waiters) if (count <= this.#writtenRecords) resolve();
+    }
+    this.#isWriting = false;
+  }
+}
+
+export function stopping(): TaskdError {
+  return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: try again', { retry: Retry.OTHER });
+}

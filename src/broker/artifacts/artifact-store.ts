@@ -1,0 +1,273 @@
+/**
+ * The artifacts of a broker. Each app has its own: content that two apps upload is stored twice, so no answer tells one
+ * app anything about another.
+ *
+ * Whenever the store says that an artifact exists, the artifact has a *lease* on disk, and is not deleted before the
+ * lease ends. A renewal adds a quarter of the lease time, so that most later renewals need no write.
+ *
+ * Order of effects in an upload: check the digest, write and sync the file, add the artifact to its table, write the
+ * record, answer. In a deletion: remove it from its table, write the record, delete the file.
+ */
+import { folderListBytesMax } from '../../base/artifact-limits.js';
+import { digestAt, digestBytes, digestOf, formatDigest } from '../../base/digest.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { FieldReader, range } from '../../wire/fields.js';
+import { ArtifactFiles } from './artifact-files.js';
+import { ArtifactLog, type TrimmableLog } from './artifact-log.js';
+import { type ArtifactFile, type ArtifactTable, chargedBytes } from './artifact-table.js';
+import { type Part, Uploads, wrongDigest } from './uploads.js';
+
+/** Limits in bytes. */
+export interface ArtifactQuotas {
+  /** For apps that are not in `apps`. Undefined: no limit. */
+  readonly perApp: number | undefined;
+  readonly apps: ReadonlyMap<string, number>;
+}
+
+export interface ArtifactOptions {
+  /** How long an artifact stays after it was last uploaded, asked for or read. */
+  readonly leaseMs: number;
+  readonly quotas: ArtifactQuotas;
+}
+
+export const artifactDefaults: ArtifactOptions = {
+  leaseMs: 48 * 3_600_000,
+  quotas: { perApp: undefined, apps: new Map() },
+};
+
+/** Limits the memory of the tables, over all apps. */
+const artifactsMax = 10_000_000;
+const appsMax = 100_000;
+
+export function noSuchArtifact(app: string, digest: Uint8Array): TaskdError {
+  const message = `the app "${app}" has no artifact ${formatDigest(digest)}: upload it`;
+  return new TaskdError(ErrorCode.NOT_FOUND, message, { hint: formatDigest(digest) });
+}
+
+export class ArtifactStore {
+  readonly log: ArtifactLog;
+  readonly files: ArtifactFiles;
+  readonly uploads: Uploads;
+  readonly options: ArtifactOptions;
+  readonly #runtime: Runtime;
+  readonly #roomBytes: () => number;
+  /** By app: what the whole artifacts that are being written will count against the quota. */
+  readonly #writingBytes = new Map<string, number>();
+
+  /** `roomBytes` returns how much more of the disk artifacts may use. */
+  constructor(runtime: Runtime, folder: string, log: TrimmableLog, options: ArtifactOptions, roomBytes: () => number) {
+    this.#runtime = runtime;
+    this.options = options;
+    this.#roomBytes = roomBytes;
+    this.log = new ArtifactLog(runtime, log);
+    this.files = new ArtifactFiles(runtime.files, folder);
+    this.uploads = new Uploads(runtime, folder);
+  }
+
+  /** Returns a function that says whether the log names a file's number at this moment. */
+  async open(): Promise<(number: number) => boolean> {
+    await this.log.load();
+    const numbers = new Float64Array(this.count);
+    let count = 0;
+    for (const table of this.log.tables.values()) {
+      for (let row = 1; row < table.end; row++) if (table.numbers[row] !== 0) numbers[count++] = table.numbers[row]!;
+    }
+    numbers.sort();
+    await this.files.open(numbers.at(-1) ?? 0);
+    await this.uploads.open();
+    return (number) => includes(numbers, number);
+  }
+
+  get count(): number {
+    let count = 0;
+    for (const table of this.log.tables.values()) count += table.count;
+    return count;
+  }
+
+  quotaOf(app: string): number | undefined {
+    return this.options.quotas.apps.get(app) ?? this.options.quotas.perApp;
+  }
+
+  /** Returns the table and the row of an artifact. Throws NOT_FOUND. */
+  need(app: string, digest: Uint8Array): [table: ArtifactTable, row: number] {
+    const table = this.log.tables.get(app);
+    const row = table?.find(digest) ?? 0;
+    if (table === undefined || row === 0) throw noSuchArtifact(app, digest);
+    return [table, row];
+  }
+
+  /** Returns the indexes of the digests that the app doesn't have, and renews the leases of the others. */
+  async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
+    const missing = this.#renewAll(app, digests, keepMs);
+    await this.log.written();
+    return missing;
+  }
+
+  /** Makes the leases last for `keepMs` or the lease time, whichever is longer. Doesn't wait for the disk. */
+  renew(table: ArtifactTable, rows: readonly number[], keepMs = 0): void {
+    const { leaseMs } = this.options;
+    const untilMs = this.#runtime.clock.wallMs() + Math.max(keepMs, leaseMs);
+    const changed: number[] = [];
+    for (const row of rows) {
+      if (table.keepUntilMs[row]! >= untilMs) continue;
+      table.keepUntilMs[row] = untilMs + Math.ceil(leaseMs / 4);
+      changed.push(row);
+    }
+    this.log.changed(table, changed);
+  }
+
+  /** Stores whole artifacts. */
+  async putWhole(app: string, parts: readonly Part[], keepMs: number): Promise<void> {
+    for (const { digest, bytes } of parts) if (Buffer.compare(digestOf(bytes), digest) !== 0) throw wrongDigest(digest);
+    const fresh = parts.filter(({ digest }) => this.#renewAll(app, digest, keepMs).length > 0);
+    if (fresh.length > 0) {
+      const bytes = fresh.reduce((sum, { size }) => sum + chargedBytes(size), 0);
+      this.#admit(app, bytes, bytes);
+      this.#countWriting(app, bytes);
+      const files = await this.files.write(fresh).finally(() => this.#countWriting(app, -bytes));
+      await this.#add(app, files, keepMs);
+    }
+    await this.log.written();
+  }
+
+  /** Stores a part of an artifact. Returns how many bytes are stored, or undefined if the artifact is complete. */
+  async putPart(app: string, part: Part, keepMs: number): Promise<number | undefined> {
+    const { digest, size } = part;
+    const stored = await this.uploads.put(app, part, {
+      isStored: () => this.#renewAll(app, digest, keepMs).length === 0,
+      admit: (stored) => this.#admit(app, chargedBytes(size) - stored, size - stored),
+      adopt: async (path) => this.#add(app, [await this.files.adopt(path, digest, size)], keepMs),
+    });
+    if (stored === undefined) await this.log.written();
+    return stored;
+  }
+
+  /** Marks an artifact as a folder. Rejects with NOT_FOUND unless the app has it and all its files. */
+  async addFolder(app: string, digest: Uint8Array, keepMs: number): Promise<void> {
+    const [table, first] = this.need(app, digest);
+    const digests = await this.filesOfFolder(table, table.file(first));
+    // Check again, because the collector may have run meanwhile. All of the following happens in one turn.
+    const [, row] = this.need(app, digest);
+    if (digests === undefined) throw noSuchArtifact(app, digest);
+    const [missing] = this.#renewAll(app, digests, 0);
+    if (missing !== undefined) throw noSuchArtifact(app, digestAt(digests, missing));
+    this.renew(table, [row], keepMs);
+    if (!table.folders.has(row)) {
+      table.folders.add(row);
+      this.log.changed(table, [row]);
+    }
+    await this.log.written();
+  }
+
+  /** Returns the digests in an `ArtifactFolder`. Returns undefined if the artifact is gone or was found damaged. */
+  async filesOfFolder(table: ArtifactTable, file: ArtifactFile): Promise<Uint8Array | undefined> {
+    const name = formatDigest(file.digest);
+    if (file.size > folderListBytesMax) {
+      const message = `${name} has ${file.size} bytes; the list of a folder may have at most ${folderListBytesMax}`;
+      throw new TaskdError(ErrorCode.TOO_LARGE, message);
+    }
+    const bytes = await this.files.readChecked(file);
+    if (bytes === undefined) {
+      await this.removeDamaged(table, file);
+      return undefined;
+    }
+    const reader = new FieldReader();
+    const digests = range();
+    reader.begin(bytes, 0, bytes.length);
+    while (reader.hasMore) {
+      const tag = reader.number();
+      if (tag === 0x1a) reader.range(digests);
+      else reader.skip(tag);
+    }
+    if (!reader.isWhole || (digests.end - digests.start) % digestBytes !== 0) {
+      throw new TaskdError(ErrorCode.INVALID, `${name} is not the list of a folder (ArtifactFolder)`);
+    }
+    return bytes.subarray(digests.start, digests.end);
+  }
+
+  /** Deletes artifacts. They leave the table in this turn. */
+  async remove(table: ArtifactTable, rows: readonly number[]): Promise<void> {
+    const files = rows.map((row) => table.file(row));
+    this.log.remove(table, rows);
+    await this.log.written();
+    await this.files.remove(files);
+  }
+
+  /**
+   * Deletes an artifact whose file is missing or wrong, so that the next upload replaces it. Returns false if the file
+   * had been deleted on purpose.
+   */
+  async removeDamaged(table: ArtifactTable, file: ArtifactFile): Promise<boolean> {
+    const row = table.rowOf(file);
+    if (row === 0) return false;
+    const fields = { app: table.app, digest: formatDigest(file.digest), file: this.files.pathOf(file) };
+    this.#runtime.logger.error(fields, 'the file of an artifact is missing or damaged: upload the artifact again');
+    await this.remove(table, [row]);
+    return true;
+  }
+
+  /** Renews the leases of the digests that exist, and returns the indexes of the others. */
+  #renewAll(app: string, digests: Uint8Array, keepMs: number): number[] {
+    const table = this.log.tables.get(app);
+    const missing: number[] = [];
+    const rows: number[] = [];
+    for (let i = 0; i < digests.length / digestBytes; i++) {
+      const row = table?.find(digests, i) ?? 0;
+      if (row === 0) missing.push(i);
+      else rows.push(row);
+    }
+    if (table !== undefined) this.renew(table, rows, keepMs);
+    return missing;
+  }
+
+  /** Adds durable files to the table in this turn. Deletes a file if another upload of its content was faster. */
+  async #add(app: string, files: readonly ArtifactFile[], keepMs: number): Promise<void> {
+    const table = this.log.table(app);
+    const nowMs = this.#runtime.clock.wallMs();
+    const surplus: ArtifactFile[] = [];
+    const rows = files.map((file) => {
+      const row = table.find(file.digest);
+      if (row !== 0) surplus.push(file);
+      return row || table.set(file, nowMs);
+    });
+    this.renew(table, rows, keepMs);
+    await this.files.remove(surplus);
+  }
+
+  #countWriting(app: string, bytes: number): void {
+    const sum = (this.#writingBytes.get(app) ?? 0) + bytes;
+    if (sum === 0) this.#writingBytes.delete(app);
+    else this.#writingBytes.set(app, sum);
+  }
+
+  /** Throws unless the app's quota has room for `charged` more bytes, and the disk for `diskBytes`. */
+  #admit(app: string, charged: number, diskBytes: number): void {
+    if (this.log.problem !== undefined) throw this.log.problem;
+    const { tables } = this.log;
+    const quota = this.quotaOf(app) ?? Number.POSITIVE_INFINITY;
+    const used = (tables.get(app)?.usedBytes ?? 0) + (this.#writingBytes.get(app) ?? 0) + this.uploads.usedBytes(app);
+    if (used + charged > quota) {
+      const what = `the artifacts of the app "${app}" use ${used} of ${quota} bytes, and this upload needs ${charged} more`;
+      throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts", or raise --artifact-quota`);
+    }
+    if (this.count >= artifactsMax || (tables.size >= appsMax && !tables.has(app))) {
+      const what = `a broker stores at most ${artifactsMax} artifacts of at most ${appsMax} apps`;
+      throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts"`);
+    }
+    if (diskBytes > this.#roomBytes()) {
+      const what = `the broker's disk has no room for ${diskBytes} more bytes of artifacts, which leave twice --min-free unused`;
+      throw new TaskdError(ErrorCode.STORAGE_FULL, `${what}: free some space`);
+    }
+  }
+}
+
+function includes(sorted: Float64Array, value: number): boolean {
+  let low = 0;
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (sorted[middle]! < value) low = middle + 1;
+    else high = middle;
+  }
+  return sorted[low] === value;
+}

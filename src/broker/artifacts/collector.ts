@@ -1,0 +1,168 @@
+/**
+ * Deletes artifacts whose leases have ended and that nothing names. A *round* handles one app:
+ *
+ * 1. Choose the candidates: artifacts without a lease.
+ * 2. Ask which of them the app's jobs, runs and history name. Renew those. Without an answer, delete nothing.
+ * 3. Read every folder that has a lease, and renew its files. Repeat until no unread folder has a lease.
+ * 4. In the same turn as the last check of step 3, delete the folders that still have no lease. Then delete the other
+ *    candidates in steps, each right after another check of its lease.
+ *
+ * Uploads go on meanwhile. Each answer that an artifact exists renews its lease, and a new folder renews its files. So
+ * step 4 never deletes what a client was promised.
+ */
+import { namedArtifactsMax } from '../../base/artifact-limits.js';
+import { digestBytes } from '../../base/digest.js';
+import { AgeClock } from '../../runtime/age-clock.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { ArtifactStore } from './artifact-store.js';
+import type { ArtifactTable } from './artifact-table.js';
+
+/** Artifacts that are deleted in one turn. */
+const stepMax = 2_000;
+
+/** Returns one byte for each of the `digests`: 1 if a job, a run or the history of the app names it. */
+export type FindNamed = (app: string, digests: Uint8Array) => Promise<Uint8Array>;
+
+export interface Collected {
+  removed: number;
+  removedBytes: number;
+  inUse: number;
+}
+
+export class Collector {
+  removedTotal = 0;
+  readonly #clock: Clock;
+  readonly #store: ArtifactStore;
+  readonly #findNamed: FindNamed;
+  readonly #ages: AgeClock;
+  /** Resolves when all collections so far have ended. They run one at a time. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(clock: Clock, store: ArtifactStore, findNamed: FindNamed) {
+    this.#clock = clock;
+    this.#store = store;
+    this.#findNamed = findNamed;
+    this.#ages = new AgeClock(clock);
+  }
+
+  collect(table: ArtifactTable): Promise<Collected> {
+    return this.#inTurn(async () => {
+      const total = { removed: 0, removedBytes: 0, inUse: 0 };
+      const { leaseMs } = this.#store.options;
+      const nowMs = this.#clock.wallMs();
+      // While the clock is in doubt, no lease counts as ended.
+      if (!this.#ages.isOlder(nowMs - leaseMs, leaseMs)) return total;
+      for (let isFull = true; isFull; ) {
+        const rows: number[] = [];
+        for (const row of table.folders) if (table.keepUntilMs[row]! <= nowMs) rows.push(row);
+        for (let row = 1; row < table.end && rows.length < namedArtifactsMax; row++) {
+          if (table.numbers[row] !== 0 && table.keepUntilMs[row]! <= nowMs && !table.folders.has(row)) rows.push(row);
+        }
+        isFull = rows.length >= namedArtifactsMax && this.#clock.wallMs() >= nowMs;
+        if (rows.length > 0) await this.#round(table, table.digestsOf(rows.slice(0, namedArtifactsMax)), nowMs, total);
+      }
+      return total;
+    });
+  }
+
+  /**
+   * Ends the lease of one artifact, and deletes it unless something names it. For a folder, does the same with its
+   * files, except for those that were asked for with a longer lease of their own.
+   */
+  remove(app: string, digest: Uint8Array): Promise<Collected> {
+    return this.#inTurn(async () => {
+      const total = { removed: 0, removedBytes: 0, inUse: 0 };
+      const [table, row] = this.#store.need(app, digest);
+      const files = table.folders.has(row) ? await this.#store.filesOfFolder(table, table.file(row)) : undefined;
+      await this.#revoke(table, rowsOf(table, digest), total);
+      if (files === undefined || total.removed === 0) return total;
+      const usualMs = this.#clock.wallMs() + 2 * this.#store.options.leaseMs;
+      for (let at = 0; at < files.length; at += namedArtifactsMax * digestBytes) {
+        const rows = new Set(rowsOf(table, files.subarray(at, at + namedArtifactsMax * digestBytes)));
+        const usual = [...rows].filter((each) => table.keepUntilMs[each]! <= usualMs);
+        await this.#revoke(table, usual, total);
+      }
+      return total;
+    });
+  }
+
+  /** Runs a round as if the leases of `rows` had ended. Artifacts that remain get their leases back. */
+  async #revoke(table: ArtifactTable, rows: readonly number[], total: Collected): Promise<void> {
+    const digests = table.digestsOf(rows);
+    const untilMs = rows.map((row) => table.keepUntilMs[row]!);
+    for (const row of rows) table.keepUntilMs[row] = 0;
+    try {
+      await this.#round(table, digests, 0, total);
+    } finally {
+      const remaining = untilMs.flatMap((ms, i) => {
+        const row = table.find(digests, i);
+        if (row !== 0) table.keepUntilMs[row] = Math.max(table.keepUntilMs[row]!, ms);
+        return row || [];
+      });
+      this.#store.log.changed(table, remaining);
+    }
+  }
+
+  /** A lease has ended if it lasted until `nowMs` at most. */
+  async #round(table: ArtifactTable, candidates: Uint8Array, nowMs: number, total: Collected): Promise<void> {
+    const kept = new Set<number>();
+    // If the clock is set back during the round, a renewal may leave a lease as it is.
+    const isEnded = (row: number): boolean =>
+      table.keepUntilMs[row]! <= nowMs &&
+      table.keepUntilMs[row]! <= this.#clock.wallMs() &&
+      !kept.has(table.numbers[row]!);
+    const keep = (rows: readonly number[]): void => {
+      const ended = [...new Set(rows.filter(isEnded))];
+      total.inUse += ended.length;
+      for (const row of ended) kept.add(table.numbers[row]!);
+      this.#store.renew(table, ended);
+    };
+    const named = await this.#findNamed(table.app, candidates);
+    keep(rowsOf(table, candidates, named));
+
+    const read = new Set<number>();
+    const candidateNumbers = new Set(rowsOf(table, candidates).map((row) => table.numbers[row]!));
+    const isDeletable = (row: number): boolean => isEnded(row) && candidateNumbers.has(table.numbers[row]!);
+    for (;;) {
+      const unread = [...table.folders].filter((row) => !isDeletable(row) && !read.has(table.numbers[row]!));
+      if (unread.length === 0) break;
+      for (const folder of unread.map((row) => table.file(row))) {
+        const files = await this.#store.filesOfFolder(table, folder);
+        if (files !== undefined) keep(rowsOf(table, files));
+        read.add(folder.number);
+      }
+    }
+
+    await this.#delete(table, [...table.folders].filter(isDeletable), total);
+    for (let at = 0; at < candidates.length; at += stepMax * digestBytes) {
+      await this.#delete(
+        table,
+        rowsOf(table, candidates.subarray(at, at + stepMax * digestBytes)).filter(isEnded),
+        total,
+      );
+    }
+  }
+
+  async #delete(table: ArtifactTable, rows: readonly number[], total: Collected): Promise<void> {
+    total.removed += rows.length;
+    this.removedTotal += rows.length;
+    for (const row of rows) total.removedBytes += table.sizes[row]!;
+    await this.#store.remove(table, rows);
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#last.then(work);
+    this.#last = result.catch(() => {});
+    return result;
+  }
+}
+
+/** Returns the rows of the digests that the table has. With `chosen`, only of those whose byte in it is not 0. */
+function rowsOf(table: ArtifactTable, digests: Uint8Array, chosen?: Uint8Array): number[] {
+  const rows: number[] = [];
+  for (let i = 0; i < digests.length / digestBytes; i++) {
+    const row = chosen?.[i] === 0 ? 0 : table.find(digests, i);
+    if (row !== 0) rows.push(row);
+  }
+  return rows;
+}

@@ -1,0 +1,59 @@
+/** Finds out which artifacts are named by jobs and runs, or by the history. */
+import { digestAt, digestBytes, hexOf } from '../../base/digest.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import type { Schedulers } from '../../client/schedulers.js';
+import type { Clock } from '../../runtime/clock.js';
+import { namedArtifacts } from '../../wire/methods.js';
+import type { HistoryService } from '../history/history-service.js';
+import type { FindNamed } from './collector.js';
+
+/** `schedulers` returns undefined if the cluster has no jobs. Runs that ended over `historyMs` ago name nothing. */
+export function namedFinder(
+  clock: Clock,
+  schedulers: () => Schedulers | undefined,
+  history: Pick<HistoryService, 'artifactsOf'>,
+  historyMs: number,
+): FindNamed {
+  return async (app, digests) => {
+    const asked = schedulers();
+    const byRuns = asked && (await namedByRuns(asked, app, digests, Math.max(0, clock.wallMs() - historyMs)));
+    const named = byRuns ?? new Uint8Array(digests.length / digestBytes);
+    // Ask the history second, because runs move from the scheduler to the history.
+    markListed(named, digests, await history.artifactsOf(app));
+    return named;
+  };
+}
+
+/** Asks the scheduler that owns the app's shard. Returns undefined if there is no such app. */
+async function namedByRuns(
+  schedulers: Schedulers,
+  app: string,
+  digests: Uint8Array,
+  endedSinceMs: number,
+): Promise<Uint8Array | undefined> {
+  try {
+    const { shard, appId } = (await schedulers.locate(app, false)).app;
+    const { deadlineMs } = namedArtifacts;
+    const request = { shard, appId, endedSinceMs };
+    return new Uint8Array(
+      (await schedulers.ask(shard, namedArtifacts, request, deadlineMs, deadlineMs, [digests])).named,
+    );
+  } catch (cause) {
+    if (!isTaskdError(cause)) throw cause;
+    if (cause.code === ErrorCode.NOT_FOUND && schedulers.known(app) === undefined) return undefined;
+    const message = `no scheduler says which artifacts the app "${app}" needs, so none was deleted: ${cause.message}`;
+    throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
+  }
+}
+
+/** Sets the byte in `named` of each of the `digests` that is in one of the `lists` of digests. */
+function markListed(named: Uint8Array, digests: Uint8Array, lists: readonly Uint8Array[]): void {
+  if (lists.length === 0) return;
+  const indexes = new Map(Array.from(named, (_, i) => [hexOf(digestAt(digests, i)), i]));
+  for (const list of lists) {
+    for (let i = 0; digestAt(list, i).length > 0; i++) {
+      const index = indexes.get(hexOf(digestAt(list, i)));
+      if (index !== undefined) named[index] = 1;
+    }
+  }
+}

@@ -1,0 +1,326 @@
+import { artifactBytesMax, artifactPageMax, folderListBytesMax, keepMsMax } from '../../base/artifact-limits.js';
+import { digestAt, digestBytes, digestOf, formatDigest, parseDigest, parseDigests } from '../../base/digest.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { inParallel } from '../../base/in-parallel.js';
+import { newNameProblem } from '../../base/name-rules.js';
+import { checkInteger, countLimit } from '../../base/option-values.js';
+import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
+import type { taskd } from '../../wire/generated/messages.js';
+import { addArtifactFolder, collectArtifacts, listArtifacts, verifyArtifacts } from '../../wire/methods.js';
+import { checkName } from '../job-definition.js';
+import { decodeFolder, encodeFolder, type FolderEntry, hasContent } from './folder-list.js';
+import { LocalTrees } from './local-trees.js';
+import { bytesSource, groupsOf, inFlightMax, type Sized, type Source, type Transfers } from './transfers.js';
+
+/** A file or folder that the broker stores. Times are in milliseconds since 1970. */
+export interface Artifact {
+  /** `sha256:` and the hex digits of the content's SHA-256. For a folder, the content is the list of its entries. */
+  readonly digest: string;
+  readonly kind: 'file' | 'folder';
+  /** Size of the content, in bytes. */
+  readonly size: number;
+  readonly createdMs: number;
+  /** The artifact stays at least until then, and longer if it is used or named. */
+  readonly keepUntilMs: number;
+}
+
+export interface StoredArtifact {
+  readonly digest: string;
+  readonly kind: 'file' | 'folder';
+  /** Number and total size of the files. */
+  readonly files: number;
+  readonly size: number;
+  /** How many bytes the broker didn't have yet. */
+  readonly sentBytes: number;
+}
+
+export interface KeepOptions {
+  /** Keep the artifact at least this long, even if it isn't used. Default: the broker's `--artifact-time`, 48 hours. */
+  readonly keepMs?: number;
+}
+
+export interface CacheOptions {
+  /** A folder in which digests of local files are kept, so that later processes needn't read unchanged files again. */
+  readonly digestCache?: string;
+}
+
+export interface RangeOptions {
+  /** Default 0. */
+  readonly offset?: number;
+  /** Default: to the end. */
+  readonly length?: number;
+}
+
+export interface ArtifactList {
+  /** Newest first. */
+  readonly artifacts: readonly Artifact[];
+  /** The number of all the app's artifacts, and what they count against its quota. */
+  readonly count: number;
+  readonly usedBytes: number;
+  /** Undefined: no limit. */
+  readonly quotaBytes: number | undefined;
+}
+
+export interface RemovedArtifacts {
+  readonly removed: number;
+  readonly removedBytes: number;
+  /** Artifacts that stay because a job, a run, the history or a folder names them. */
+  readonly inUse: number;
+}
+
+export interface VerifiedArtifacts {
+  readonly checked: number;
+  readonly checkedBytes: number;
+  /** Digests of the damaged artifacts. They were deleted, so that the next upload replaces them. */
+  readonly damaged: readonly string[];
+}
+
+const keepNames: OptionNames<KeepOptions> = { keepMs: true };
+const cacheNames: OptionNames<CacheOptions> = { digestCache: true };
+const rangeNames: OptionNames<RangeOptions> = { offset: true, length: true };
+/** Larger artifacts must be read with `stream` or `get`. */
+const readBytesMax = 1024 * 1024 * 1024;
+
+/**
+ * Stores files and folders under the SHA-256 of their content. Only content that the app doesn't have yet is sent. An
+ * interrupted upload continues where it stopped, also in another process.
+ */
+export class Artifacts {
+  readonly #transfers: Transfers;
+  readonly #trees = new LocalTrees();
+
+  /** @internal */
+  constructor(transfers: Transfers) {
+    this.#transfers = transfers;
+  }
+
+  /** Stores the file or folder at `path`. Resolves once all of it is on the broker's disk. */
+  async put(app: string, path: string, options: KeepOptions & CacheOptions = {}): Promise<StoredArtifact> {
+    checkNewApp(app);
+    checkOptions(options, 'artifacts.put', { ...keepNames, ...cacheNames });
+    const keepMs = keepOf(options);
+    const root = checkedPath(path, 'for bytes, use artifacts.putBytes');
+    const [own, ...entries] = await this.#trees.entries(root, options.digestCache);
+    if (own!.kind !== 'folder') return this.#putOne(app, fileSource(root, own!), keepMs);
+    const files = entries.filter(hasContent).map((entry) => fileSource(`${root}/${entry.path}`, entry));
+    const list = bytesSource(encodeFolder(entries));
+    const { digest } = list;
+    let sentBytes = 0;
+    for (let tries = 1; ; tries++) {
+      sentBytes += await this.#transfers.upload(app, [...files, list], 0);
+      try {
+        await this.#transfers.ask(addArtifactFolder, { app, digest, keepMs });
+        break;
+      } catch (error) {
+        // A file was deleted during the upload, or was found damaged.
+        if (!isTaskdError(error, ErrorCode.NOT_FOUND) || tries === 3) throw error;
+      }
+    }
+    const size = files.reduce((sum, file) => sum + file.size, 0);
+    return { digest: formatDigest(digest), kind: 'folder', files: files.length, size, sentBytes };
+  }
+
+  /** Stores bytes. Don't change them before the call has ended. */
+  async putBytes(app: string, bytes: Uint8Array, options: KeepOptions = {}): Promise<StoredArtifact> {
+    checkNewApp(app);
+    checkOptions(options, 'artifacts.putBytes', keepNames);
+    if (!(bytes instanceof Uint8Array)) throw invalid(`the content is ${shown(bytes)}: give a Buffer or Uint8Array`);
+    return this.#putOne(app, bytesSource(bytes), keepOf(options));
+  }
+
+  /** Returns the digests that the app doesn't have. Renews the leases of the others. */
+  async findMissing(app: string, digests: readonly string[], options: KeepOptions = {}): Promise<string[]> {
+    checkName(app, 'the app');
+    checkOptions(options, 'artifacts.findMissing', keepNames);
+    if (!Array.isArray(digests)) throw invalid(`digests is ${shown(digests)}: give an array`);
+    const asked = [...digests];
+    return (await this.#transfers.findMissing(app, parseDigests(asked), keepOf(options))).map((index) => asked[index]!);
+  }
+
+  /**
+   * Writes an artifact to `path`, and checks its digest. The path appears only when all of it is there. If `path`
+   * already has this content, nothing is fetched. Another file is replaced. Another folder is not: the call then rejects
+   * with ALREADY_EXISTS.
+   */
+  async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
+    checkOptions(options, 'artifacts.get', cacheNames);
+    const root = checkedPath(path, 'for bytes, use artifacts.read');
+    const info = await this.#stat(app, digest);
+    if (await this.#isThere(root, info, options)) return artifactOf(info);
+    const staged = new Staged(root);
+    try {
+      if (info.isFolder) await this.#getFolder(app, digest, staged);
+      else await this.#getFile(app, { ...info, path: '', kind: 'file' }, staged);
+      // Another process may have fetched the same folder meanwhile.
+      if (!staged.publish() && !(await this.#isThere(root, info, options))) throw occupied(root, 'another folder');
+    } finally {
+      await staged.discard();
+    }
+    return artifactOf(info);
+  }
+
+  /** Returns the content of an artifact, or a range of it. At most 1 GiB. */
+  async read(app: string, digest: string, options: RangeOptions = {}): Promise<Uint8Array> {
+    const [info, from, to] = await this.#range(app, digest, options);
+    if (to - from > readBytesMax) {
+      const remedy = 'use artifacts.stream or artifacts.get';
+      throw new TaskdError(
+        ErrorCode.TOO_LARGE,
+        `read returns at most ${readBytesMax} bytes, not ${to - from}: ${remedy}`,
+      );
+    }
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of this.#transfers.read(app, info, from, to)) chunks.push(chunk);
+    return Buffer.concat(chunks);
+  }
+
+  /** Yields the content of an artifact, or a range of it. Throws DATA_LOSS at the end if the whole has another digest. */
+  async *stream(app: string, digest: string, options: RangeOptions = {}): AsyncIterable<Uint8Array> {
+    yield* this.#transfers.read(app, ...(await this.#range(app, digest, options)));
+  }
+
+  /** Rejects with NOT_FOUND if the app has no such artifact. Doesn't renew the lease. */
+  async stat(app: string, digest: string): Promise<Artifact> {
+    return artifactOf(await this.#stat(app, digest));
+  }
+
+  /** Lists the newest artifacts of an app, 1,000 by default. Each file of a folder is an artifact too. */
+  async list(app: string, options: { readonly limit?: number } = {}): Promise<ArtifactList> {
+    checkName(app, 'the app');
+    checkOptions(options, 'artifacts.list', { limit: true });
+    const limit = countLimit(options.limit ?? artifactPageMax, 'limit');
+    const artifacts: Artifact[] = [];
+    for (let before: number | null = null; ; ) {
+      const countMax = Math.max(1, Math.min(artifactPageMax, limit - artifacts.length));
+      const page: taskd.ListArtifactsResponse = await this.#transfers.ask(listArtifacts, { app, countMax, before });
+      for (const info of page.artifacts) artifacts.push(artifactOf(info as taskd.ArtifactInfo));
+      before = page.next ?? null;
+      if (before !== null && artifacts.length < limit) continue;
+      const { count, usedBytes, quotaBytes } = page;
+      return { artifacts: artifacts.slice(0, limit), count, usedBytes, quotaBytes: quotaBytes || undefined };
+    }
+  }
+
+  /** Deletes the app's unused artifacts now. The broker also does this periodically. */
+  collect(app: string): Promise<RemovedArtifacts> {
+    return this.#collect(app, new Uint8Array(0));
+  }
+
+  /**
+   * Deletes an artifact before its lease ends. For a folder, also deletes the files that nothing else needs. Rejects with
+   * CONFLICT if a job, a run, the history or a folder names the artifact.
+   */
+  async remove(app: string, digest: string): Promise<RemovedArtifacts> {
+    const result = await this.#collect(app, parseDigest(digest));
+    if (result.removed > 0) return result;
+    const message = `${digest} is in use: a job, a run, the history or a folder names it, or it was just asked for`;
+    throw new TaskdError(ErrorCode.CONFLICT, message);
+  }
+
+  /** Has the broker read one artifact, or all of the app's, and compare their digests. */
+  async verify(app: string, digest?: string): Promise<VerifiedArtifacts> {
+    checkName(app, 'the app');
+    const only = digest === undefined ? new Uint8Array(0) : parseDigest(digest);
+    const total = { checked: 0, checkedBytes: 0, damaged: [] as string[] };
+    let before: number | null = null;
+    do {
+      const request = { app, digest: only, before };
+      const page: taskd.VerifyArtifactsResponse = await this.#transfers.ask(verifyArtifacts, request);
+      total.checked += page.checked;
+      total.checkedBytes += page.checkedBytes;
+      for (let i = 0; i * digestBytes < page.damaged.length; i++) {
+        total.damaged.push(formatDigest(digestAt(page.damaged, i)));
+      }
+      before = page.next ?? null;
+    } while (before !== null);
+    return total;
+  }
+
+  async #collect(app: string, digest: Uint8Array): Promise<RemovedArtifacts> {
+    checkName(app, 'the app');
+    const { removed, removedBytes, inUse } = await this.#transfers.ask(collectArtifacts, { app, digest });
+    return { removed, removedBytes, inUse };
+  }
+
+  #stat(app: string, digest: string): Promise<taskd.ArtifactInfo> {
+    checkName(app, 'the app');
+    return this.#transfers.stat(app, parseDigest(digest));
+  }
+
+  async #range(app: string, digest: string, options: RangeOptions): Promise<[Sized, from: number, to: number]> {
+    checkOptions(options, 'the range', rangeNames);
+    const { offset = 0, length = artifactBytesMax } = options;
+    checkInteger(offset, 'offset', 0, Number.MAX_SAFE_INTEGER);
+    checkInteger(length, 'length', 0, Number.MAX_SAFE_INTEGER);
+    const info = await this.#stat(app, digest);
+    return [info, Math.min(offset, info.size), Math.min(offset + length, info.size)];
+  }
+
+  async #putOne(app: string, source: Source, keepMs: number): Promise<StoredArtifact> {
+    const sentBytes = await this.#transfers.upload(app, [source], keepMs);
+    return { digest: formatDigest(source.digest), kind: 'file', files: 1, size: source.size, sentBytes };
+  }
+
+  /** True if `root` has the artifact's content. Throws ALREADY_EXISTS if it has something that must not be replaced. */
+  async #isThere(root: string, info: taskd.ArtifactInfo, { digestCache }: CacheOptions): Promise<boolean> {
+    if (!pathExists(root)) return false;
+    const [own, ...entries] = await this.#trees.entries(root, digestCache);
+    const isFolder = own!.kind === 'folder';
+    if (isFolder !== info.isFolder) throw occupied(root, isFolder ? 'a folder, but the artifact is a file' : 'a file');
+    const isSame = Buffer.compare(isFolder ? digestOf(encodeFolder(entries)) : own!.digest, info.digest) === 0;
+    if (!isSame && entries.length > 0) throw occupied(root, 'a folder with other content');
+    return isSame;
+  }
+
+  async #getFolder(app: string, digest: string, staged: Staged): Promise<void> {
+    const entries = decodeFolder(await this.#transfers.load(app, digest, folderListBytesMax));
+    staged.makeFolder('');
+    for (const { path, kind } of entries) if (kind === 'folder') staged.makeFolder(path);
+    await inParallel(groupsOf(entries.filter(hasContent)), inFlightMax, async (group) => {
+      const contents = await this.#transfers.readGroup(app, group);
+      if (contents === undefined) await this.#getFile(app, group[0]!, staged);
+      else for (const [i, { path, kind }] of group.entries()) staged.create(path, contents[i]!, kind === 'executable');
+    });
+    // Links come last, so that no file is written through one, even where names ignore case.
+    for (const { path, kind, target } of entries) if (kind === 'link') staged.link(path, target);
+  }
+
+  async #getFile(app: string, file: Sized & Pick<FolderEntry, 'path' | 'kind'>, staged: Staged): Promise<void> {
+    staged.create(file.path, new Uint8Array(0), file.kind === 'executable');
+    for await (const chunk of this.#transfers.read(app, file)) await staged.append(file.path, chunk);
+  }
+}
+
+function fileSource(path: string, { digest, size }: Sized): Source {
+  return { digest, size, name: path, read: (offset, length) => readRange(path, offset, length) };
+}
+
+function artifactOf({ digest, isFolder, size, createdMs, keepUntilMs }: taskd.ArtifactInfo): Artifact {
+  return { digest: formatDigest(digest), kind: isFolder ? 'folder' : 'file', size, createdMs, keepUntilMs };
+}
+
+function keepOf({ keepMs = 0 }: KeepOptions): number {
+  if (keepMs === Number.POSITIVE_INFINITY) return keepMsMax;
+  checkInteger(keepMs, 'keepMs', 0, keepMsMax);
+  return keepMs;
+}
+
+function checkNewApp(app: string): void {
+  checkName(app, 'the app');
+  const problem = newNameProblem(app);
+  if (problem !== '') throw invalid(`the app ${problem}`);
+}
+
+function checkedPath(path: unknown, otherwise: string): string {
+  if (typeof path === 'string' && path !== '') return absolutePath(path);
+  throw invalid(`the path is ${shown(path)}: give the path of a file or folder as a string; ${otherwise}`);
+}
+
+function occupied(path: string, what: string): TaskdError {
+  return new TaskdError(ErrorCode.ALREADY_EXISTS, `${path} is ${what}: remove it, or give another path`);
+}
+
+function invalid(message: string): TaskdError {
+  return new TaskdError(ErrorCode.INVALID, message);
+}

@@ -1,0 +1,70 @@
+/** The list of a folder's entries, which is the content of the folder's artifact (`ArtifactFolder`). */
+import { digestAt, digestBytes } from '../../base/digest.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { shown } from '../../base/options.js';
+import { taskd } from '../../wire/generated/messages.js';
+
+/** In the order of `FolderEntryKind`. */
+const kinds = ['file', 'executable', 'folder', 'link'] as const;
+
+export interface FolderEntry {
+  readonly path: string;
+  readonly kind: (typeof kinds)[number];
+  /** For files and executables. */
+  readonly digest: Uint8Array;
+  readonly size: number;
+  /** For links. */
+  readonly target: string;
+}
+
+export const hasContent = ({ kind }: Pick<FolderEntry, 'kind'>): boolean => kind === 'file' || kind === 'executable';
+
+export function encodeFolder(entries: readonly FolderEntry[]): Uint8Array {
+  const files = entries.filter(hasContent);
+  return taskd.ArtifactFolder.encode({
+    paths: entries.map(({ path }) => path),
+    kinds: entries.map(({ kind }) => kinds.indexOf(kind)),
+    digests: Buffer.concat(files.map(({ digest }) => digest)),
+    sizes: files.map(({ size }) => size),
+    targets: entries.filter(({ kind }) => kind === 'link').map(({ target }) => target),
+  }).finish();
+}
+
+/**
+ * Throws MALFORMED unless every entry lies inside the folder. The parent of each entry must be listed as a folder, so
+ * nothing is ever written through a link.
+ */
+export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
+  let list: taskd.ArtifactFolder;
+  try {
+    list = taskd.ArtifactFolder.decode(bytes);
+  } catch {
+    throw malformed("it can't be decoded");
+  }
+  const folders = new Set(['']);
+  const seen = new Set<string>();
+  let files = 0;
+  let links = 0;
+  const entries = list.paths.map((path, i) => {
+    const kind = kinds[list.kinds[i] ?? Number.NaN] as FolderEntry['kind'] | undefined;
+    const cut = path.lastIndexOf('/');
+    // On Windows, a backslash separates names too.
+    const isName = !/(?:^|\\)\.{1,2}(?:\\|$)|^$|\0/.test(path.slice(cut + 1));
+    if (kind === undefined || !isName || cut === 0 || !folders.has(path.slice(0, Math.max(0, cut))) || seen.has(path)) {
+      throw malformed(`the entry ${shown(path)} is not allowed`);
+    }
+    seen.add(path);
+    if (kind === 'folder') folders.add(path);
+    const file = hasContent({ kind }) ? files++ : list.sizes.length;
+    const target = kind === 'link' ? (list.targets[links++] ?? '') : '';
+    return { path, kind, digest: digestAt(list.digests, file), size: list.sizes[file] ?? 0, target };
+  });
+  if (files !== list.sizes.length || files * digestBytes !== list.digests.length || links !== list.targets.length) {
+    throw malformed('its fields have different lengths');
+  }
+  return entries;
+}
+
+function malformed(why: string): TaskdError {
+  return new TaskdError(ErrorCode.MALFORMED, `the list of this folder is invalid: ${why}`);
+}

@@ -1,0 +1,88 @@
+/** Arguments and results above 64 KiB. They are stored as artifacts, and their records contain only the digest. */
+import { payloadBytesMax } from '../../base/artifact-limits.js';
+import { parseDigest } from '../../base/digest.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { historyPayloadBytesMax } from '../../base/history-limits.js';
+import { runArgumentsBytesMax } from '../../base/limits.js';
+import type { Job } from '../job.js';
+import type { Run } from '../run.js';
+import type { App, Schedulers } from '../schedulers.js';
+import type { Transfers } from './transfers.js';
+
+/** The version of the replay rules (`App.rules`) from which records may name artifacts. */
+const artifactRules = 5;
+
+/** The fields that RunSubmit, JobPut and JobRun share. */
+interface WithArguments {
+  arguments?: Uint8Array | null;
+  argumentsArtifact?: string | null;
+}
+
+export function needsArtifact({ arguments: bytes, argumentsArtifact }: WithArguments): boolean {
+  return (bytes?.length ?? 0) > runArgumentsBytesMax || Boolean(argumentsArtifact);
+}
+
+export class LargePayloads {
+  /** `run` and `job` load only the beginning of a larger payload. */
+  loadedBytesMax: number = payloadBytesMax;
+  readonly #schedulers: Schedulers;
+  readonly #transfers: Transfers;
+
+  constructor(schedulers: Schedulers, transfers: Transfers) {
+    this.#schedulers = schedulers;
+    this.#transfers = transfers;
+  }
+
+  /**
+   * Returns a copy of the record whose arguments are an artifact with a new lease. Call this only if `needsArtifact`
+   * is true.
+   */
+  async stored<R extends WithArguments>(app: App, record: R): Promise<R> {
+    await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact');
+    const given = record.argumentsArtifact;
+    if (!given) {
+      const argumentsArtifact = await this.#transfers.store(app.name, record.arguments!);
+      return { ...record, arguments: new Uint8Array(0), argumentsArtifact };
+    }
+    const digest = parseDigest(given);
+    await this.#transfers.findMissing(app.name, digest, 0);
+    const { size, isFolder } = await this.#transfers.stat(app.name, digest);
+    if (!isFolder && size <= payloadBytesMax) return record;
+    const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments have at most ${payloadBytesMax}`;
+    throw new TaskdError(ErrorCode.INVALID, `argumentsArtifact ${what}: put its digest into the arguments instead`);
+  }
+
+  /** Returns the run with the content of its result, and of its arguments if `withArguments` is true. */
+  async run(run: Run, withArguments: boolean): Promise<Run> {
+    const [given, result] = await Promise.all([
+      withArguments ? this.#load(run.app, run.argumentsArtifact) : undefined,
+      this.#load(run.app, run.resultArtifact),
+    ]);
+    return {
+      ...run,
+      ...(given === undefined ? {} : { arguments: given.bytes }),
+      ...(given?.fullBytes === undefined ? {} : { argumentsBytes: given.fullBytes }),
+      ...(result === undefined ? {} : { result: result.bytes }),
+      ...(result?.fullBytes === undefined ? {} : { resultBytes: result.fullBytes }),
+    };
+  }
+
+  async job(job: Job): Promise<Job> {
+    const given = await this.#load(job.app, job.argumentsArtifact);
+    return given === undefined || given.fullBytes !== undefined ? job : { ...job, arguments: given.bytes };
+  }
+
+  /** Returns undefined if there is no digest or no such artifact. `fullBytes` is set if `bytes` is only the beginning. */
+  async #load(app: string, text: string | undefined): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
+    if (text === undefined) return undefined;
+    try {
+      const info = await this.#transfers.stat(app, parseDigest(text));
+      if (info.size <= this.loadedBytesMax) return { bytes: await this.#transfers.load(app, text, info.size) };
+      const first = await this.#transfers.read(app, info, 0, historyPayloadBytesMax).next();
+      return { bytes: first.value as Uint8Array, fullBytes: info.size };
+    } catch (error) {
+      if (isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.DATA_LOSS, ErrorCode.INVALID)) return undefined;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,241 @@
+/**
+ * Moves the bytes of artifacts between a client and the broker. Every request may be repeated, so a lost connection or
+ * a restart of the broker only delays a transfer. A transfer fails if one request has no success for two minutes.
+ */
+
+import { findMissingMax, transferBytesMax, transferRangesMax } from '../../base/artifact-limits.js';
+import { digestBytes, digestOf, formatDigest, hexOf, newHasher, parseDigest } from '../../base/digest.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { inParallel } from '../../base/in-parallel.js';
+import { deliveryTimeoutMs } from '../../base/limits.js';
+import type { taskd } from '../../wire/generated/messages.js';
+import { findMissingArtifacts, getArtifacts, type Method, putArtifacts, verifyArtifacts } from '../../wire/methods.js';
+import type { TopicDirectory } from '../topic-directory.js';
+
+/** A lost connection costs at most the parts that are in flight. */
+const partBytes = 1024 * 1024;
+/** Requests of one transfer that are in flight at the same time. */
+export const inFlightMax = 4;
+
+export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker'>;
+
+export interface Sized {
+  readonly digest: Uint8Array;
+  readonly size: number;
+}
+
+/** Content to upload. */
+export interface Source extends Sized {
+  /** For error messages. */
+  readonly name: string;
+  read(offset: number, length: number): Promise<Uint8Array>;
+}
+
+export function bytesSource(bytes: Uint8Array): Source {
+  const read = async (offset: number, length: number) => bytes.subarray(offset, offset + length);
+  return { digest: digestOf(bytes), size: bytes.length, name: 'the data', read };
+}
+
+/** Splits items into groups that fit into one request. An item above `partBytes` gets a group of its own. */
+export function groupsOf<T extends Sized>(items: readonly T[]): T[][] {
+  const groups: T[][] = [];
+  let open: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    if (item.size > partBytes) {
+      groups.push([item]);
+      continue;
+    }
+    if (open.length === transferRangesMax || bytes + item.size > partBytes) [open, bytes] = [[], 0];
+    if (open.push(item) === 1) groups.push(open);
+    bytes += item.size;
+  }
+  return groups;
+}
+
+export class Transfers {
+  readonly #brokers: ArtifactBrokers;
+
+  constructor(brokers: ArtifactBrokers) {
+    this.#brokers = brokers;
+  }
+
+  /** Calls a method that has no payload. */
+  ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
+    return this.#call(method, request, undefined, (message) => message, method.deadlineMs);
+  }
+
+  /** Returns the indexes of the digests that the app doesn't have. Renews the leases of the others. */
+  async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
+    const missing: number[] = [];
+    for (let first = 0; first * digestBytes < digests.length; first += findMissingMax) {
+      const part = digests.subarray(first * digestBytes, (first + findMissingMax) * digestBytes);
+      const request = { app, digests: part, keepMs };
+      const answer = await this.#call(findMissingArtifacts, request, undefined, (message) => message);
+      for (const index of answer.missing) missing.push(first + index);
+    }
+    return missing;
+  }
+
+  /** Uploads the sources that the app doesn't have. Returns the number of bytes that were missing. */
+  async upload(app: string, sources: readonly Source[], keepMs: number): Promise<number> {
+    const missing = await this.findMissing(app, Buffer.concat(sources.map(({ digest }) => digest)), keepMs);
+    const distinct = new Map(missing.map((index) => [hexOf(sources[index]!.digest), sources[index]!]));
+    let sentBytes = 0;
+    await inParallel(groupsOf([...distinct.values()]), inFlightMax, async (group) => {
+      try {
+        const isLarge = group[0]!.size > partBytes;
+        const bytes = await (isLarge ? this.#putParts(app, group[0]!, keepMs) : this.#putWhole(app, group, keepMs));
+        sentBytes += bytes;
+      } catch (error) {
+        const hint = isTaskdError(error, ErrorCode.CONFLICT) ? error.hint : '';
+        const source = group.find(({ digest }) => formatDigest(digest) === hint);
+        throw source === undefined ? error : changed(source);
+      }
+    });
+    return sentBytes;
+  }
+
+  /** Uploads bytes, and returns their digest as text. */
+  async store(app: string, bytes: Uint8Array): Promise<string> {
+    const source = bytesSource(bytes);
+    await this.upload(app, [source], 0);
+    return formatDigest(source.digest);
+  }
+
+  /** Returns the content of an artifact. Rejects with TOO_LARGE if it has more than `bytesMax` bytes. */
+  async load(app: string, text: string, bytesMax: number): Promise<Uint8Array> {
+    const digest = parseDigest(text);
+    const { size } = await this.stat(app, digest);
+    if (size > bytesMax) {
+      throw new TaskdError(ErrorCode.TOO_LARGE, `${text} has ${size} bytes; at most ${bytesMax} can be read here`);
+    }
+    const bytes = Buffer.allocUnsafeSlow(size);
+    let at = 0;
+    for await (const chunk of this.read(app, { digest, size })) {
+      bytes.set(chunk, at);
+      at += chunk.length;
+    }
+    return new Uint8Array(bytes.buffer);
+  }
+
+  async stat(app: string, digest: Uint8Array): Promise<taskd.ArtifactInfo> {
+    const { artifacts } = await this.#call(getArtifacts, { app, ranges: [{ digest }] }, undefined, (answer) => answer);
+    return Object.assign(artifacts[0] as taskd.ArtifactInfo, { digest });
+  }
+
+  /** Yields the bytes from `from` to `to`. After the last byte of a whole artifact, checks its digest. */
+  async *read(app: string, artifact: Sized, from = 0, to: number = artifact.size): AsyncGenerator<Uint8Array> {
+    const { digest, size } = artifact;
+    const hasher = from === 0 && to === size ? newHasher() : undefined;
+    const ahead: Promise<Uint8Array>[] = [];
+    for (let offset = from; offset < to || ahead.length > 0; ) {
+      for (; offset < to && ahead.length < inFlightMax; offset += partBytes) {
+        const reading = this.#get(app, [{ digest, offset, length: Math.min(partBytes, to - offset) }]);
+        // The caller may stop before this part is needed.
+        reading.catch(() => {});
+        ahead.push(reading);
+      }
+      const chunk = await ahead.shift()!;
+      hasher?.update(chunk);
+      yield chunk;
+    }
+    if (hasher !== undefined) await this.#check(app, digest, hasher.digest());
+  }
+
+  /** Returns the contents of a group from `groupsOf`, or undefined if the group needs `read`. */
+  async readGroup(app: string, group: readonly Sized[]): Promise<Uint8Array[] | undefined> {
+    if (group[0]!.size > partBytes) return undefined;
+    const ranges = group.map(({ digest, size }) => ({ digest, length: size }));
+    const payload = await this.#get(app, ranges);
+    const contents: Uint8Array[] = [];
+    let at = 0;
+    for (const { digest, size } of group) {
+      contents.push(payload.subarray(at, at + size));
+      at += size;
+      await this.#check(app, digest, digestOf(contents.at(-1)!));
+    }
+    return contents;
+  }
+
+  #get(app: string, ranges: taskd.ArtifactRange.$Properties[]): Promise<Uint8Array> {
+    return this.#call(getArtifacts, { app, ranges }, undefined, (_, payload) => Buffer.from(payload));
+  }
+
+  /** Rejects if the digests differ. The broker then checks its copy, so that the next upload replaces a damaged one. */
+  async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
+    if (Buffer.compare(wanted, found) === 0) return;
+    await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => {});
+    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: upload it again`);
+  }
+
+  async #putWhole(app: string, group: readonly Source[], keepMs: number): Promise<number> {
+    const payload: Uint8Array[] = [];
+    for (const source of group) payload.push(await readExactly(source, 0, source.size));
+    const ranges = group.map(({ digest, size }) => ({ digest, size, length: size }));
+    await this.#call(putArtifacts, { app, ranges, keepMs }, payload, () => {});
+    return group.reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** Tries twice, because the stored beginning of an earlier upload may be wrong. */
+  #putParts(app: string, source: Source, keepMs: number): Promise<number> {
+    return this.#resume(app, source, keepMs).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
+      return this.#resume(app, source, keepMs);
+    });
+  }
+
+  async #resume(app: string, source: Source, keepMs: number): Promise<number> {
+    const { digest, size } = source;
+    /** Resolves with the number of stored bytes, or Infinity if the artifact is complete. */
+    const put = (offset: number, bytes: Uint8Array): Promise<number> => {
+      const request = { app, keepMs, ranges: [{ digest, size, offset, length: bytes.length }] };
+      return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY);
+    };
+    let stored = await put(0, new Uint8Array(0));
+    const missingBytes = Math.max(0, size - stored);
+    while (stored !== Number.POSITIVE_INFINITY) {
+      const from = stored;
+      const bytes = await readExactly(source, from, Math.min(transferBytesMax, size - from));
+      const parts: Promise<number>[] = [];
+      for (let at = 0; at === 0 || at < bytes.length; at += partBytes) {
+        parts.push(put(from + at, bytes.subarray(at, at + partBytes)));
+      }
+      stored = Math.max(...(await Promise.all(parts)));
+    }
+    return missingBytes;
+  }
+
+  /** `use` gets the answer while its payload is still valid. */
+  async #call<Q, A, QIn, AIn, T>(
+    method: Method<Q, A, QIn, AIn>,
+    request: QIn,
+    payload: readonly Uint8Array[] | undefined,
+    use: (message: A, payload: Uint8Array) => T,
+    withinMs: number = deliveryTimeoutMs,
+  ): Promise<T> {
+    const kind = method.size === 'data' ? 'bulk' : 'calls';
+    try {
+      return await this.#brokers.anyBroker(kind, withinMs, (caller, deadlineMs) =>
+        caller
+          .call(method, request, payload === undefined ? { deadlineMs } : { deadlineMs, payload })
+          .then((answer) => use(answer.message, answer.payload)),
+      );
+    } catch (cause) {
+      if (!isTaskdError(cause, ErrorCode.UNKNOWN_METHOD)) throw cause;
+      throw new TaskdError(cause.code, 'the broker runs an older release, which has no artifacts: update it', {
+        cause,
+      });
+    }
+  }
+}
+
+async function readExactly(source: Source, offset: number, length: number): Promise<Uint8Array> {
+  const bytes = await source.read(offset, length);
+  if (bytes.length < length) throw changed(source);
+  return bytes;
+}
+
+function changed({ name }: Source): TaskdError {
+  return new TaskdError(ErrorCode.CONFLICT, `${name} changed during the upload: upload it when it no longer changes`);
+}

@@ -1,0 +1,184 @@
+/**
+ * The files of the user's own machine, for uploads and downloads. Unlike `Files`, which serves data folders, this module
+ * knows links, modes and modification times. Its errors are `TaskdError`s that name the path.
+ */
+import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { digestOf, newHasher } from '../../base/digest.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { nextTurn } from './turn.js';
+
+const stepBytes = 1024 * 1024;
+/** Files up to this size are read synchronously, which is several times faster than the thread pool. */
+const smallBytes = 256 * 1024;
+/** Synchronous work yields to the event loop after this long. */
+const turnMs = 10;
+
+export interface LocalEntry {
+  /** Relative to the scanned folder, with / between names. Empty for the scanned path itself. */
+  readonly path: string;
+  readonly kind: 'file' | 'executable' | 'folder' | 'link';
+  readonly size: number;
+  /** For files: changes whenever the content may have changed. Empty if the file is too new to tell. */
+  readonly stamp: string;
+  /** For links. */
+  readonly target: string;
+}
+
+/** A file that changed within this time may change again without getting another modification time. */
+const racyMs = 2_000;
+
+const reasons: Readonly<Record<string, readonly [ErrorCode, string]>> = {
+  ENOENT: [ErrorCode.NOT_FOUND, 'it does not exist'],
+  ENOTDIR: [ErrorCode.NOT_FOUND, 'a part of the path is not a folder'],
+  EACCES: [ErrorCode.INVALID, 'this user lacks the permission'],
+  EROFS: [ErrorCode.INVALID, 'the file system is read-only'],
+  ENOSPC: [ErrorCode.STORAGE_FULL, 'the disk is full'],
+};
+
+function explained(what: string, cause: unknown): unknown {
+  const { code, path, message } = cause as NodeJS.ErrnoException;
+  if (typeof code !== 'string') return cause;
+  const [errorCode, reason] = reasons[code] ?? [ErrorCode.STORAGE_FAILED, message];
+  const why = code === 'ENOENT' && path?.includes('\ufffd') ? 'its name is not UTF-8; rename it' : reason;
+  return new TaskdError(errorCode, `${what}: ${why}`, { cause });
+}
+
+/** Returns a function to await between steps of synchronous work. */
+export function pacer(): () => Promise<void> | undefined {
+  let beganMs = performance.now();
+  return () => {
+    if (performance.now() - beganMs < turnMs) return undefined;
+    return nextTurn().then(() => {
+      beganMs = performance.now();
+    });
+  };
+}
+
+export const absolutePath = (path: string): string => resolve(path);
+export const pathExists = (path: string): boolean => fs.existsSync(path);
+
+/**
+ * Lists `root` itself, and then everything in it: sorted by name, each folder before its entries. Links are followed
+ * only at `root`. Rejects with TOO_LARGE beyond `entriesMax` entries.
+ */
+export async function scan(root: string, entriesMax: number): Promise<LocalEntry[]> {
+  const entries: LocalEntry[] = [];
+  const pause = pacer();
+  const newMs = Date.now() - racyMs;
+  const pending = [''];
+  for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
+    const full = path === '' ? root : `${root}/${path}`;
+    try {
+      const stats = path === '' ? fs.statSync(full) : fs.lstatSync(full);
+      if (stats.isFile()) {
+        const { size, mtimeMs, ctimeMs, ino, mode } = stats;
+        const stamp = ctimeMs > newMs ? '' : `${size} ${mtimeMs} ${ctimeMs} ${ino}`;
+        entries.push({ path, kind: (mode & 0o100) === 0 ? 'file' : 'executable', size, stamp, target: '' });
+      } else if (stats.isSymbolicLink()) {
+        entries.push({ path, kind: 'link', size: 0, stamp: '', target: fs.readlinkSync(full) });
+      } else if (stats.isDirectory()) {
+        entries.push({ path, kind: 'folder', size: 0, stamp: '', target: '' });
+        for (const name of fs.readdirSync(full).sort().reverse()) pending.push(path === '' ? name : `${path}/${name}`);
+      } else {
+        throw new TaskdError(ErrorCode.INVALID, `${full} is a pipe, a socket or a device: only files can be stored`);
+      }
+    } catch (error) {
+      throw explained(`${full} can't be read`, error);
+    }
+    if (entries.length + pending.length > entriesMax + 1) {
+      throw new TaskdError(ErrorCode.TOO_LARGE, `${root} has more than ${entriesMax} entries: store it as an archive`);
+    }
+    if (entries.length % 64 === 0) await pause();
+  }
+  return entries;
+}
+
+/** Reads `length` bytes at `offset`. Returns fewer if the file ends before. */
+export async function readRange(path: string, offset: number, length: number): Promise<Uint8Array> {
+  const bytes = Buffer.allocUnsafe(length);
+  try {
+    if (length <= smallBytes) {
+      const fd = fs.openSync(path, 'r');
+      try {
+        return bytes.subarray(0, fs.readSync(fd, bytes, 0, length, offset));
+      } finally {
+        fs.closeSync(fd);
+      }
+    }
+    const handle = await fs.promises.open(path, 'r');
+    return bytes.subarray(0, (await handle.read(bytes, 0, length, offset).finally(() => handle.close())).bytesRead);
+  } catch (error) {
+    throw explained(`${path} can't be read`, error);
+  }
+}
+
+/** Returns the digest of the first `size` bytes of a file. */
+export async function digestOfFile(path: string, size: number): Promise<Uint8Array> {
+  if (size <= stepBytes) return digestOf(await readRange(path, 0, size));
+  const hasher = newHasher();
+  for (let at = 0; at < size; at += stepBytes) hasher.update(await readRange(path, at, Math.min(stepBytes, size - at)));
+  return hasher.digest();
+}
+
+/** Returns the content of a text file, or undefined if it can't be read. */
+export function readTextIfAny(path: string): Promise<string | undefined> {
+  return fs.promises.readFile(path, 'utf8').catch(() => undefined);
+}
+
+/** A file or folder that is built under a temporary name, so that its path never shows a part of it. */
+export class Staged {
+  readonly #target: string;
+  readonly #temporary: string;
+
+  constructor(target: string) {
+    this.#target = target;
+    this.#temporary = join(dirname(target), `.${basename(target).slice(0, 60)}.${randomBytes(6).toString('hex')}.part`);
+    this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
+  }
+
+  /** In this and the next methods, `path` is relative. The empty path means the staged file or folder itself. */
+  makeFolder(path: string): void {
+    this.#guard(() => fs.mkdirSync(join(this.#temporary, path)));
+  }
+
+  link(path: string, target: string): void {
+    this.#guard(() => fs.symlinkSync(target, join(this.#temporary, path)));
+  }
+
+  create(path: string, bytes: Uint8Array, isExecutable = false): void {
+    const options = { flag: 'wx', mode: isExecutable ? 0o777 : 0o666 };
+    this.#guard(() => fs.writeFileSync(join(this.#temporary, path), bytes, options));
+  }
+
+  async append(path: string, bytes: Uint8Array): Promise<void> {
+    await fs.promises.appendFile(join(this.#temporary, path), bytes).catch((error: unknown) => {
+      throw explained(`${this.#target} can't be written`, error);
+    });
+  }
+
+  /** Gives it its name. Returns false if a folder with entries has that name. */
+  publish(): boolean {
+    try {
+      fs.renameSync(this.#temporary, this.#target);
+      return true;
+    } catch (error) {
+      if (['ENOTEMPTY', 'EEXIST'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
+      throw explained(`${this.#target} can't be written`, error);
+    }
+  }
+
+  /** Deletes what was not published. */
+  discard(): Promise<void> {
+    return fs.promises.rm(this.#temporary, { recursive: true, force: true });
+  }
+
+  #guard(work: () => unknown): void {
+    try {
+      work();
+    } catch (error) {
+      throw explained(`${this.#target} can't be written`, error);
+    }
+  }
+}

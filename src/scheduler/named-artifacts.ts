@@ -1,0 +1,49 @@
+/**
+ * Tells the broker's collector which artifacts an app's jobs and runs name. An artifact is named if its digest stands as
+ * text in a record with arguments or a result. That covers large payloads, and digests that users put into payloads.
+ */
+import { namedArtifactsMax } from '../base/artifact-limits.js';
+import { digestAt, digestBytes, digestsIn, hexOf } from '../base/digest.js';
+import { ErrorCode, TaskdError } from '../base/errors.js';
+import type { ServerCall } from '../rpc/service.js';
+import type { taskd } from '../wire/generated/messages.js';
+import type { QueryService } from './query-service.js';
+import type { ShardDriver } from './shard-driver.js';
+
+/** Records that are in memory at the same time. Each may keep its whole batch there. */
+const stepRecords = 1_000;
+
+export function answerNamedArtifacts(
+  driver: ShardDriver,
+  { appId, endedSinceMs }: taskd.NamedArtifactsRequest,
+  call: ServerCall<taskd.INamedArtifactsResponse>,
+  queries: QueryService,
+): void {
+  const count = call.payload.length / digestBytes;
+  if (!Number.isInteger(count) || count > namedArtifactsMax) {
+    throw new TaskdError(ErrorCode.INVALID, `the payload must have at most ${namedArtifactsMax} digests of 32 bytes`);
+  }
+  const digests = new Uint8Array(call.payload);
+  queries.whenApplied(driver, undefined, call, () => {
+    // Take all offsets in one turn, because a digest can pass from a job to a run, or from a dead letter to its replay.
+    namedIn(driver, driver.core.payloadOffsets(appId, endedSinceMs)).then(
+      (found) => {
+        const named = new Uint8Array(count);
+        for (let i = 0; i < count && found.size > 0; i++) named[i] = found.has(hexOf(digestAt(digests, i))) ? 1 : 0;
+        call.reply({ named });
+      },
+      (error: unknown) => call.fail(error),
+    );
+  });
+}
+
+async function namedIn({ records, shard }: ShardDriver, offsets: Float64Array): Promise<Set<string>> {
+  const found = new Set<string>();
+  for (let at = 0; at < offsets.length; at += stepRecords) {
+    for (const record of await records.all([...new Set(offsets.subarray(at, at + stepRecords))])) {
+      if (record === undefined) throw new TaskdError(ErrorCode.DATA_LOSS, `a record of shard ${shard} can't be read`);
+      if (record.value !== undefined) for (const hex of digestsIn(record.value)) found.add(hex);
+    }
+  }
+  return found;
+}

@@ -1,0 +1,152 @@
+import { execFileSync } from 'node:child_process';
+import { createHash, randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
+import { ErrorCode } from '../../src/base/errors.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { NonRetryable, Worker } from '../../src/worker/worker.js';
+import { temporaryFolder } from '../support/broker-node.js';
+
+const MIB = 1024 * 1024;
+const digestOf = (bytes: Uint8Array | string): string => `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
+
+async function open(t: { teardown(callback: () => unknown): void }, ...flags: string[]) {
+  const folder = temporaryFolder(t);
+  const data = join(folder, 'data');
+  const servers = `127.0.0.1:${await freePort()}`;
+  const start = () =>
+    startTaskd(['standalone', '--data', data, '--listen', servers, '--admin-port', '0', '--shards', '1', ...flags]);
+  let server = await start();
+  const client = new TaskdClient({ servers });
+  t.teardown(async () => {
+    await client.close();
+    await server.program.stop('SIGKILL');
+  });
+  const restart = async (): Promise<void> => {
+    await server.program.stop('SIGKILL');
+    server = await start();
+  };
+  const taskctl = (...argv: string[]) =>
+    runProgram('taskctl', argv, { environment: { TASKD_SERVER: servers, XDG_CACHE_HOME: folder }, cwd: folder });
+  const filesIn = (sub: string): string[] =>
+    (fs.readdirSync(join(data, 'artifacts', sub), { recursive: true }) as string[])
+      .map((name) => join(data, 'artifacts', sub, name))
+      .filter((path) => fs.statSync(path, { throwIfNoEntry: false })?.isFile());
+  return { folder, servers, client, restart, taskctl, filesIn };
+}
+
+/** Resolves once the lease of an artifact has ended. */
+async function leaseEnded(client: TaskdClient, digest: string): Promise<void> {
+  const { keepUntilMs } = await client.artifacts.stat('shop', digest);
+  while (Date.now() <= keepUntilMs) await client.artifacts.list('shop');
+}
+
+t.test('taskctl stores a folder, sends only what is new, and fetches an equal copy', async (t) => {
+  const { folder, taskctl, client, filesIn } = await open(t);
+  const tree = join(folder, 'tree');
+  fs.mkdirSync(join(tree, 'bin', 'empty'), { recursive: true });
+  fs.writeFileSync(join(tree, 'bin', 'run'), '#!/bin/sh\n', { mode: 0o755 });
+  fs.writeFileSync(join(tree, 'größe 1\n.txt'), '');
+  fs.writeFileSync(join(tree, 'large'), randomBytes(5 * MIB + 1));
+  fs.symlinkSync('bin/run', join(tree, 'link'));
+  const first = await taskctl('artifacts', 'put', 'shop', 'tree');
+  t.match(first, { code: 0, out: /^sha256:[0-9a-f]{64}\n$/, err: /3 files, 5.* sent/ });
+  t.match(await taskctl('artifacts', 'put', 'shop', 'tree'), { out: first.out, err: /had it already/ });
+  const digest = first.out.trim();
+  t.match(await taskctl('artifacts', 'get', 'shop', digest, 'copy'), { code: 0 });
+  execFileSync('diff', ['-r', '--no-dereference', 'tree', 'copy'], { cwd: folder });
+  t.equal(fs.statSync(join(folder, 'copy', 'bin', 'run')).mode & 0o100, 0o100);
+  t.match(await taskctl('artifacts', 'get', 'shop', digest, 'copy'), { code: 0 }, 'an equal folder is left as it is');
+  fs.writeFileSync(join(tree, 'new'), 'new');
+  t.match(await taskctl('artifacts', 'get', 'shop', digest, 'tree'), { err: /other content: remove it/ });
+  const second = await client.artifacts.put('shop', tree);
+  t.ok(second.sentBytes > 3 && second.sentBytes < 1_000, `${second.sentBytes} bytes were sent`);
+  t.match(await taskctl('artifacts', 'get', 'shop', digestOf('new'), '-'), { out: 'new' });
+  t.match(await taskctl('artifacts', 'stat', 'shop', digest), { code: 0, out: /folder/ });
+  t.match(await taskctl('artifacts', 'stat', 'other', digest), { code: 3 }, 'another app does not have it');
+  t.match(await taskctl('artifacts', 'ls', 'shop'), { err: /6 artifacts in all/ });
+  t.match(await taskctl('artifacts', 'gc', 'shop'), { out: /deleted 0 artifacts/ });
+  t.match(await taskctl('artifacts', 'rm', 'shop', digestOf('new')), { err: /is in use/ });
+  t.match(await taskctl('artifacts', 'rm', 'shop', second.digest), { out: /deleted 2 artifacts/ });
+  t.match(await taskctl('artifacts', 'put', 'shop', 'absent'), { err: /absent can't be read: it does not exist/ });
+
+  const large = filesIn('files').find((path) => fs.statSync(path).size > MIB)!;
+  fs.writeFileSync(large, 'x', { flag: 'r+' });
+  fs.writeFileSync(large, 'yz', { flag: 'r+' });
+  t.match(await taskctl('artifacts', 'verify', 'shop'), { code: 1, out: /1 damaged/ });
+  t.match(await client.artifacts.put('shop', join(folder, 'copy')), { digest, sentBytes: 5 * MIB + 1 });
+  t.match(await taskctl('artifacts', 'verify', 'shop'), { code: 0, out: /0 damaged/ });
+});
+
+t.test('after kill -9 during an upload, there is no partial artifact, and the upload continues', async (t) => {
+  const { client, restart, filesIn } = await open(t);
+  await client.artifacts.putBytes('shop', Buffer.from('first'));
+  const bytes = randomBytes(96 * MIB);
+  let isDone = false;
+  const stored = client.artifacts.putBytes('shop', bytes).finally(() => {
+    isDone = true;
+  });
+  const storedBytes = (): number => fs.statSync(filesIn('uploads')[0] ?? '', { throwIfNoEntry: false })?.size ?? 0;
+  let kills = 0;
+  for (; kills < 3; kills++) {
+    const before = storedBytes();
+    while (!isDone && storedBytes() <= before) await client.artifacts.list('shop');
+    if (isDone) break;
+    await restart();
+    for (const path of filesIn('files')) t.match(path, digestOf(fs.readFileSync(path)).slice(7), 'each file is whole');
+  }
+  t.ok(kills > 0);
+  t.equal((await stored).digest, digestOf(bytes));
+  t.same(filesIn('uploads'), []);
+  t.match(await client.artifacts.verify('shop'), { checked: 2, damaged: [] });
+  const part = await client.artifacts.read('shop', digestOf(bytes), { offset: 3 * MIB - 7, length: 2 * MIB });
+  t.ok(bytes.subarray(3 * MIB - 7, 5 * MIB - 7).equals(part));
+});
+
+t.test('large arguments and results become artifacts, and stay while something names them', async (t) => {
+  const { servers, client, restart } = await open(t, '--artifact-time', '1s');
+  const text = (letter: string): string => letter.repeat(200_000);
+  const ofText = (letter: string): string => digestOf(JSON.stringify(text(letter)));
+  await client.jobs.put('shop', 'report', { processor: 'upper', arguments: text('j') });
+  const delayed = await client.runs.submit('shop', { processor: 'upper', arguments: text('d'), delayMs: 3_600_000 });
+  const done = await client.runs.submit('shop', { processor: 'upper', arguments: text('a') });
+  const dead = await client.runs.submit('shop', { processor: 'fail', arguments: text('f') });
+  const { digest: given } = await client.artifacts.putBytes('shop', Buffer.from('named in small arguments'));
+  await client.runs.submit('shop', { processor: 'nobody', arguments: { file: given } });
+  const processors = {
+    upper: (value: string) => value.toUpperCase(),
+    fail: () => Promise.reject(new NonRetryable('no')),
+  };
+  const worker = new Worker({ servers, app: 'shop', processors });
+  await worker.start();
+  t.equal((await client.runs.result(done.id)).value, text('A'));
+  t.equal((await client.runs.result(dead.id)).state, 'DEAD');
+  t.equal((await client.runs.result((await client.jobs.run('shop', 'report')).id)).value, text('J'));
+  await worker.stop();
+
+  await restart();
+  const { digest: unused } = await client.artifacts.putBytes('shop', Buffer.from('unused'));
+  await leaseEnded(client, unused).catch(() => {});
+  await client.artifacts.collect('shop');
+  const kept = (await client.artifacts.list('shop')).artifacts.map(({ digest }) => digest);
+  t.same(kept.sort(), [given, ...[...'jJdaAf'].map(ofText)].sort());
+  t.equal(Buffer.from((await client.runs.get(delayed.id)).arguments!).toString(), JSON.stringify(text('d')));
+  t.equal((await client.jobs.get('shop', 'report')).arguments.length, 200_002);
+  await t.rejects(client.artifacts.remove('shop', ofText('d')), { code: ErrorCode.CONFLICT });
+  await client.jobs.put('shop', 'unrun', { processor: 'upper', arguments: text('u') });
+  await client.jobs.remove('shop', 'unrun');
+  t.match(await client.artifacts.remove('shop', ofText('u')), { removed: 1 }, 'a removed job names nothing');
+});
+
+t.test('an app cannot store more than its quota', async (t) => {
+  const { client } = await open(t, '--artifact-quota', '3MiB');
+  const { digest } = await client.artifacts.putBytes('shop', randomBytes(2 * MIB));
+  const refusal = { code: ErrorCode.QUOTA, message: /use 2097152 of 3145728 bytes.*--artifact-quota/ };
+  await t.rejects(client.artifacts.putBytes('shop', randomBytes(2 * MIB)), refusal);
+  await t.rejects(client.runs.submit('shop', { processor: 'p', arguments: randomBytes(2 * MIB) }), refusal);
+  await t.resolves(client.artifacts.putBytes('other', randomBytes(2 * MIB)));
+  await client.artifacts.remove('shop', digest);
+  await t.resolves(client.artifacts.putBytes('shop', randomBytes(2 * MIB)));
+});
