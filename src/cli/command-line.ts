@@ -14,6 +14,8 @@ Examples:
   taskd --role=nameserver --listen 127.0.0.1:7410 --admin-port 0
   taskd --role=broker --listen 127.0.0.1:7420 --admin-port 0 --data ./b1 --name-servers 127.0.0.1:7410
   taskd --role=scheduler --listen 127.0.0.1:7430 --admin-port 0 --name-servers 127.0.0.1:7410
+  taskd doctor
+      checks the settings of this machine; see taskd doctor --help
 
 Signals: SIGTERM or SIGINT drains for at most 10 s and exits with 0; a second signal exits immediately.
 SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal drains, too, except with nohup.

@@ -14,6 +14,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     leave(ExitCode.FAILED);
   });
   process.stderr.on('error', () => {});
+  if (argv[0] === 'doctor') return leave(await (await import('./doctor/doctor.js')).doctor(argv.slice(1)));
   let config: DaemonConfig;
   try {
     const { command, flags } = parseCommandLine(argv, {

@@ -15,8 +15,7 @@
  * ```
  *
  * Replay treats SCHEDULED, READY and RETRY_WAIT as one state, "waiting", because the log doesn't say when a run became
- * due. Each of the owner's decisions identifies the state that it expects, for example by the lease's token. If the run
- * is no longer in that state, replay ignores the decision. A run never leaves a final state.
+ * due. Replay ignores a decision if its run has left the expected state or lease. A run never leaves a final state.
  */
 import { nameLengthMax } from '../../base/limits.js';
 import type { StoredRecord } from '../../batch/record.js';
