@@ -21,7 +21,7 @@ const leaseMs = 2_000;
 const workMs = 30_000;
 const address = { host: 'broker', port: 7400 };
 
-const sleep = (runtime: Runtime, ms: number): Promise<void> =>
+const virtualDelay = (runtime: Runtime, ms: number): Promise<void> =>
   new Promise((resolve) => runtime.clock.timer(ms, resolve));
 
 class Users {
@@ -41,7 +41,7 @@ class Users {
 
   async work(runtime: Runtime, transfers: Transfers, random: SeededRandom): Promise<void> {
     while (this.#world.nowMs < workMs) {
-      await sleep(runtime, random.below(4) === 0 ? random.below(3_000) : random.below(100));
+      await virtualDelay(runtime, random.below(4) === 0 ? random.below(3_000) : random.below(100));
       const some = this.#contents.filter(({ size }) => random.below(size > 100_000 ? 12 : 3) === 0);
       const keepMs = random.below(4) === 0 ? 3 * leaseMs : 0;
       const choice = random.below(4);
@@ -53,7 +53,7 @@ class Users {
 
   async collect(runtime: Runtime, transfers: Transfers, random: SeededRandom): Promise<void> {
     while (this.#world.nowMs < workMs) {
-      await sleep(runtime, random.below(60));
+      await virtualDelay(runtime, random.below(60));
       this.counts.collected += (await transfers.ask(collectArtifacts, { app })).removed;
     }
   }
@@ -116,7 +116,7 @@ async function checkEnd(runtime: Runtime, transfers: Transfers): Promise<void> {
   const { damaged } = await transfers.ask(verifyArtifacts, { app });
   if (damaged.length > 0) throw new Error(`a stored artifact is damaged: ${hexOf(damaged)}`);
   // Files are renewed for as long as their folder has a lease.
-  await sleep(runtime, 8 * leaseMs);
+  await virtualDelay(runtime, 8 * leaseMs);
   const { count } = await transfers.ask(listArtifacts, { app });
   if (count > 0) throw new Error(`${count} artifacts without a lease were not collected`);
 }
