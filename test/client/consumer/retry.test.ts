@@ -1,10 +1,19 @@
 import t from 'tap';
+import { ErrorCode } from '../../../src/base/errors.js';
+import { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
 import { failedAgain, failureHeader, writeFailure } from '../../../src/client/consumer/failure.js';
+import { RetryTopics } from '../../../src/client/consumer/retry-topics.js';
 import type { OutgoingRecord } from '../../../src/client/outgoing-record.js';
+import { Topics } from '../../../src/client/topics.js';
 import { createTopic } from '../../../src/wire/methods.js';
 import { ConsumerRig } from './rig.js';
 
 const group = 'billing';
+
+async function retryTopicsOf(rig: ConsumerRig): Promise<string[]> {
+  const topics = await new Topics(rig.client.topics).list();
+  return topics.map(({ name }) => name).filter((name) => name.startsWith('retry.'));
+}
 
 t.test("a failed record is retried after each delay, and later records don't wait for it", async (t) => {
   const rig = await ConsumerRig.start(t, 2);
@@ -121,3 +130,77 @@ t.test(
     t.match(await rig.dead.list('eu'), [{ group: 'eu' }], 'the dead letter of the other group remains');
   },
 );
+
+t.test('a retry has the stored record, even if the handler has assigned to its fields', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: unknown[] = [];
+  const consumer = rig.consumer({ group, retry: { delaysMs: [10] } });
+  void consumer.run((record) => {
+    const { topic, offset, key, headers } = record;
+    seen.push([topic, offset, String(key), record.text(), String(headers['trace']), 'added' in headers]);
+    rig.changed();
+    if (record.attempt > 1) return;
+    Object.assign(headers, { trace: Buffer.from('changed'), added: Buffer.from('new') });
+    Object.assign(record, { offset: 99, key: Buffer.from('changed'), value: Buffer.from('changed') });
+    throw new Error('once');
+  });
+  const { offset } = await rig.producer.send('orders', { key: 'k', value: 'v', headers: { trace: 't' } });
+  await rig.until(() => seen.length === 2);
+  const stored = ['orders', offset, 'k', 'v', 't', false];
+  t.strictSame(seen, [stored, stored]);
+});
+
+t.test('removing a group deletes its retries, and keeps its dead letters', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: string[] = [];
+  const options = { group, retry: { delaysMs: [10] } };
+  const first = rig.consumer(options);
+  void first.run((record) => {
+    seen.push(`${record.text()}, try ${record.attempt}`);
+    rig.changed();
+    throw new Error('never');
+  });
+  await rig.send('old');
+  await rig.until(() => seen.length === 2);
+  await first.close();
+  await rig.client.topics.create('retry.billing2.orders', 1, false);
+  await rig.groups.remove(group);
+  t.strictSame(await retryTopicsOf(rig), ['retry.billing2.orders'], 'the retries of another group stay');
+  t.match(await rig.dead.list(group), [{ attempts: 2 }]);
+
+  // An old retry would come before the new one, because both would be in the same partition.
+  const { offset } = await rig.producer.send('orders', { value: 'new' });
+  void rig.consumer({ ...options, from: { offset } }).run((record) => {
+    seen.push(`${record.text()}, try ${record.attempt}`);
+    rig.changed();
+    if (record.attempt === 1) throw new Error('once');
+  });
+  await rig.until(() => seen.includes('new, try 2'));
+  t.strictSame(seen, ['old, try 1', 'old, try 2', 'new, try 1', 'new, try 2']);
+});
+
+t.test('removing a group again deletes the retries that an interrupted removal has left', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  await rig.client.topics.create('retry.billing.orders', 1, false);
+  await rig.groups.remove(group);
+  t.strictSame(await retryTopicsOf(rig), []);
+  await t.rejects(rig.groups.remove(group), { code: ErrorCode.NOT_FOUND });
+});
+
+t.test('a failed record is stored for a retry or as a dead letter after its topic was deleted', async (t) => {
+  const rig = await ConsumerRig.start(t, 2);
+  const { runtime, connections: callers, topics } = rig.client;
+  await new Topics(topics).remove('orders');
+  const position = { topic: 'orders', partition: 1, offset: 5, timestampMs: 0 };
+  const record = new ConsumerRecord({
+    ...position,
+    key: undefined,
+    value: Buffer.from('v'),
+    headers: [],
+    failure: undefined,
+  });
+  const retries = new RetryTopics({ runtime, callers, topics }, rig.producer, group);
+  t.match(await retries.storeFailed(record, 'Error: no', 'dead'), { topic: 'dlq.billing.orders' });
+  t.match(await rig.dead.list(group), [{ topic: 'orders', partition: 1, offset: 5, lastError: 'Error: no' }]);
+  t.match(await retries.storeFailed(record, 'Error: no', 'retry'), { topic: 'retry.billing.orders' });
+});

@@ -18,3 +18,12 @@ t.test('a value that JSON cannot represent gives an error of one line', (t) => {
   t.same(encodePayload(undefined, 'the arguments'), new Uint8Array(0));
   t.end();
 });
+
+t.test('bytes are copied, so the caller may reuse them', (t) => {
+  for (const bytes of [Uint8Array.of(1, 2, 3), Buffer.of(0, 1, 2, 3).subarray(1)]) {
+    const payload = encodePayload(bytes, 'the arguments');
+    bytes.fill(9);
+    t.strictSame([...payload], [1, 2, 3]);
+  }
+  t.end();
+});
