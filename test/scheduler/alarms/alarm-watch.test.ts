@@ -195,3 +195,44 @@ t.test('alarms that last are written again before the topic forgets them', (t) =
   t.equal(h.table.outboxesOf('chat')[0]?.waiting.length, 1, 'without another message');
   t.end();
 });
+
+t.test('runs whose leases are being written count in the alarms about queues', (t) => {
+  const h = new Watched({ queueLength: 2, queueAge: 60_000 });
+  h.worker();
+  h.append([encode.submit({}), encode.submit({}), encode.submit({})], BatchClass.CLIENT);
+  t.equal(h.core.decide(h.wallMs, h.nowMs).length, 3, 'these leases are never stored');
+  t.strictSame(h.check(), [`+queueLength/${appId}`]);
+  h.nowMs += 61_000;
+  t.strictSame(h.check(), [`+queueAge/${appId}`]);
+  t.match(h.table.lasting(), [{ ready: 3 }, { ready: 3 }]);
+  t.end();
+});
+
+t.test('runs that wait at a worker count in the alarms about queues until they start', (t) => {
+  const h = new Watched({ queueLength: 2, queueAge: 60_000 });
+  const session = h.worker('w', { announces: true });
+  for (let i = 0; i < 3; i++) h.client(encode.submit({}));
+  const numbers = h.take('dispatch').map(({ number }) => number);
+  t.equal(numbers.length, 3);
+  t.strictSame(h.check(), [`+queueLength/${appId}`]);
+  h.pass(61_000, [session]);
+  t.strictSame(h.check(), [`+queueAge/${appId}`]);
+  t.match(h.table.lasting(), [{ ready: 3 }, { ready: 3 }]);
+  h.core.started(session, numbers);
+  h.check();
+  h.pass(31_000, [session]);
+  t.strictSame(h.check(), [`-queueLength/${appId}`, `-queueAge/${appId}`]);
+  t.end();
+});
+
+t.test('ready runs cause alarms after the clock was set back to before their due times', (t) => {
+  const h = new Watched({ noWorker: 60_000, queueAge: 60_000 });
+  h.client(encode.submit({}));
+  h.aheadMs = -600_000;
+  t.strictSame(h.check(), []);
+  h.pass(50_000);
+  t.strictSame(h.check(), []);
+  h.pass(11_000);
+  t.strictSame(h.check(), [`+noWorker/${appId}/p`, `+queueAge/${appId}`]);
+  t.end();
+});

@@ -187,3 +187,28 @@ t.test('jobs are listed by name in pages', (t) => {
   }
   t.end();
 });
+
+t.test('a due fire survives a change of the schedule only if the new schedule contains it', (t) => {
+  const fireMs = 1_010_000;
+  const changes = [
+    [{ cron: 'every 5000' }, [fireMs]],
+    [{ cron: 'every 20000' }, []],
+    [{ cron: '' }, []],
+    [{ cron: 'every 5000', paused: true }, []],
+  ] as const;
+  for (const [change, expected] of changes) {
+    const h = new Harness();
+    h.acquire();
+    h.client(encode.put({ cron: 'every 10000' }));
+    // The fire is due, but the owner has not decided anything since then.
+    h.nowMs = fireMs + 500;
+    t.match(h.core.verdict(h.client(encode.put(change))), { accepted: true });
+    const { runs } = h.core.runs({ appId: 7, states: [], job: 'j', before: undefined, max: 9 });
+    t.strictSame(
+      runs.map(({ dueMs }) => dueMs),
+      expected,
+      JSON.stringify(change),
+    );
+  }
+  t.end();
+});
