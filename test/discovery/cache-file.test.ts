@@ -1,3 +1,5 @@
+import { existsSync, readdirSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
 import t from 'tap';
 import type { Logger } from '../../src/base/logger.js';
 import { silentLogger } from '../../src/base/logger.js';
@@ -5,8 +7,10 @@ import { CacheFile, checkCachePath } from '../../src/discovery/cache-file.js';
 import type { Instance } from '../../src/discovery/instance.js';
 import { targetOf } from '../../src/discovery/watch-target.js';
 import { FileError } from '../../src/runtime/files.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { readFile } from '../../src/runtime/whole-file.js';
+import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { TracedFiles } from '../support/traced-files.js';
 
@@ -137,4 +141,23 @@ t.test('a path must be absolute and name a file', (t) => {
   }
   checkCachePath('/cache');
   t.end();
+});
+
+t.test('the folder is created for the first write, but not again after it was moved', async (t) => {
+  const folder = join(temporaryFolder(t), 'data');
+  const clock = new ManualClock();
+  const runtime = nodeRuntime(silentLogger);
+  const written = new Promise<void>((resolve) => {
+    const syncFolder = runtime.files.syncFolder.bind(runtime.files);
+    runtime.files.syncFolder = (path) => syncFolder(path).then(resolve);
+  });
+  const cache = new CacheFile({ ...runtime, clock }, join(folder, 'cache'));
+  cache.put(target, list('a'));
+  await clock.advance(10);
+  await written;
+  renameSync(folder, `${folder}-moved`);
+  cache.put(target, list('b'));
+  await cache.close();
+  t.notOk(existsSync(folder));
+  t.same(readdirSync(`${folder}-moved`), ['cache']);
 });

@@ -1,4 +1,14 @@
-import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -252,4 +262,17 @@ t.test("if a folder can't be read, its lock is released", async (t) => {
     message: /could not be read .*EIO.*; repair the disk/,
   });
   await (await LogStore.open(runtime, folder)).close();
+});
+
+t.test('a new log does not create a moved data folder again', async (t) => {
+  const folder = newFolder();
+  const store = await LogStore.open(runtime, folder);
+  const refusal = { code: ErrorCode.STORAGE_FAILED, message: /was moved or deleted/ };
+  renameSync(folder, `${folder}-moved`);
+  await t.rejects(store.create(1, 0), refusal);
+  t.notOk(existsSync(folder));
+  mkdirSync(folder);
+  await t.rejects(store.create(1, 1), refusal, 'an empty folder in its place is not used');
+  t.same(readdirSync(folder), []);
+  await store.close();
 });

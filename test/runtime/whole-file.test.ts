@@ -1,6 +1,6 @@
 import t from 'tap';
 import { FileError } from '../../src/runtime/files.js';
-import { readFile, replaceFile, syncParents } from '../../src/runtime/whole-file.js';
+import { makeSubfolder, readFile, replaceFile, syncParents } from '../../src/runtime/whole-file.js';
 import { TracedFiles } from '../support/traced-files.js';
 
 const path = '/var/taskd/small';
@@ -64,4 +64,13 @@ t.test('syncParents syncs all parent folders, and stops at one that it may not o
     throw new FileError('EIO', folder);
   };
   await t.rejects(syncParents(files, '/a/b/c'), { code: 'EIO' });
+});
+
+t.test('a subfolder is only created in a folder that exists', async (t) => {
+  const files = new TracedFiles(new Map());
+  await t.rejects(makeSubfolder(files, '/var/taskd/history'), { code: 'ENOENT' });
+  t.notOk(await files.exists('/var/taskd'));
+  await files.makeFolder('/var/taskd');
+  await makeSubfolder(files, '/var/taskd/history');
+  t.ok(await files.exists('/var/taskd/history'));
 });
