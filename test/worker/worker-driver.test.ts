@@ -6,6 +6,7 @@ import { type AttemptStopped, NonRetryable, RetryAfter } from '../../src/worker/
 import { dispatch, newRig, rig } from './worker-rig.js';
 
 const text = (bytes: Uint8Array | null | undefined): string => Buffer.from(bytes ?? []).toString();
+const digest = `sha256:${'ab'.repeat(32)}`;
 
 t.test('the worker runs dispatches, ignores repeated ones, and sends several reports in one frame', async (t) => {
   const seen: unknown[] = [];
@@ -343,4 +344,53 @@ t.test('runs that wait for a slot for a second go back to the scheduler', async 
     t.same(started, [101]);
     await worker.stop();
   }
+});
+
+t.test('a run whose arguments are a missing artifact fails without a retry', async (t) => {
+  const { clock, owner, worker } = await rig({ work: () => t.fail('the processor was called') });
+  owner.payloads.load = () => Promise.reject(new TaskdError(ErrorCode.NOT_FOUND, 'there is no such artifact'));
+  owner.session.push({ dispatches: [{ ...dispatch(100), argumentsArtifact: digest }] });
+  await clock.settle();
+  const error = /the arguments can't be read: there is no such artifact/;
+  t.match(owner.session.reports(), [{ outcome: taskd.Outcome.OUTCOME_FAILED, nonRetryable: true, error }]);
+  await worker.stop();
+});
+
+t.test('drain waits for the transfers of large arguments and results', async (t) => {
+  const { clock, owner, worker } = await rig({ work: (length) => 'x'.repeat(length) });
+  let endTransfer = (): void => {};
+  const transfer = <T>(value: T): Promise<T> =>
+    new Promise((resolve) => {
+      endTransfer = () => resolve(value);
+    });
+  owner.payloads.load = () => transfer(Buffer.from('70000'));
+  owner.payloads.store = () => transfer(digest);
+  // The next session may report results that are artifacts.
+  owner.takesArtifacts = true;
+  owner.session.leave();
+  await clock.advance(100);
+  owner.session.push({ dispatches: [{ ...dispatch(100), argumentsArtifact: digest }] });
+  await clock.settle();
+  const drained = worker.drain();
+  for (const what of ['arguments', 'result']) {
+    await clock.advance(12_000);
+    t.equal(worker.state, 'draining', `it waits for the ${what}`);
+    endTransfer();
+  }
+  await clock.settle();
+  t.match(owner.session.reports(), [{ outcome: taskd.Outcome.OUTCOME_SUCCEEDED, resultArtifact: digest }]);
+  owner.session.push({ acknowledged: [100], acknowledgedOffset: 9 });
+  await clock.settle();
+  await drained;
+  t.equal(worker.state, 'stopped');
+});
+
+t.test('drain stops waiting for a transfer that never ends', async (t) => {
+  const { clock, owner, worker } = await rig({ work: () => 1 });
+  owner.session.push({ dispatches: [{ ...dispatch(100), argumentsArtifact: digest }] });
+  await clock.settle();
+  void worker.drain();
+  await clock.advance(60_000);
+  t.equal(worker.state, 'stopped');
+  await worker.stop();
 });

@@ -98,6 +98,7 @@ export class FakeOwner implements OwnerLink {
   answersPings = true;
   claimError: Error | undefined;
   takesLogs = true;
+  takesArtifacts = false;
   storeError: Error | undefined;
   isReachable = true;
   isLogUp = true;
@@ -135,7 +136,8 @@ export class FakeOwner implements OwnerLink {
   answer(name: string, request: Record<string, number>): unknown {
     if (name === 'worker.storeRunLogs') return this.storeError ?? {};
     if (name === 'worker.claim') {
-      return this.claimError ?? { epoch: this.epoch, kept: this.kept, sessionKey: 1, takesLogs: this.takesLogs };
+      const { epoch, kept, takesLogs, takesArtifacts } = this;
+      return this.claimError ?? { epoch, kept, sessionKey: 1, takesLogs, takesArtifacts };
     }
     if (!this.answersPings) return undefined;
     return { epoch: this.epoch, sentMonotonicMs: request.sentMonotonicMs };

@@ -1,8 +1,12 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { digestOf, formatDigest } from '../../../src/base/digest.js';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { BatchClass } from '../../../src/batch/header.js';
+import { ArtifactStore, artifactDefaults } from '../../../src/broker/artifacts/artifact-store.js';
+import { Collector } from '../../../src/broker/artifacts/collector.js';
+import { namedFinder } from '../../../src/broker/artifacts/named.js';
 import { BlockBuilder } from '../../../src/broker/history/block-builder.js';
 import { BlockFile, type BlockHead, blockName } from '../../../src/broker/history/block-file.js';
 import { Entry } from '../../../src/broker/history/entry.js';
@@ -12,9 +16,11 @@ import { HistoryRetention } from '../../../src/broker/history/retention.js';
 import { MemoryTaskLog } from '../../../src/coordinator/memory-task-log.js';
 import { Principal } from '../../../src/rpc/access.js';
 import type { ServerCall } from '../../../src/rpc/service.js';
+import { heldAfterStartMs } from '../../../src/runtime/age-clock.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { temporaryFolder } from '../../support/broker-node.js';
+import { ManualClock } from '../../support/manual-clock.js';
 import { MemoryLogger } from '../../support/rpc-pair.js';
 
 const { RunState } = taskd;
@@ -284,4 +290,54 @@ t.test('retention of dead letters and their replays', async (t) => {
   t.same(await apply(both, {}), [1, 1], 'a replay stays as long as its dead letter');
   both[0] = block(0, 0, [entry(7)]);
   t.same(await apply(both, {}), []);
+});
+
+t.test('an entry keeps the artifacts of its run from the collector, before and after a restart', async (t) => {
+  const folder = temporaryFolder(t);
+  const log = new MemoryTaskLog(runtime.clock);
+  const contents = ['arguments', 'result', 'of another app', 'unused'].map((text) => Buffer.from(text));
+  const parts = contents.map((bytes) => ({ digest: digestOf(bytes), size: bytes.length, offset: 0, bytes }));
+  const [given, result, other] = parts.map(({ digest }) => formatDigest(digest)) as [string, string, string];
+  // The first entry is in a full block, which becomes a file. The last two are in the open block.
+  const records = Array.from({ length: 4_096 }, (_, i) =>
+    entry(i, i > 0 ? {} : { app: 'shop', argumentsArtifact: given }),
+  );
+  records.push(
+    entry(4_096, { app: 'shop', resultArtifact: result }),
+    entry(4_097, { app: 'mail', resultArtifact: other }),
+  );
+  await log.append(records, BatchClass.OWNER);
+  const tableLog = { tasks: new MemoryTaskLog(runtime.clock), logStart: 0, trimBefore: async () => {} };
+  const artifacts = new ArtifactStore(runtime, join(folder, 'artifacts'), tableLog, artifactDefaults, () => 1e9);
+  await artifacts.open();
+  for (let start = 0; start < 2; start++) {
+    const history = new HistoryService(runtime.clock, () =>
+      HistoryStore.open(runtime, join(folder, 'history'), log, historyDefaults),
+    );
+    await artifacts.putWhole('shop', parts, 0);
+    const table = artifacts.log.table('shop');
+    table.keepUntilMs.fill(0);
+    const findNamed = namedFinder(runtime.clock, () => undefined, history, historyDefaults.retentionMs);
+    const clock = new ManualClock();
+    const collector = new Collector(clock, artifacts, findNamed);
+    clock.ms += heldAfterStartMs;
+    t.match(await collector.collect(table), { inUse: 2, removed: 2 });
+    t.strictSame(
+      parts.map(({ digest }) => table.find(digest) !== 0),
+      [true, true, false, false],
+    );
+    await history.stop();
+    t.equal(filesIn(join(folder, 'history')), 1);
+  }
+});
+
+t.test('the history does not create a moved data folder again', async (t) => {
+  const folder = temporaryFolder(t);
+  const log = new MemoryTaskLog(runtime.clock);
+  const opened = HistoryStore.open(runtime, join(folder, 'moved', 'history'), log, historyDefaults);
+  await t.rejects(
+    opened.then((store) => store.stop()),
+    { code: 'ENOENT' },
+  );
+  t.same(readdirSync(folder), []);
 });

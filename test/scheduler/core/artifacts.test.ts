@@ -1,0 +1,42 @@
+import t from 'tap';
+import { encode, Harness, RunState } from './harness.js';
+
+const argumentsArtifact = `sha256:${'ab'.repeat(32)}`;
+
+/** The ways to create a run whose arguments are an artifact. */
+const sources: Record<string, (h: Harness, session: number) => void> = {
+  'a submitted run': (h) => h.client(encode.submit({ argumentsArtifact })),
+  'a fire of a job': (h, session) => {
+    h.client(encode.put({ cron: 'every 10000', argumentsArtifact }));
+    h.pass(10_000, [session]);
+  },
+  "a requested run with the job's arguments": (h) => {
+    h.client(encode.put({ argumentsArtifact }));
+    h.client(encode.run());
+  },
+  'a requested run with its own arguments': (h) => {
+    h.client(encode.put({}));
+    h.client(encode.run({ arguments: new Uint8Array(0), argumentsArtifact }));
+  },
+};
+
+for (const [name, create] of Object.entries(sources)) {
+  t.test(`${name} waits for a worker that reads artifacts, and blocks no other run`, (t) => {
+    const h = new Harness();
+    h.acquire();
+    const older = h.worker('older');
+    create(h, older);
+    t.strictSame(h.take('dispatch'), []);
+    const [waiting] = h.core.runs({ appId: 7, states: [], job: '', before: undefined, max: 1 }).runs;
+    t.match(waiting, { state: RunState.READY, waitsFor: /^a worker with a processor p that reads artifacts/ });
+
+    const plain = h.client(encode.submit({ arguments: Buffer.from('1') }));
+    t.match(h.dispatch(), { run: plain, sessionId: older });
+
+    const newer = h.worker('newer', { readsArtifacts: true });
+    const dispatch = h.dispatch();
+    t.match(dispatch, { run: waiting!.run, sessionId: newer });
+    t.equal(dispatch.arguments, undefined, 'the digest must be read from the log');
+    t.end();
+  });
+}
