@@ -18,6 +18,7 @@ const layers: Record<string, readonly string[]> = {
   wire: ['runtime'],
   timer: ['runtime'],
   log: ['batch', 'runtime'],
+  follow: ['runtime'],
   transport: ['wire', 'runtime', 'timer'],
   rpc: ['transport', 'wire', 'runtime', 'timer'],
   raft: ['batch', 'log', 'timer', 'runtime'],
@@ -40,8 +41,8 @@ const layers: Record<string, readonly string[]> = {
     'timer',
   ],
   scheduler: ['coordinator', 'discovery', 'client', 'batch', 'rpc', 'transport', 'wire', 'runtime', 'timer'],
-  worker: ['discovery', 'client', 'batch', 'rpc', 'transport', 'watch', 'wire', 'runtime', 'timer'],
-  agent: ['discovery', 'client', 'batch', 'rpc', 'transport', 'wire', 'runtime', 'timer'],
+  worker: ['follow', 'discovery', 'client', 'batch', 'rpc', 'transport', 'watch', 'wire', 'runtime', 'timer'],
+  agent: ['follow', 'discovery', 'client', 'batch', 'rpc', 'transport', 'wire', 'runtime', 'timer'],
   console: [],
 };
 
@@ -55,6 +56,7 @@ const packages: Record<string, readonly string[]> = {
   'prom-client': [],
   zod: [],
   yaml: [],
+  picomatch: [],
   koffi: ['runtime'],
   '@opentelemetry': ['runtime'],
   preact: ['console'],

@@ -378,7 +378,11 @@ export class Broker {
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
       // Artifacts stop earlier than records, so that they can't keep jobs from running.
-      roomBytes: () => space.leftBytes - 2 * space.minFreeBytes,
+      room: {
+        bytes: () => space.leftBytes - 2 * space.minFreeBytes,
+        inodes: () => space.spareInodes,
+        take: (inodes) => (space.spareInodes -= inodes),
+      },
       findNamed: namedFinder(
         this.#runtime.clock,
         () => (hasJobs() ? schedulers : undefined),

@@ -14,9 +14,11 @@ import { addAlarms } from './commands/alarms.js';
 import { addApps } from './commands/apps.js';
 import { addArtifacts } from './commands/artifacts.js';
 import { addCluster } from './commands/cluster.js';
+import { addConnections } from './commands/connections.js';
 import { addConsume } from './commands/consume.js';
 import { addDeadLetters } from './commands/dead-letters.js';
 import { addDelayed } from './commands/delayed.js';
+import { addFileLogs } from './commands/file-logs.js';
 import { addGroups } from './commands/groups.js';
 import { addJobs } from './commands/jobs.js';
 import { addLogs, type WithOffline } from './commands/logs.js';
@@ -49,6 +51,7 @@ Examples:
   taskctl topics create orders --partitions 8
   taskctl produce orders '{"id":1}' --key customer-7
   taskctl consume orders --from-beginning --max 10
+  taskctl logs -f --file 'error*.log'
   taskctl groups describe billing
   taskctl ns instances billing
   taskctl ns drain billing billing-1
@@ -166,8 +169,10 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addDelayed(program, withSession);
   addProduce(program, withSession, () => world.lines());
   addConsume(program, withSession);
+  addFileLogs(program, withSession);
   addGroups(program, withSession);
   addCluster(program, withSession);
+  addConnections(program, withNameServers);
   addApps(program, withSession);
   addNameServers(program, withNameServers);
   addTokens(program, withNameServers);

@@ -1,14 +1,22 @@
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { silentLogger } from '../base/logger.js';
 import type { ClusterEntry } from '../discovery/connection-string.js';
-import { defaultNamespace, nameServerService } from '../discovery/instance.js';
+import { brokerService, defaultNamespace, nameServerService, schedulerService } from '../discovery/instance.js';
 import { type InstancesListener, Registry, type WatchScope } from '../discovery/registry.js';
 import type { ClientIdentity } from '../rpc/connection.js';
 import { Connections } from '../rpc/connections.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { listInstances, listNodes, listOverrides, listServices, type Method, setOverride } from '../wire/methods.js';
+import {
+  listConnections,
+  listInstances,
+  listNodes,
+  listOverrides,
+  listServices,
+  type Method,
+  setOverride,
+} from '../wire/methods.js';
 import {
   addressOf,
   type InstanceOverride,
@@ -57,6 +65,12 @@ export interface OverrideChange {
   readonly weight?: number;
 }
 
+/** The answer of the server at `address`, or why there is none. */
+export interface ServerConnections {
+  readonly address: string;
+  readonly answer: taskd.ListConnectionsResponse | TaskdError;
+}
+
 export interface OpenWatch {
   /** True while a name server answers. */
   readonly isConnected: boolean;
@@ -70,6 +84,8 @@ export interface NameServers {
    * answers.
    */
   nodes(): Promise<readonly NodeAnswer[]>;
+  /** Asks every registered server of the cluster for its connections. */
+  connections(): Promise<readonly ServerConnections[]>;
   services(namespace: string): Promise<Listed<ServiceCount>>;
   instances(scope: Required<WatchScope>, service: string): Promise<Listed<RegisteredInstance>>;
   overrides(namespace: string): Promise<readonly InstanceOverride[]>;
@@ -152,6 +168,24 @@ export class NameServerClient implements NameServers {
     const { error } = answers[0]!;
     if (error !== undefined && answers.every(({ view }) => view === undefined)) throw error;
     return answers;
+  }
+
+  async connections(): Promise<readonly ServerConnections[]> {
+    const scope = { namespace: defaultNamespace, group: '', selector: '' };
+    const all: RegisteredInstance[] = [];
+    for (const service of [nameServerService, brokerService, schedulerService]) {
+      all.push(...(await this.instances(scope, service)).items);
+    }
+    // Ask the given addresses first, because this machine may not reach the registered ones.
+    const addresses = [...this.#servers, ...all.flatMap((instance) => instance.addresses.slice(0, 1))];
+    const answers = await Promise.all(
+      Array.from(new Map(addresses.map((each) => [formatAddress(each), each])), async ([address, each]) => ({
+        address,
+        answer: await this.#asked(each, listConnections, {}).catch((error: TaskdError) => error),
+      })),
+    );
+    const idOf = ({ address, answer }: ServerConnections): string => (isTaskdError(answer) ? address : answer.nodeId);
+    return answers.filter((each, i) => answers.findIndex((other) => idOf(other) === idOf(each)) === i);
   }
 
   async services(namespace: string): Promise<Listed<ServiceCount>> {

@@ -32,6 +32,7 @@ const minFreeBytesMax = 10 * 1024 ** 3;
 const minFreeShare = 0.05;
 /** Once space is low, users' records are refused until the free space exceeds the minimum by this fraction. */
 const slackShare = 1 / 8;
+const keptInodesMax = 100_000;
 const measureMs = 1_000;
 /** Size of the journal's reserve, as a fraction of the main reserve. */
 const journalShare = 1 / 16;
@@ -42,6 +43,8 @@ export const journalReserveName = 'reserve-journal';
 export class DiskSpace {
   /** Called with true when space gets low, and with false when there is enough again. */
   onLow: (isLow: boolean) => void = () => {};
+  /** How many more files may be created while enough inodes stay free for the logs. Measured with the space. */
+  spareInodes: number = Number.POSITIVE_INFINITY;
   readonly #runtime: Runtime;
   readonly #folder: string;
   readonly #options: SpaceOptions;
@@ -193,7 +196,9 @@ export class DiskSpace {
     try {
       const unsynced = this.#unsyncedBytes();
       this.#appendedBytes = 0;
-      const { freeBytes, totalBytes } = await this.#runtime.files.space(this.#folder);
+      const { freeBytes, totalBytes, inodes } = await this.#runtime.files.space(this.#folder);
+      if (inodes !== undefined)
+        this.spareInodes = inodes.free - Math.min(keptInodesMax, inodes.total * 2 * minFreeShare);
       this.#freeBytes = freeBytes - unsynced;
       this.#totalBytes = totalBytes;
       const enough = this.minFreeBytes * (1 + slackShare);

@@ -279,6 +279,7 @@ export class Dispatcher extends Handler {
     const call = new InboundCall(this, method, frame.correlation, frame.payload, dueMs);
     call.subject = this.#audit?.subject(method, request);
     this.#stats.calls++;
+    this.peer.requests++;
     this.#running++;
     this.#slots[slotOf(frame.correlation)] = call;
     try {
@@ -291,6 +292,7 @@ export class Dispatcher extends Handler {
   #openStream(route: Route, correlation: number, request: { credit?: number }): void {
     const stream = new InboundStream(this, route.method, correlation, request.credit ?? 0);
     this.#stats.streams++;
+    this.peer.requests++;
     this.#slots[slotOf(correlation)] = stream;
     this.#streams.add(stream);
     try {
@@ -319,6 +321,7 @@ export class Dispatcher extends Handler {
       return;
     }
     this.#stats.oneways++;
+    this.peer.requests++;
     try {
       route.onSend(request, this.peer, frame.payload);
     } catch (error) {

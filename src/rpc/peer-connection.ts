@@ -19,6 +19,9 @@ export class PeerConnection implements Peer {
   isReported = false;
   /** True if the server has sent a GOAWAY frame, which asks the peer to stop using this connection. */
   isAskedToLeave = false;
+  /** Number of calls, streams and one-way requests so far. */
+  requests = 0;
+  readonly acceptedMs: number;
   /** `RpcServer` sets both `channel` and `heartbeat`. */
   channel: Channel | undefined;
   heartbeat: Heartbeat | undefined;
@@ -31,6 +34,7 @@ export class PeerConnection implements Peer {
     this.id = id;
     this.address = address;
     this.#clock = clock;
+    this.acceptedMs = clock.monotonicMs();
   }
 
   get isSentAway(): boolean {

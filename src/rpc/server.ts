@@ -1,7 +1,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { connectionsMax, drainMs, gatheredBytesMax, preHelloConnectionsMax } from '../base/limits.js';
 import { ByHost } from '../runtime/by-host.js';
-import { type Address, type Connection, isLoopback, type Listener } from '../runtime/net.js';
+import { type Address, type Connection, formatAddress, isLoopback, type Listener } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Backlog } from '../transport/backlog.js';
 import { Channel } from '../transport/channel.js';
@@ -10,7 +10,8 @@ import { Heartbeat } from '../transport/heartbeat.js';
 import { PrefaceHandler } from '../transport/preface-handler.js';
 import { Ticker } from '../transport/ticker.js';
 import { GatherBudget } from '../wire/gather-budget.js';
-import type { Method } from '../wire/methods.js';
+import type { taskd } from '../wire/generated/messages.js';
+import { listConnections, type Method } from '../wire/methods.js';
 import type { AccessControl } from './access.js';
 import { AuditLog } from './audit.js';
 import { Dispatcher } from './dispatcher.js';
@@ -71,6 +72,7 @@ export class RpcServer implements ServiceRegistry {
     this.#identity = identity;
     this.#ticker = new Ticker(runtime.clock);
     this.#backlog = new Backlog(runtime.clock);
+    this.onCall(listConnections, (_request, call) => call.reply(this.#list(call.peer)));
   }
 
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
@@ -133,6 +135,34 @@ export class RpcServer implements ServiceRegistry {
     this.#isClosing = true;
     void this.#listener?.close();
     for (const channel of [...this.#pending, ...this.#open.keys()]) channel.close('reset', 'the server is closed');
+  }
+
+  #list({ principal }: Peer): taskd.IListConnectionsResponse {
+    if (principal?.isServer === false && !principal.rights.includes('view')) {
+      throw principal.forbidden('listing the connections', 'view');
+    }
+    const nowMs = this.#runtime.clock.monotonicMs();
+    const connections = Array.from(this.#open, ([channel, { peer, running }]) => ({
+      ...{
+        address: formatAddress(peer.address),
+        clientId: peer.clientId,
+        kind: peer.kind,
+        token: peer.principal?.name ?? '',
+      },
+      ...{
+        encrypted: channel.isEncrypted,
+        ageMs: Math.round(nowMs - peer.acceptedMs),
+        requests: peer.requests,
+        running,
+      },
+      ...{
+        sentBytes: channel.writtenBytes,
+        queuedBytes: channel.queuedBytes,
+        closing: channel.hasPeerEnd || peer.isAskedToLeave,
+      },
+    }));
+    const { nodeId } = this.#identity;
+    return { nodeId, connections, pending: this.#pending.size, connectionsMax: this.#connectionsMax };
   }
 
   #accept(connection: Connection): void {

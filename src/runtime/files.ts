@@ -57,6 +57,13 @@ export interface FolderLock {
   release(): Promise<void>;
 }
 
+export interface Space {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** Undefined if the number of files is not limited. */
+  readonly inodes?: { readonly free: number; readonly total: number };
+}
+
 export interface FolderEntry {
   readonly name: string;
   readonly isFolder: boolean;
@@ -83,8 +90,8 @@ export interface Files {
   syncFolder(folder: string): Promise<void>;
   /** Locks the folder for this process. Rejects with code `LOCKED` while another process holds it. */
   lock(folder: string): Promise<FolderLock>;
-  /** Returns the free and total bytes of the file system that contains `path`. */
-  space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
+  /** Measures the file system that contains `path`. */
+  space(path: string): Promise<Space>;
 }
 
 export type FileErrorCode =

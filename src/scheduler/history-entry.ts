@@ -1,3 +1,4 @@
+import { digestsIn } from '../base/digest.js';
 import { historyPayloadBytesMax } from '../base/history-limits.js';
 import { FieldWriter, fieldBytesMax, textBytesMax } from '../wire/fields.js';
 import type { RunSnapshot } from './core/snapshots.js';
@@ -13,7 +14,9 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   const nameBytes =
     textBytesMax(app) + textBytesMax(run.job) + textBytesMax(run.processor) + textBytesMax(run.workerId);
   const textBytes = textBytesMax(error) + textBytesMax(argumentsArtifact) + textBytesMax(resultArtifact);
-  fields.begin((26 + run.delaysMs.length) * fieldBytesMax + nameBytes + givenBytes + resultBytes + textBytes);
+  const digests = digestsIfCut(given) + digestsIfCut(result);
+  const payloadBytes = givenBytes + resultBytes + textBytesMax(digests);
+  fields.begin((27 + run.delaysMs.length) * fieldBytesMax + nameBytes + payloadBytes + textBytes);
   const view = fields.open(0x0a);
   fields.number(0x08, shard);
   fields.number(0x10, run.run);
@@ -42,5 +45,13 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   fields.number(0x10, run.causeAt);
   if (givenBytes < given.length) fields.number(0x18, given.length);
   if (resultBytes < result.length) fields.number(0x20, result.length);
+  fields.text(0x2a, digests);
   return fields.finish();
+}
+
+/** The history keeps the artifacts whose digests stand anywhere in an entry. */
+function digestsIfCut(payload: Uint8Array): string {
+  return payload.length <= historyPayloadBytesMax
+    ? ''
+    : Array.from(digestsIn(payload), (hex) => `sha256:${hex}`).join('');
 }

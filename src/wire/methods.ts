@@ -25,6 +25,12 @@ export const auth: MethodOf<typeof taskd.Auth, typeof taskd.AuthOk> = method(
   taskd.AuthOk,
   { role: 'none', deadlineMs: 5_000 },
 );
+export const listConnections: MethodOf<typeof taskd.ListConnectionsRequest, typeof taskd.ListConnectionsResponse> =
+  method(0x0003, 'connection.list', taskd.ListConnectionsRequest, taskd.ListConnectionsResponse, {
+    role: 'observer',
+    idempotent: true,
+    size: 'data',
+  });
 
 // 1: the name server
 export const register: MethodOf<typeof taskd.RegisterRequest, typeof taskd.RegisterResponse> = method(

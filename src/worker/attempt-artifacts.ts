@@ -1,7 +1,10 @@
 /** Loads an attempt's arguments from an artifact, and stores its large result as one. */
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
+import type { Runtime } from '../runtime/runtime.js';
 import type { Attempt } from './attempt.js';
 import { NonRetryable } from './run-error.js';
+
+const roomRetryMs = 2_000;
 
 /** The artifacts of the worker's app. */
 export interface PayloadStore {
@@ -15,10 +18,12 @@ export class AttemptArtifacts {
   mayStore = false;
   readonly #store: PayloadStore;
   readonly #changed: () => void;
-  readonly #transferring = new Set<Attempt>();
+  readonly #runtime: Runtime;
+  readonly #transferring = new Map<Attempt, 'loading' | 'storing'>();
 
   /** `changed` is called when `count` has changed. */
-  constructor(store: PayloadStore, changed: () => void) {
+  constructor(runtime: Runtime, store: PayloadStore, changed: () => void) {
+    this.#runtime = runtime;
     this.#store = store;
     this.#changed = changed;
   }
@@ -28,17 +33,22 @@ export class AttemptArtifacts {
     return this.#transferring.size;
   }
 
+  isStoring(attempt: Attempt): boolean {
+    return this.#transferring.get(attempt) === 'storing';
+  }
+
   async load(attempt: Attempt): Promise<Uint8Array> {
     try {
-      return await this.#transfer(attempt, () => this.#store.load(attempt.argumentsArtifact));
+      return await this.#transfer(attempt, 'loading', () => this.#store.load(attempt.argumentsArtifact));
     } catch (cause) {
-      if (!isTaskdError(cause, ErrorCode.NOT_FOUND, ErrorCode.TOO_LARGE, ErrorCode.INVALID)) throw cause;
+      // After TOO_LARGE, the next attempt may reach a worker with a higher limit.
+      if (!isTaskdError(cause, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw cause;
       throw new NonRetryable(`the arguments can't be read: ${cause.message}`);
     }
   }
 
   store(attempt: Attempt, result: Uint8Array): Promise<string> {
-    if (this.mayStore) return this.#transfer(attempt, () => this.#store.store(result));
+    if (this.mayStore) return this.#transfer(attempt, 'storing', () => this.#storeWhenRoom(attempt, result));
     const what = `the result has ${result.length} bytes, but a scheduler of an older release allows only 64 KiB`;
     return Promise.reject(new NonRetryable(`${what}: update all schedulers`));
   }
@@ -48,16 +58,33 @@ export class AttemptArtifacts {
     if (this.#transferring.size > 0) this.#transferring.delete(attempt);
   }
 
-  /** Tries until the attempt is stopped, so that an outage of the broker costs no attempt. */
-  async #transfer<T>(attempt: Attempt, work: () => Promise<T>): Promise<T> {
-    this.#transferring.add(attempt);
+  /** Waits for room in the quota or on the disk, because another attempt would repeat the work and fail the same way. */
+  async #storeWhenRoom(attempt: Attempt, result: Uint8Array): Promise<string> {
+    const { clock, logger } = this.#runtime;
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        return await this.#store.store(result);
+      } catch (error) {
+        if (!isTaskdError(error, ErrorCode.QUOTA, ErrorCode.STORAGE_FULL) || attempt.report !== undefined) throw error;
+        const message = `the processor has succeeded, but its result can't be stored: ${error.message}`;
+        if (attempt.deadline !== undefined && clock.wallMs() >= attempt.deadline) throw new NonRetryable(message);
+        if (isFirst) attempt.log(message);
+        if (isFirst) logger.warn({ run: attempt.runId }, message);
+        await new Promise<void>((resolve) => clock.timer(roomRetryMs, resolve));
+      }
+    }
+  }
+
+  /** Tries until the attempt has ended, so that an outage of the broker costs no attempt. */
+  async #transfer<T>(attempt: Attempt, kind: 'loading' | 'storing', work: () => Promise<T>): Promise<T> {
+    this.#transferring.set(attempt, kind);
     this.#changed();
     try {
       for (;;) {
         try {
           return await work();
         } catch (error) {
-          if (!mayRepeat(error) || attempt.stopCause !== undefined) throw error;
+          if (!mayRepeat(error) || attempt.report !== undefined) throw error;
         }
       }
     } finally {

@@ -55,10 +55,7 @@ export class AttemptRunner {
   /** Calls the attempt's processor. `LeaseCore` must have approved the start. */
   start(attempt: Attempt, now: number): void {
     attempt.startedMs = now;
-    if (attempt.timeoutMs > 0) {
-      attempt.deadline = this.#runtime.clock.wallMs() + attempt.timeoutMs;
-      attempt.timeout = this.#timers.after(attempt.timeoutMs, () => this.stop(attempt, 'timed-out'));
-    }
+    if (attempt.argumentsArtifact === '') this.#startTimeout(attempt);
     this.#events.started(attempt);
     if (attempt.phase !== LeasePhase.RUNNING) return;
     callHandler(attempt, this.#kind);
@@ -70,6 +67,8 @@ export class AttemptRunner {
    */
   stop(attempt: Attempt, cause: StopCause): void {
     if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;
+    // The processor has returned in time. Only its result is still being stored.
+    if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
     attempt.stop(cause);
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     attempt.timeout = this.#timers.after(stopGraceMs, () => {
@@ -109,10 +108,17 @@ export class AttemptRunner {
     return true;
   }
 
+  #startTimeout(attempt: Attempt): void {
+    if (attempt.timeoutMs === 0) return;
+    attempt.deadline = this.#runtime.clock.wallMs() + attempt.timeoutMs;
+    attempt.timeout = this.#timers.after(attempt.timeoutMs, () => this.stop(attempt, 'timed-out'));
+  }
+
   async #loadAndCall(attempt: Attempt): Promise<unknown> {
     const bytes = await this.artifacts.load(attempt);
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     attempt.setArguments(bytes);
+    this.#startTimeout(attempt);
     return await attempt.call();
   }
 

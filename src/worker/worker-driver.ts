@@ -112,7 +112,7 @@ export class WorkerDriver {
       () => this.#checkWaits(),
     );
     this.#core = new LeaseCore(options.slots, runtime.clock.monotonicMs());
-    const artifacts = new AttemptArtifacts(link.payloads, () => this.#checkWaits());
+    const artifacts = new AttemptArtifacts(runtime, link.payloads, () => this.#checkWaits());
     this.#runner = new AttemptRunner(runtime, this.#core, this.events, artifacts, (attempt) => {
       this.#logs.noteFailure(attempt, options.workerId);
       this.#logs.ended(attempt);

@@ -18,6 +18,7 @@ export { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 export type { AnyLogger } from '../client/logger-option.js';
 export type { AnyTasks, Json, Task, TaskMap } from '../client/tasks.js';
 export type { Servers } from '../discovery/name-servers.js';
+export { followLog } from './follow-log.js';
 export type {
   BytesProcessor,
   FileProcessor,

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
 import { ErrorCode } from '../../src/base/errors.js';
+import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -115,6 +116,9 @@ t.test('large arguments and results become artifacts, and stay while something n
   const dead = await client.runs.submit('shop', { processor: 'fail', arguments: text('f') });
   const { digest: given } = await client.artifacts.putBytes('shop', Buffer.from('named in small arguments'));
   await client.runs.submit('shop', { processor: 'nobody', arguments: { file: given } });
+  const { digest: inner } = await client.artifacts.putBytes('shop', Buffer.from('named in large arguments'));
+  const outer = { file: inner, text: text('o') };
+  await client.runs.submit('shop', { processor: 'nobody', arguments: outer });
   const processors = {
     upper: (value: string) => value.toUpperCase(),
     fail: () => Promise.reject(new NonRetryable('no')),
@@ -131,7 +135,7 @@ t.test('large arguments and results become artifacts, and stay while something n
   await leaseEnded(client, unused).catch(() => {});
   await client.artifacts.collect('shop');
   const kept = (await client.artifacts.list('shop')).artifacts.map(({ digest }) => digest);
-  t.same(kept.sort(), [given, ...[...'jJdaAf'].map(ofText)].sort());
+  t.same(kept.sort(), [given, inner, digestOf(JSON.stringify(outer)), ...[...'jJdaAf'].map(ofText)].sort());
   t.equal(Buffer.from((await client.runs.get(delayed.id)).arguments!).toString(), JSON.stringify(text('d')));
   t.equal((await client.jobs.get('shop', 'report')).arguments.length, 200_002);
   await t.rejects(client.artifacts.remove('shop', ofText('d')), { code: ErrorCode.CONFLICT });
@@ -141,12 +145,54 @@ t.test('large arguments and results become artifacts, and stay while something n
 });
 
 t.test('an app cannot store more than its quota', async (t) => {
-  const { client } = await open(t, '--artifact-quota', '3MiB');
+  const { client, servers } = await open(t, '--artifact-quota', '3MiB');
   const { digest } = await client.artifacts.putBytes('shop', randomBytes(2 * MIB));
   const refusal = { code: ErrorCode.QUOTA, message: /use 2097152 of 3145728 bytes.*--artifact-quota/ };
   await t.rejects(client.artifacts.putBytes('shop', randomBytes(2 * MIB)), refusal);
   await t.rejects(client.runs.submit('shop', { processor: 'p', arguments: randomBytes(2 * MIB) }), refusal);
   await t.resolves(client.artifacts.putBytes('other', randomBytes(2 * MIB)));
+  let calls = 0;
+  const worker = new Worker({
+    servers,
+    app: 'shop',
+    logger: silentLogger,
+    processors: { p: () => Buffer.alloc(2 * MIB, ++calls) },
+  });
+  await worker.start();
+  const { id } = await client.runs.submit('shop', { processor: 'p' });
+  for await (const { text } of client.runs.logs(id, { follow: true })) {
+    t.match(text, /has succeeded, but its result can't be stored: .*--artifact-quota/);
+    break;
+  }
+  const limited = await client.runs.submit('shop', { processor: 'p', timeoutMs: 200 });
+  t.match(await client.runs.result(limited.id), { state: 'DEAD', attempt: 1, error: /result can't be stored/ });
   await client.artifacts.remove('shop', digest);
-  await t.resolves(client.artifacts.putBytes('shop', randomBytes(2 * MIB)));
+  t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 1 }, 'a result waits for room');
+  t.equal(calls, 2);
+  await worker.stop();
+});
+
+t.test('get keeps kinds, modes and the working directory, and renews the lease', async (t) => {
+  const { folder, servers, client } = await open(t, '--artifact-time', '4s');
+  const at = (name: string): string => join(folder, name);
+  for (const name of ['empty', 'here', 'target']) fs.mkdirSync(at(name));
+  const file = await client.artifacts.putBytes('shop', Buffer.alloc(0));
+  t.not((await client.artifacts.put('shop', at('empty'))).digest, file.digest);
+  fs.writeFileSync(at('secret'), 'old', { mode: 0o600 });
+  const { keepUntilMs } = await client.artifacts.get('shop', file.digest, at('secret'));
+  t.match(fs.statSync(at('secret')), { size: 0, mode: 0o100600 });
+  fs.writeFileSync(at('empty/a\\..\\b'), 'x');
+  const { digest } = await client.artifacts.put('shop', at('empty'));
+  const { ino } = fs.statSync(at('here'));
+  await runProgram('taskctl', ['--server', servers, 'artifacts', 'get', 'shop', digest, '.'], {
+    cwd: at('here'),
+    environment: { XDG_CACHE_HOME: folder },
+  });
+  t.same([fs.statSync(at('here')).ino, fs.readdirSync(at('here'))], [ino, ['a\\..\\b']]);
+  fs.symlinkSync('target', at('link'));
+  await client.artifacts.get('shop', digest, at('link'));
+  t.same(fs.readdirSync(at('target')), ['a\\..\\b']);
+  fs.symlinkSync(Buffer.from('caf\xe9', 'latin1'), at('empty/latin'));
+  await t.rejects(client.artifacts.put('shop', at('empty')), { message: /latin is not UTF-8/ });
+  while ((await client.artifacts.get('shop', file.digest, at('secret'))).keepUntilMs === keepUntilMs);
 });

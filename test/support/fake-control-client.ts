@@ -242,6 +242,7 @@ export function fakeClient(calls: unknown[][], failure?: Error): ControlClient {
       calls.push(['consumer', options]);
       return {
         run: answer('consumer.run', undefined),
+        runBatch: answer('consumer.runBatch', undefined),
         close: answer('consumer.close', undefined),
         stats: idle,
       };

@@ -60,6 +60,8 @@ export class FakeNameServers implements NameServers {
   listener: InstancesListener = () => {};
   /** Called when a watch is opened. */
   onWatch: () => void = () => {};
+  // test/e2e/connections.test.ts tries this command with a real server.
+  readonly connections: NameServers['connections'] = async () => [];
   readonly tokens: TokenManager = {
     list: async () => this.#answer(tokens, 'tokens.list'),
     issue: async (name, rights, expiresMs) => {

@@ -394,3 +394,22 @@ t.test('drain stops waiting for a transfer that never ends', async (t) => {
   t.equal(worker.state, 'stopped');
   await worker.stop();
 });
+
+t.test('the time to load arguments and to store a result does not count against the timeout', async (t) => {
+  const { clock, owner, worker } = newRig({ large: () => Buffer.alloc(70_000) });
+  owner.takesArtifacts = true;
+  const slowly = <T>(value: T) => new Promise<T>((resolve) => clock.timer(1_500, () => resolve(value)));
+  Object.assign(owner.payloads, { load: () => slowly(Buffer.from('1')), store: () => slowly(digest) });
+  const signals: AbortSignal[] = [];
+  worker.events.started = (attempt) => void signals.push(attempt.signal);
+  void worker.start();
+  await clock.settle();
+  owner.session.push({ dispatches: [{ ...dispatch(101, 'large'), argumentsArtifact: digest, timeoutMs: 1_000 }] });
+  await clock.advance(3_100);
+  t.match(owner.session.reports(), [{ outcome: taskd.Outcome.OUTCOME_SUCCEEDED, resultArtifact: digest }]);
+  t.same(
+    signals.map(({ aborted }) => aborted),
+    [false],
+  );
+  await worker.stop();
+});

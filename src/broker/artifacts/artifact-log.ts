@@ -84,7 +84,7 @@ export class ArtifactLog {
   changed(table: ArtifactTable, all: readonly number[]): void {
     for (let from = 0; from < all.length; from += recordArtifactsMax) {
       const rows = all.slice(from, from + recordArtifactsMax);
-      const { app, numbers, sizes, createdMs, keepUntilMs, folders } = table;
+      const { app, numbers, sizes, createdMs, keepUntilMs, holders } = table;
       this.#append(rows.length, {
         app,
         digests: table.digestsOf(rows),
@@ -92,7 +92,8 @@ export class ArtifactLog {
         sizes: rows.map((row) => sizes[row]!),
         createdMs: rows.map((row) => createdMs[row]!),
         keepUntilMs: rows.map((row) => keepUntilMs[row]!),
-        folders: rows.map((row) => folders.has(row)),
+        folders: rows.map((row) => holders.get(row) === 'folder'),
+        texts: rows.map((row) => holders.get(row) === 'text'),
       });
     }
   }
@@ -138,7 +139,17 @@ export class ArtifactLog {
     for (const { reject } of this.#waiters.splice(0)) reject(stopping());
   }
 
-  #apply({ app, digests, removed, numbers, sizes, createdMs, keepUntilMs, folders }: taskd.ArtifactChange): void {
+  #apply({
+    app,
+    digests,
+    removed,
+    numbers,
+    sizes,
+    createdMs,
+    keepUntilMs,
+    folders,
+    texts,
+  }: taskd.ArtifactChange): void {
     const table = this.table(app);
     const count = digests.length / digestBytes;
     this.#entries += count;
@@ -150,8 +161,8 @@ export class ArtifactLog {
       }
       const row = table.set({ digest: digestAt(digests, i), number: numbers[i]!, size: sizes[i]! }, createdMs[i]!);
       table.keepUntilMs[row] = keepUntilMs[i]!;
-      if (folders[i] === true) table.folders.add(row);
-      else table.folders.delete(row);
+      if (folders[i] === true || texts[i] === true) table.holders.set(row, folders[i] === true ? 'folder' : 'text');
+      else table.holders.delete(row);
     }
   }
 

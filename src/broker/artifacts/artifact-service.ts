@@ -25,7 +25,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import * as methods from '../../wire/methods.js';
 import { stopping, type TrimmableLog } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
-import { type ArtifactOptions, ArtifactStore, noSuchArtifact } from './artifact-store.js';
+import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
 import { Collector, type FindNamed } from './collector.js';
 import type { Part } from './uploads.js';
 
@@ -45,8 +45,7 @@ export interface ArtifactHost {
   hasLog(): boolean;
   /** Creates the topic `artifactsTopic` if it doesn't exist. */
   openLog(): Promise<TrimmableLog>;
-  /** How much more of the disk artifacts may use. */
-  roomBytes(): number;
+  readonly room: DiskRoom;
   readonly findNamed: FindNamed;
 }
 
@@ -97,9 +96,11 @@ export class ArtifactService {
         return {};
       });
     });
-    services.onCall(methods.addArtifactFolder, ({ app, digest, keepMs }, call) => {
+    services.onCall(methods.addArtifactFolder, ({ app, digest, keepMs, isText }, call) => {
       const own = checkedDigest(digest);
-      this.#serve(call, app, 'write', ({ store }) => store.addFolder(app, own, kept(keepMs)).then(() => ({})));
+      this.#serve(call, app, 'write', ({ store }) =>
+        store.addHolder(app, own, isText ? 'text' : 'folder', kept(keepMs)).then(() => ({})),
+      );
     });
     services.onCall(methods.listArtifacts, (request, call) => {
       if (!this.#hasStore(call, request.app, 'read')) call.reply({});
@@ -110,7 +111,8 @@ export class ArtifactService {
       this.#serve(call, app, 'manage', async ({ store, collector }) => {
         if (only !== undefined) return collector.remove(app, only);
         const table = store.log.tables.get(app);
-        return table === undefined ? {} : collector.collect(table);
+        const unfinishedBytes = await store.uploads.removeInactive(app);
+        return { ...(table === undefined ? {} : await collector.collect(table)), unfinishedBytes };
       });
     });
     services.onCall(methods.verifyArtifacts, ({ app, digest, before }, call) => {
@@ -196,7 +198,7 @@ export class ArtifactService {
 
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
-    const store = new ArtifactStore(this.#runtime, host.folder, await host.openLog(), host.options, host.roomBytes);
+    const store = new ArtifactStore(this.#runtime, host.folder, await host.openLog(), host.options, host.room);
     const isNamed = await store.open();
     if (this.#isStopped) throw stopping();
     const parts = {
@@ -252,7 +254,7 @@ function listOf(store: ArtifactStore, request: taskd.ListArtifactsRequest): task
   const { app, countMax, before } = request;
   const quotaBytes = store.quotaOf(app) ?? 0;
   const table = store.log.tables.get(app);
-  if (table === undefined) return { quotaBytes };
+  if (table === undefined) return { quotaBytes, usedBytes: store.uploads.usedBytes(app) };
   const max = Math.min(countMax || artifactPageMax, artifactPageMax);
   const rows = table.newest(before ?? Number.POSITIVE_INFINITY, max + 1);
   return {

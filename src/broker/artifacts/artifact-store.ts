@@ -9,13 +9,13 @@
  * record, answer. In a deletion: remove it from its table, write the record, delete the file.
  */
 import { folderListBytesMax } from '../../base/artifact-limits.js';
-import { digestAt, digestBytes, digestOf, formatDigest } from '../../base/digest.js';
+import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { FieldReader, range } from '../../wire/fields.js';
 import { ArtifactFiles } from './artifact-files.js';
 import { ArtifactLog, type TrimmableLog } from './artifact-log.js';
-import { type ArtifactFile, type ArtifactTable, chargedBytes } from './artifact-table.js';
+import { type ArtifactFile, type ArtifactTable, chargedBytes, type HolderKind } from './artifact-table.js';
 import { type Part, Uploads, wrongDigest } from './uploads.js';
 
 /** Limits in bytes. */
@@ -29,6 +29,14 @@ export interface ArtifactOptions {
   /** How long an artifact stays after it was last uploaded, asked for or read. */
   readonly leaseMs: number;
   readonly quotas: ArtifactQuotas;
+}
+
+/** How much more of the disk artifacts may use. */
+export interface DiskRoom {
+  bytes(): number;
+  inodes(): number;
+  /** Counts files that are about to be created. */
+  take(inodes: number): void;
 }
 
 export const artifactDefaults: ArtifactOptions = {
@@ -51,15 +59,15 @@ export class ArtifactStore {
   readonly uploads: Uploads;
   readonly options: ArtifactOptions;
   readonly #runtime: Runtime;
-  readonly #roomBytes: () => number;
+  readonly #room: DiskRoom;
+  #hasWarned = false;
   /** By app: what the whole artifacts that are being written will count against the quota. */
   readonly #writingBytes = new Map<string, number>();
 
-  /** `roomBytes` returns how much more of the disk artifacts may use. */
-  constructor(runtime: Runtime, folder: string, log: TrimmableLog, options: ArtifactOptions, roomBytes: () => number) {
+  constructor(runtime: Runtime, folder: string, log: TrimmableLog, options: ArtifactOptions, room: DiskRoom) {
     this.#runtime = runtime;
     this.options = options;
-    this.#roomBytes = roomBytes;
+    this.#room = room;
     this.log = new ArtifactLog(runtime, log);
     this.files = new ArtifactFiles(runtime.files, folder);
     this.uploads = new Uploads(runtime, folder);
@@ -124,6 +132,7 @@ export class ArtifactStore {
     if (fresh.length > 0) {
       const bytes = fresh.reduce((sum, { size }) => sum + chargedBytes(size), 0);
       this.#admit(app, bytes, bytes);
+      this.#room.take(fresh.length);
       this.#countWriting(app, bytes);
       const files = await this.files.write(fresh).finally(() => this.#countWriting(app, -bytes));
       await this.#add(app, files, keepMs);
@@ -143,25 +152,25 @@ export class ArtifactStore {
     return stored;
   }
 
-  /** Marks an artifact as a folder. Rejects with NOT_FOUND unless the app has it and all its files. */
-  async addFolder(app: string, digest: Uint8Array, keepMs: number): Promise<void> {
+  /** Marks an artifact as a holder. Rejects with NOT_FOUND unless the app has it, and all files of a folder. */
+  async addHolder(app: string, digest: Uint8Array, kind: HolderKind, keepMs: number): Promise<void> {
     const [table, first] = this.need(app, digest);
-    const digests = await this.filesOfFolder(table, table.file(first));
+    const digests = await this.namedBy(table, table.file(first), kind);
     // Check again, because the collector may have run meanwhile. All of the following happens in one turn.
     const [, row] = this.need(app, digest);
     if (digests === undefined) throw noSuchArtifact(app, digest);
     const [missing] = this.#renewAll(app, digests, 0);
-    if (missing !== undefined) throw noSuchArtifact(app, digestAt(digests, missing));
+    if (missing !== undefined && kind === 'folder') throw noSuchArtifact(app, digestAt(digests, missing));
     this.renew(table, [row], keepMs);
-    if (!table.folders.has(row)) {
-      table.folders.add(row);
+    if (kind === 'folder' ? table.holders.get(row) !== kind : digests.length > 0 && !table.holders.has(row)) {
+      table.holders.set(row, kind);
       this.log.changed(table, [row]);
     }
     await this.log.written();
   }
 
-  /** Returns the digests in an `ArtifactFolder`. Returns undefined if the artifact is gone or was found damaged. */
-  async filesOfFolder(table: ArtifactTable, file: ArtifactFile): Promise<Uint8Array | undefined> {
+  /** Returns the digests in a holder. Returns undefined if the artifact is gone or was found damaged. */
+  async namedBy(table: ArtifactTable, file: ArtifactFile, kind: HolderKind): Promise<Uint8Array | undefined> {
     const name = formatDigest(file.digest);
     if (file.size > folderListBytesMax) {
       const message = `${name} has ${file.size} bytes; the list of a folder may have at most ${folderListBytesMax}`;
@@ -172,6 +181,7 @@ export class ArtifactStore {
       await this.removeDamaged(table, file);
       return undefined;
     }
+    if (kind === 'text') return Buffer.from([...new Set(digestsIn(bytes))].join(''), 'hex');
     const reader = new FieldReader();
     const digests = range();
     reader.begin(bytes, 0, bytes.length);
@@ -255,10 +265,17 @@ export class ArtifactStore {
       const what = `a broker stores at most ${artifactsMax} artifacts of at most ${appsMax} apps`;
       throw new TaskdError(ErrorCode.QUOTA, `${what}: delete some with "taskctl artifacts"`);
     }
-    if (diskBytes > this.#roomBytes()) {
-      const what = `the broker's disk has no room for ${diskBytes} more bytes of artifacts, which leave twice --min-free unused`;
-      throw new TaskdError(ErrorCode.STORAGE_FULL, `${what}: free some space`);
+    const hasInodes = this.#room.inodes() > 0;
+    if (hasInodes && diskBytes <= this.#room.bytes()) {
+      this.#hasWarned = false;
+      return;
     }
+    const message = hasInodes
+      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts, which leave twice --min-free unused: free some space`
+      : "the broker's disk has too few free inodes for more artifacts (see df -i): delete some files or artifacts";
+    if (!this.#hasWarned) this.#runtime.logger.warn({ app }, message);
+    this.#hasWarned = true;
+    throw new TaskdError(ErrorCode.STORAGE_FULL, message);
   }
 }
 

@@ -12,6 +12,8 @@ const rowsFirst = 16;
 
 export const chargedBytes = (size: number): number => Math.max(size, chargedBytesMin);
 
+export type HolderKind = 'folder' | 'text';
+
 /** Identifies the file of an artifact. */
 export interface ArtifactFile {
   readonly digest: Uint8Array;
@@ -27,8 +29,8 @@ export class ArtifactTable {
   sizes: Float64Array = new Float64Array(rowsFirst);
   createdMs: Float64Array = new Float64Array(rowsFirst);
   keepUntilMs: Float64Array = new Float64Array(rowsFirst);
-  /** The rows of artifacts that are folders. */
-  readonly folders: Set<number> = new Set<number>();
+  /** By row: the *holders*, which keep the artifacts that they name. A text is large arguments or a large result. */
+  readonly holders: Map<number, HolderKind> = new Map<number, HolderKind>();
   /** All rows in use are below this one. */
   end = 1;
   count = 0;
@@ -90,7 +92,7 @@ export class ArtifactTable {
     this.#next[row] = this.#free;
     this.#free = row;
     this.numbers[row] = 0;
-    this.folders.delete(row);
+    this.holders.delete(row);
     this.usedBytes -= chargedBytes(this.sizes[row]!);
     this.count--;
   }
@@ -102,7 +104,7 @@ export class ArtifactTable {
 
   info(row: number): taskd.ArtifactInfo.$Properties {
     const { digest, size } = this.file(row);
-    const isFolder = this.folders.has(row);
+    const isFolder = this.holders.get(row) === 'folder';
     return { digest, size, createdMs: this.createdMs[row]!, keepUntilMs: this.keepUntilMs[row]!, isFolder };
   }
 

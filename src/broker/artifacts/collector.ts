@@ -3,11 +3,11 @@
  *
  * 1. Choose the candidates: artifacts without a lease.
  * 2. Ask which of them the app's jobs, runs and history name. Renew those. Without an answer, delete nothing.
- * 3. Read every folder that has a lease, and renew its files. Repeat until no unread folder has a lease.
- * 4. In the same turn as the last check of step 3, delete the folders that still have no lease. Then delete the other
+ * 3. Read every holder that has a lease, and renew what it names. Repeat until no unread holder has a lease.
+ * 4. In the same turn as the last check of step 3, delete the holders that still have no lease. Then delete the other
  *    candidates in steps, each right after another check of its lease.
  *
- * Uploads go on meanwhile. Each answer that an artifact exists renews its lease, and a new folder renews its files. So
+ * Uploads go on meanwhile. Each answer that an artifact exists renews its lease, and a new holder renews what it names. So
  * step 4 never deletes what a client was promised.
  */
 import { namedArtifactsMax } from '../../base/artifact-limits.js';
@@ -54,9 +54,9 @@ export class Collector {
       if (!this.#ages.isOlder(nowMs - leaseMs, leaseMs)) return total;
       for (let isFull = true; isFull; ) {
         const rows: number[] = [];
-        for (const row of table.folders) if (table.keepUntilMs[row]! <= nowMs) rows.push(row);
+        for (const row of table.holders.keys()) if (table.keepUntilMs[row]! <= nowMs) rows.push(row);
         for (let row = 1; row < table.end && rows.length < namedArtifactsMax; row++) {
-          if (table.numbers[row] !== 0 && table.keepUntilMs[row]! <= nowMs && !table.folders.has(row)) rows.push(row);
+          if (table.numbers[row] !== 0 && table.keepUntilMs[row]! <= nowMs && !table.holders.has(row)) rows.push(row);
         }
         isFull = rows.length >= namedArtifactsMax && this.#clock.wallMs() >= nowMs;
         if (rows.length > 0) await this.#round(table, table.digestsOf(rows.slice(0, namedArtifactsMax)), nowMs, total);
@@ -73,7 +73,8 @@ export class Collector {
     return this.#inTurn(async () => {
       const total = { removed: 0, removedBytes: 0, inUse: 0 };
       const [table, row] = this.#store.need(app, digest);
-      const files = table.folders.has(row) ? await this.#store.filesOfFolder(table, table.file(row)) : undefined;
+      const files =
+        table.holders.get(row) === 'folder' ? await this.#store.namedBy(table, table.file(row), 'folder') : undefined;
       await this.#revoke(table, rowsOf(table, digest), total);
       if (files === undefined || total.removed === 0) return total;
       const usualMs = this.#clock.wallMs() + 2 * this.#store.options.leaseMs;
@@ -124,16 +125,16 @@ export class Collector {
     const candidateNumbers = new Set(rowsOf(table, candidates).map((row) => table.numbers[row]!));
     const isDeletable = (row: number): boolean => isEnded(row) && candidateNumbers.has(table.numbers[row]!);
     for (;;) {
-      const unread = [...table.folders].filter((row) => !isDeletable(row) && !read.has(table.numbers[row]!));
+      const unread = [...table.holders.keys()].filter((row) => !isDeletable(row) && !read.has(table.numbers[row]!));
       if (unread.length === 0) break;
-      for (const folder of unread.map((row) => table.file(row))) {
-        const files = await this.#store.filesOfFolder(table, folder);
+      for (const [holder, kind] of unread.map((row) => [table.file(row), table.holders.get(row)!] as const)) {
+        const files = await this.#store.namedBy(table, holder, kind);
         if (files !== undefined) keep(rowsOf(table, files));
-        read.add(folder.number);
+        read.add(holder.number);
       }
     }
 
-    await this.#delete(table, [...table.folders].filter(isDeletable), total);
+    await this.#delete(table, [...table.holders.keys()].filter(isDeletable), total);
     for (let at = 0; at < candidates.length; at += stepMax * digestBytes) {
       await this.#delete(
         table,

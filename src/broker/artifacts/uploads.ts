@@ -109,6 +109,17 @@ export class Uploads {
     }
   }
 
+  /** Deletes the app's uploads that are not in progress. Returns their size. */
+  async removeInactive(app: string): Promise<number> {
+    let bytes = 0;
+    for (const upload of [...(this.#uploads.get(app)?.values() ?? [])]) {
+      if (upload.steps > 0 || this.#runtime.clock.monotonicMs() - upload.usedMs < activeMs) continue;
+      bytes += upload.stored;
+      await this.#inTurn(upload, (own) => this.#discard(own));
+    }
+    return bytes;
+  }
+
   #add(app: string, path: string, size: number): Upload {
     const upload: Upload = {
       ...{ app, path, size, stored: 0, syncedBytes: 0, hasher: undefined, isAdmitted: false },

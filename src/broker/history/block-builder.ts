@@ -37,8 +37,6 @@ export class BlockBuilder {
   /** Total entry bytes per app, indexed like the app names. */
   readonly #appBytes: number[] = [];
   readonly #replays: string[] = [];
-  /** By the index of an app's name: the hex digits of the artifacts that its runs name. */
-  readonly #artifacts = new Map<number, Set<string>>();
   #entries: Buffer;
   #bytes = 0;
   #dead = 0;
@@ -86,13 +84,20 @@ export class BlockBuilder {
     this.#appBytes[app] = (this.#appBytes[app] ?? 0) + value.length;
     if (isDead(entry.state)) this.#dead++;
     if (entry.replayOf >= 0) this.#replays.push(formatRunId(entry.shard, entry.replayOf));
-    if (entry.argumentsArtifact.end > 0) this.#addArtifact(app, value, entry.argumentsArtifact);
-    if (entry.resultArtifact.end > 0) this.#addArtifact(app, value, entry.resultArtifact);
   }
 
   /** See `BlockHead.artifacts`. */
   get artifacts(): NonNullable<BlockHead['artifacts']> {
-    return Array.from(this.#artifacts, ([app, digests]) => [
+    const { apps, positions, count } = this.#index;
+    const byApp = new Map<number, Set<string>>();
+    // Most blocks have no digest, and one search through all entries is much faster than one in each.
+    const hasDigests = !digestsIn(this.#entries.subarray(0, this.#bytes)).next().done;
+    for (let at = 0; at < count && hasDigests; at++) {
+      for (const hex of digestsIn(this.#entries.subarray(positions[at], positions[at + 1]))) {
+        byApp.set(apps[at]!, (byApp.get(apps[at]!) ?? new Set<string>()).add(hex));
+      }
+    }
+    return Array.from(byApp, ([app, digests]) => [
       this.#index.names[0][app]!,
       Buffer.from([...digests].join(''), 'hex').toString('base64'),
     ]);
@@ -127,12 +132,6 @@ export class BlockBuilder {
         ...{ apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },
       },
     );
-  }
-
-  #addArtifact(app: number, value: Uint8Array, { start, end }: Range): void {
-    for (const hex of digestsIn(value.subarray(start, end))) {
-      this.#artifacts.set(app, (this.#artifacts.get(app) ?? new Set<string>()).add(hex));
-    }
   }
 
   #append(value: Uint8Array): void {

@@ -40,7 +40,7 @@ export interface BlockHead extends BlockRange {
   readonly dead: number;
   /** For each run in this block that is a replay, the id of the original dead run. */
   readonly replays: readonly string[];
-  /** By app, the artifacts that have arguments or results of these runs: their digests together, in base64. */
+  /** By app, the digests that stand as text in these runs, together in base64. */
   readonly artifacts?: readonly (readonly [app: string, digests: string])[];
   readonly ends: Ends;
 }

@@ -23,8 +23,6 @@ export class Entry {
   readonly arguments: Range = range();
   readonly result: Range = range();
   readonly error: Range = range();
-  readonly argumentsArtifact: Range = range();
-  readonly resultArtifact: Range = range();
 
   /** Returns false if `value` is not a valid `EndedRun`, or lacks the `run` field. */
   read(value: Uint8Array): boolean {
@@ -51,8 +49,6 @@ export class Entry {
     clear(this.arguments);
     clear(this.result);
     clear(this.error);
-    clear(this.argumentsArtifact);
-    clear(this.resultArtifact);
     reader.begin(this.value, view.start, view.end);
     while (reader.hasMore) {
       const tag = reader.number();
@@ -68,8 +64,6 @@ export class Entry {
       else if (tag === 0x82) reader.range(this.result);
       else if (tag === 0x8a) reader.range(this.error);
       else if (tag === 0x98) this.replayOf = reader.number();
-      else if (tag === 0xba) reader.range(this.argumentsArtifact);
-      else if (tag === 0xc2) reader.range(this.resultArtifact);
       else reader.skip(tag);
     }
     return reader.isWhole;

@@ -97,7 +97,7 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
-  /** Returns lists with the digests of the artifacts that have arguments or results of an app's runs. */
+  /** Returns lists with the digests that stand as text in an app's runs. */
   artifactsOf(app: string): Uint8Array[] {
     const blocks = [...this.#files.map(({ head }) => head), ...this.#full.map(({ builder }) => builder), this.#open];
     const lists = blocks.flatMap(({ artifacts = [] }) => artifacts.filter(([name]) => name === app));

@@ -69,7 +69,10 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
         const { artifacts: list, count, usedBytes, quotaBytes } = await client.artifacts.list(app, { limit });
         output.list(list, columns(nowMs), artifactJson, `no artifacts in ${app}`);
         const quota = quotaBytes === undefined ? '' : ` of ${byteSize(quotaBytes)}`;
-        if (usedBytes > 0) output.understood(`${counted(count)} in all, which use ${byteSize(usedBytes)}${quota}`);
+        if (usedBytes > 0)
+          output.understood(
+            `${counted(count)} in all; with unfinished uploads, the app uses ${byteSize(usedBytes)}${quota}`,
+          );
         return undefined;
       }),
     );
@@ -136,7 +139,8 @@ function artifactJson({ digest, kind, size, createdMs, keepUntilMs }: Artifact):
 }
 
 function showRemoved(output: Output, result: RemovedArtifacts): undefined {
-  const { removed, removedBytes, inUse } = result;
+  const { removed, removedBytes, inUse, unfinishedBytes } = result;
+  const uploads = unfinishedBytes === 0 ? '' : ` and ${byteSize(unfinishedBytes)} of unfinished uploads`;
   const kept = inUse === 0 ? '' : `; kept ${inUse} in use`;
-  output.done(`deleted ${counted(removed)} (${byteSize(removedBytes)})${kept}`, { ...result });
+  output.done(`deleted ${counted(removed)} (${byteSize(removedBytes)})${uploads}${kept}`, { ...result });
 }

@@ -6,6 +6,7 @@ import { newNameProblem } from '../../base/name-rules.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../../base/options.js';
 import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
+import { realPath } from '../../runtime/node/log-files.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import { addArtifactFolder, collectArtifacts, listArtifacts, verifyArtifacts } from '../../wire/methods.js';
 import { checkName } from '../job-definition.js';
@@ -67,6 +68,8 @@ export interface RemovedArtifacts {
   readonly removedBytes: number;
   /** Artifacts that stay because a job, a run, the history or a folder names them. */
   readonly inUse: number;
+  /** The size of the unfinished uploads that `collect` has deleted. */
+  readonly unfinishedBytes: number;
 }
 
 export interface VerifiedArtifacts {
@@ -145,8 +148,8 @@ export class Artifacts {
    */
   async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
     checkOptions(options, 'artifacts.get', cacheNames);
-    const root = checkedPath(path, 'for bytes, use artifacts.read');
-    const info = await this.#stat(app, digest);
+    const root = realPath(checkedPath(path, 'for bytes, use artifacts.read'));
+    const info = await this.#stat(app, digest, true);
     if (await this.#isThere(root, info, options)) return artifactOf(info);
     const staged = new Staged(root);
     try {
@@ -239,13 +242,14 @@ export class Artifacts {
 
   async #collect(app: string, digest: Uint8Array): Promise<RemovedArtifacts> {
     checkName(app, 'the app');
-    const { removed, removedBytes, inUse } = await this.#transfers.ask(collectArtifacts, { app, digest });
-    return { removed, removedBytes, inUse };
+    const answer = await this.#transfers.ask(collectArtifacts, { app, digest });
+    const { removed, removedBytes, inUse, unfinishedBytes } = answer;
+    return { removed, removedBytes, inUse, unfinishedBytes };
   }
 
-  #stat(app: string, digest: string): Promise<taskd.ArtifactInfo> {
+  #stat(app: string, digest: string, renews = false): Promise<taskd.ArtifactInfo> {
     checkName(app, 'the app');
-    return this.#transfers.stat(app, parseDigest(digest));
+    return this.#transfers.stat(app, parseDigest(digest), renews);
   }
 
   async #range(app: string, digest: string, options: RangeOptions): Promise<[Sized, from: number, to: number]> {

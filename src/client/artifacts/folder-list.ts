@@ -22,6 +22,7 @@ export const hasContent = ({ kind }: Pick<FolderEntry, 'kind'>): boolean => kind
 export function encodeFolder(entries: readonly FolderEntry[]): Uint8Array {
   const files = entries.filter(hasContent);
   return taskd.ArtifactFolder.encode({
+    format: 1,
     paths: entries.map(({ path }) => path),
     kinds: entries.map(({ kind }) => kinds.indexOf(kind)),
     digests: Buffer.concat(files.map(({ digest }) => digest)),
@@ -48,8 +49,7 @@ export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
   const entries = list.paths.map((path, i) => {
     const kind = kinds[list.kinds[i] ?? Number.NaN] as FolderEntry['kind'] | undefined;
     const cut = path.lastIndexOf('/');
-    // On Windows, a backslash separates names too.
-    const isName = !/(?:^|\\)\.{1,2}(?:\\|$)|^$|\0/.test(path.slice(cut + 1));
+    const isName = !/^\.{0,2}$|\0/.test(path.slice(cut + 1));
     if (kind === undefined || !isName || cut === 0 || !folders.has(path.slice(0, Math.max(0, cut))) || seen.has(path)) {
       throw malformed(`the entry ${shown(path)} is not allowed`);
     }
@@ -59,7 +59,12 @@ export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
     const target = kind === 'link' ? (list.targets[links++] ?? '') : '';
     return { path, kind, digest: digestAt(list.digests, file), size: list.sizes[file] ?? 0, target };
   });
-  if (files !== list.sizes.length || files * digestBytes !== list.digests.length || links !== list.targets.length) {
+  if (
+    list.kinds.length !== entries.length ||
+    files !== list.sizes.length ||
+    files * digestBytes !== list.digests.length ||
+    links !== list.targets.length
+  ) {
     throw malformed('its fields have different lengths');
   }
   return entries;

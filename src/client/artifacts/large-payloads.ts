@@ -45,9 +45,8 @@ export class LargePayloads {
       return { ...record, arguments: new Uint8Array(0), argumentsArtifact };
     }
     const digest = parseDigest(given);
-    await this.#transfers.findMissing(app.name, digest, 0);
-    const { size, isFolder } = await this.#transfers.stat(app.name, digest);
-    if (!isFolder && size <= payloadBytesMax) return record;
+    const { size, isFolder } = await this.#transfers.stat(app.name, digest, true);
+    if (!isFolder && size <= payloadBytesMax) return this.#transfers.markText(app.name, digest).then(() => record);
     const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments have at most ${payloadBytesMax}`;
     throw new TaskdError(ErrorCode.INVALID, `argumentsArtifact ${what}: put its digest into the arguments instead`);
   }

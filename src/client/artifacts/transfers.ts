@@ -1,15 +1,22 @@
 /**
  * Moves the bytes of artifacts between a client and the broker. Every request may be repeated, so a lost connection or
- * a restart of the broker only delays a transfer. A transfer fails if one request has no success for two minutes.
+ * a restart of the broker only delays a transfer.
  */
 
 import { findMissingMax, transferBytesMax, transferRangesMax } from '../../base/artifact-limits.js';
-import { digestBytes, digestOf, formatDigest, hexOf, newHasher, parseDigest } from '../../base/digest.js';
+import { digestBytes, digestOf, digestsIn, formatDigest, hexOf, newHasher, parseDigest } from '../../base/digest.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { deliveryTimeoutMs } from '../../base/limits.js';
 import type { taskd } from '../../wire/generated/messages.js';
-import { findMissingArtifacts, getArtifacts, type Method, putArtifacts, verifyArtifacts } from '../../wire/methods.js';
+import {
+  addArtifactFolder,
+  findMissingArtifacts,
+  getArtifacts,
+  type Method,
+  putArtifacts,
+  verifyArtifacts,
+} from '../../wire/methods.js';
 import type { TopicDirectory } from '../topic-directory.js';
 
 /** A lost connection costs at most the parts that are in flight. */
@@ -56,7 +63,11 @@ export function groupsOf<T extends Sized>(items: readonly T[]): T[][] {
 export class Transfers {
   readonly #brokers: ArtifactBrokers;
 
-  constructor(brokers: ArtifactBrokers) {
+  readonly #withinMs: number;
+
+  /** A transfer fails if one request has no success for `withinMs`. */
+  constructor(brokers: ArtifactBrokers, withinMs: number = deliveryTimeoutMs) {
+    this.#withinMs = withinMs;
     this.#brokers = brokers;
   }
 
@@ -96,11 +107,17 @@ export class Transfers {
     return sentBytes;
   }
 
-  /** Uploads bytes, and returns their digest as text. */
+  /** Uploads large arguments or a large result, and returns the digest as text. */
   async store(app: string, bytes: Uint8Array): Promise<string> {
     const source = bytesSource(bytes);
     await this.upload(app, [source], 0);
+    if (!digestsIn(bytes).next().done) await this.markText(app, source.digest);
     return formatDigest(source.digest);
+  }
+
+  /** Makes an artifact keep those whose digests stand as text in it. */
+  async markText(app: string, digest: Uint8Array): Promise<void> {
+    await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {});
   }
 
   /** Returns the content of an artifact. Rejects with TOO_LARGE if it has more than `bytesMax` bytes. */
@@ -119,8 +136,14 @@ export class Transfers {
     return new Uint8Array(bytes.buffer);
   }
 
-  async stat(app: string, digest: Uint8Array): Promise<taskd.ArtifactInfo> {
-    const { artifacts } = await this.#call(getArtifacts, { app, ranges: [{ digest }] }, undefined, (answer) => answer);
+  /** With `renews`, reads one byte, which renews the lease. */
+  async stat(app: string, digest: Uint8Array, renews = false): Promise<taskd.ArtifactInfo> {
+    const { artifacts } = await this.#call(
+      getArtifacts,
+      { app, ranges: [{ digest, length: Number(renews) }] },
+      undefined,
+      (answer) => answer,
+    );
     return Object.assign(artifacts[0] as taskd.ArtifactInfo, { digest });
   }
 
@@ -212,7 +235,7 @@ export class Transfers {
     request: QIn,
     payload: readonly Uint8Array[] | undefined,
     use: (message: A, payload: Uint8Array) => T,
-    withinMs: number = deliveryTimeoutMs,
+    withinMs: number = this.#withinMs,
   ): Promise<T> {
     const kind = method.size === 'data' ? 'bulk' : 'calls';
     try {

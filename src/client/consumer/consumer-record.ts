@@ -45,7 +45,7 @@ export class ConsumerRecord {
     this.value = fields.value;
     this.timestampMs = fields.timestampMs;
     this.attempt = (failure?.attempts ?? 0) + 1;
-    this.failure = failure;
+    this.failure = failure && { ...failure };
     this.#stored = fields;
   }
 

@@ -102,11 +102,9 @@ export class RetryTopics {
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;
     if (!this.#made.has(name)) {
-      const { partitions } = await topics.named(origin, undefined, 'consume').catch((error: unknown) => {
-        // The source topic was deleted while the record waited for its retry.
-        if (isTaskdError(error, ErrorCode.NOT_FOUND)) return { partitions: 1 };
-        throw error;
-      });
+      // The source topic may have been deleted while the record waited for its retry. Don't create it again.
+      const [source] = (await topics.ask(describeTopics, { names: [origin], verb: 'consume' })).topics;
+      const partitions = source?.partitions ?? 1;
       const config = name === deadTopicName(this.#group, origin) ? { retentionMs: deadLettersKeptMs } : {};
       const request = { name, partitions, replicas: 1, ifAbsent: true, config: writeTopicConfig(config) };
       try {

@@ -2,9 +2,10 @@
  * The files of the user's own machine, for uploads and downloads. Unlike `Files`, which serves data folders, this module
  * knows links, modes and modification times. Its errors are `TaskdError`s that name the path.
  */
+import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve, sep } from 'node:path';
 import { digestOf, newHasher } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nextTurn } from './turn.js';
@@ -77,7 +78,10 @@ export async function scan(root: string, entriesMax: number): Promise<LocalEntry
         const stamp = ctimeMs > newMs ? '' : `${size} ${mtimeMs} ${ctimeMs} ${ino}`;
         entries.push({ path, kind: (mode & 0o100) === 0 ? 'file' : 'executable', size, stamp, target: '' });
       } else if (stats.isSymbolicLink()) {
-        entries.push({ path, kind: 'link', size: 0, stamp: '', target: fs.readlinkSync(full) });
+        const target = fs.readlinkSync(full, 'buffer');
+        if (!isUtf8(target))
+          throw new TaskdError(ErrorCode.INVALID, `the target of the link ${full} is not UTF-8: rename it`);
+        entries.push({ path, kind: 'link', size: 0, stamp: '', target: target.toString() });
       } else if (stats.isDirectory()) {
         entries.push({ path, kind: 'folder', size: 0, stamp: '', target: '' });
         for (const name of fs.readdirSync(full).sort().reverse()) pending.push(path === '' ? name : `${path}/${name}`);
@@ -131,29 +135,40 @@ export function readTextIfAny(path: string): Promise<string | undefined> {
 export class Staged {
   readonly #target: string;
   readonly #temporary: string;
+  readonly #replaced: fs.Stats | undefined;
+  /** The target is an empty folder that is filled instead of replaced. */
+  readonly #isInside: boolean;
 
   constructor(target: string) {
     this.#target = target;
-    this.#temporary = join(dirname(target), `.${basename(target).slice(0, 60)}.${randomBytes(6).toString('hex')}.part`);
+    this.#replaced = pathExists(target) ? fs.statSync(target) : undefined;
+    // A rename can't replace a mount point, and would leave a shell in a deleted working directory.
+    this.#isInside =
+      this.#replaced?.isDirectory() === true &&
+      (target === process.cwd() || this.#replaced.dev !== fs.statSync(dirname(target)).dev);
+    this.#temporary = join(
+      this.#isInside ? target : dirname(target),
+      `.${basename(target).slice(0, 60)}.${randomBytes(6).toString('hex')}.part`,
+    );
     this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
   }
 
   /** In this and the next methods, `path` is relative. The empty path means the staged file or folder itself. */
   makeFolder(path: string): void {
-    this.#guard(() => fs.mkdirSync(join(this.#temporary, path)));
+    this.#guard(() => fs.mkdirSync(this.#pathOf(path)));
   }
 
   link(path: string, target: string): void {
-    this.#guard(() => fs.symlinkSync(target, join(this.#temporary, path)));
+    this.#guard(() => fs.symlinkSync(target, this.#pathOf(path)));
   }
 
   create(path: string, bytes: Uint8Array, isExecutable = false): void {
     const options = { flag: 'wx', mode: isExecutable ? 0o777 : 0o666 };
-    this.#guard(() => fs.writeFileSync(join(this.#temporary, path), bytes, options));
+    this.#guard(() => fs.writeFileSync(this.#pathOf(path), bytes, options));
   }
 
   async append(path: string, bytes: Uint8Array): Promise<void> {
-    await fs.promises.appendFile(join(this.#temporary, path), bytes).catch((error: unknown) => {
+    await fs.promises.appendFile(this.#pathOf(path), bytes).catch((error: unknown) => {
       throw explained(`${this.#target} can't be written`, error);
     });
   }
@@ -161,7 +176,10 @@ export class Staged {
   /** Gives it its name. Returns false if a folder with entries has that name. */
   publish(): boolean {
     try {
-      fs.renameSync(this.#temporary, this.#target);
+      if (this.#replaced !== undefined) fs.chmodSync(this.#temporary, this.#replaced.mode);
+      for (const name of this.#isInside ? fs.readdirSync(this.#temporary) : ['']) {
+        fs.renameSync(join(this.#temporary, name), join(this.#target, name));
+      }
       return true;
     } catch (error) {
       if (['ENOTEMPTY', 'EEXIST'].includes((error as NodeJS.ErrnoException).code ?? '')) return false;
@@ -172,6 +190,11 @@ export class Staged {
   /** Deletes what was not published. */
   discard(): Promise<void> {
     return fs.promises.rm(this.#temporary, { recursive: true, force: true });
+  }
+
+  #pathOf(path: string): string {
+    if (sep === '/' || !path.includes(sep)) return join(this.#temporary, path);
+    throw new TaskdError(ErrorCode.INVALID, `${this.#target} can't be written: the name ${path} contains ${sep}`);
   }
 
   #guard(work: () => unknown): void {

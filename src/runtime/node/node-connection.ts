@@ -12,6 +12,12 @@ import { SocketQueue } from './socket-queue.js';
  */
 const joinBytesMax = 16 * 1024;
 
+/**
+ * A TLS client ends with close_notify, and sends its FIN a moment later. Node.js reports only the first. So a server
+ * waits this long, or its own FIN would come first and leave TIME_WAIT on its port.
+ */
+const tlsEndMs = 100;
+
 /** Callback for received data. `chunk` is valid only during the call. Return false to stop reading the socket. */
 export type Receive = (chunk: Uint8Array) => boolean;
 
@@ -25,6 +31,8 @@ export class NodeConnection implements Connection {
   readonly local: Address;
   readonly remote: Address;
   readonly isEncrypted: boolean;
+  /** For an accepted TLS connection: its TCP socket. */
+  below: net.Socket | undefined;
   readonly #socket: net.Socket;
   readonly #sender: RegionSender;
   /** Created when the first file region is written. */
@@ -104,6 +112,12 @@ export class NodeConnection implements Connection {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
+    if (this.below === undefined) this.#sendEnd();
+    else setTimeout(() => this.#sendEnd(), tlsEndMs);
+  }
+
+  #sendEnd(): void {
+    if (this.#isClosed) return;
     if (this.#queue !== undefined) this.#queue.end();
     else if (this.#socket.writable) this.#socket.end();
   }
@@ -184,9 +198,11 @@ export class NodeConnection implements Connection {
 
   #destroy(): void {
     if (this.#socket.destroyed) return;
-    // Node.js can't send RST for a TLS socket.
-    if (this.isEncrypted) this.#socket.destroy();
-    else this.#socket.resetAndDestroy();
+    // Node.js can send RST only on the TCP socket below a TLS socket. A FIN would leave TIME_WAIT on this side.
+    if (this.isEncrypted) {
+      this.below?.resetAndDestroy();
+      this.#socket.destroy();
+    } else this.#socket.resetAndDestroy();
   }
 }
 

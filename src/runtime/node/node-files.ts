@@ -10,6 +10,7 @@ import {
   type FolderEntry,
   type FolderLock,
   type OpenMode,
+  type Space,
 } from '../files.js';
 import { backgroundReadBytesMax } from '../read-pace.js';
 import { backgroundReads } from './background-reads.js';
@@ -283,11 +284,12 @@ export class NodeFiles implements Files {
     }
   }
 
-  async space(path: string): Promise<{ freeBytes: number; totalBytes: number }> {
+  async space(path: string): Promise<Space> {
     const stat = await call<fs.StatsFs>(path, (done) => fs.statfs(path, done));
     const unit = this.#blockBytes.get(path) ?? (await blockBytes(path, stat));
     this.#blockBytes.set(path, unit);
-    return { freeBytes: stat.bavail * unit, totalBytes: stat.blocks * unit };
+    const bytes = { freeBytes: stat.bavail * unit, totalBytes: stat.blocks * unit };
+    return stat.files > 0 ? { ...bytes, inodes: { free: stat.ffree, total: stat.files } } : bytes;
   }
 }
 

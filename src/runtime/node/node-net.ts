@@ -73,8 +73,8 @@ export class NodeNet implements Net {
     const tls =
       identity === undefined
         ? undefined
-        : new TlsAcceptor(identity, this.#logger, this.#hostConnections, (socket) => {
-            accept(new NodeConnection(socket, this.#sender));
+        : new TlsAcceptor(identity, this.#logger, this.#hostConnections, (socket, below) => {
+            accept(Object.assign(new NodeConnection(socket, this.#sender), { below }));
           });
     const what = `listen on ${address.host}:${address.port}`;
     return new Promise((resolve, reject) => {

@@ -217,7 +217,13 @@ export class AlarmWatch {
       const sinceMs = this.#unservedMs.get(alarm.key!) ?? monoMs;
       unserved.set(alarm.key!, sinceMs);
       const isDue = monoMs - sinceMs >= limit && (wallMs - oldestDueMs >= limit || oldestDueMs > wallMs);
-      found.set(alarm.key!, { alarm: { ...alarm, processor, ready, limit }, isDue });
+      // A processor has a second queue for runs whose arguments are artifacts.
+      const other = found.get(alarm.key!);
+      const first = other?.isDue === true ? other : { alarm, isDue };
+      found.set(alarm.key!, {
+        ...first,
+        alarm: { ...first.alarm, processor, ready: ready + (other?.alarm.ready ?? 0), limit },
+      });
     }
     this.#unservedMs = unserved;
     const ahead = new Map<number, number>();

@@ -35,7 +35,7 @@ t.test('a load gives equal tables before and after the log was compacted', async
     const rows = Array.from({ length: 20 }, (_, i) => {
       const row = table.set({ digest: digestOf(Uint8Array.of(i)), number: ++number, size: 1_000 * number }, 1e12 + i);
       table.keepUntilMs[row] = 2e12 + i;
-      if (i % 2 === 0) table.folders.add(row);
+      if (i % 2 === 0) table.holders.set(row, 'folder');
       return row;
     });
     log.changed(table, rows);

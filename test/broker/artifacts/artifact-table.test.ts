@@ -30,7 +30,7 @@ t.test('the table behaves like a Map while it grows and reuses rows', (t) => {
         const row = table.set({ digest, number, size }, 10 * number);
         strictEqual(table.keepUntilMs[row], 0, 'a new file has no lease');
         table.keepUntilMs[row] = 20 * number;
-        if (action === 'folder') table.folders.add(row);
+        if (action === 'folder') table.holders.set(row, 'folder');
         model.set(key, { number, size, isFolder: action === 'folder' || before?.isFolder === true });
       } else if (model.delete(key)) table.remove(table.find(digest));
       if (before !== undefined) strictEqual(table.rowOf({ digest, ...before }), 0, 'the earlier file is gone');

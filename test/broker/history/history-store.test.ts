@@ -18,6 +18,7 @@ import { Principal } from '../../../src/rpc/access.js';
 import type { ServerCall } from '../../../src/rpc/service.js';
 import { heldAfterStartMs } from '../../../src/runtime/age-clock.js';
 import { nodeRuntime } from '../../../src/runtime/node/node-runtime.js';
+import { historyEntry } from '../../../src/scheduler/history-entry.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { temporaryFolder } from '../../support/broker-node.js';
 import { ManualClock } from '../../support/manual-clock.js';
@@ -295,20 +296,27 @@ t.test('retention of dead letters and their replays', async (t) => {
 t.test('an entry keeps the artifacts of its run from the collector, before and after a restart', async (t) => {
   const folder = temporaryFolder(t);
   const log = new MemoryTaskLog(runtime.clock);
-  const contents = ['arguments', 'result', 'of another app', 'unused'].map((text) => Buffer.from(text));
+  const contents = ['arguments', 'result', 'of another app', 'unused', 'in a text', 'beyond the cut'].map((text) =>
+    Buffer.from(text),
+  );
   const parts = contents.map((bytes) => ({ digest: digestOf(bytes), size: bytes.length, offset: 0, bytes }));
-  const [given, result, other] = parts.map(({ digest }) => formatDigest(digest)) as [string, string, string];
-  // The first entry is in a full block, which becomes a file. The last two are in the open block.
+  const [given = '', result = '', other = '', , inText, beyond] = parts.map(({ digest }) => formatDigest(digest));
+  const cut = { run: 1, causeAt: 2, job: '', processor: '', workerId: '', delaysMs: [] } as never;
+  const details = { arguments: Buffer.from(`${' '.repeat(9_000)}${beyond}`), result: Buffer.alloc(0), error: '' };
+  // The first entry is in a full block, which becomes a file. The last ones are in the open block.
   const records = Array.from({ length: 4_096 }, (_, i) =>
     entry(i, i > 0 ? {} : { app: 'shop', argumentsArtifact: given }),
   );
   records.push(
     entry(4_096, { app: 'shop', resultArtifact: result }),
     entry(4_097, { app: 'mail', resultArtifact: other }),
+    entry(4_098, { app: 'shop', result: Buffer.from(`{"pdf":"${inText}"}`) }),
+    { value: historyEntry(9, 'shop', cut, { ...details, replayOf: null }) },
   );
   await log.append(records, BatchClass.OWNER);
+  const room = { bytes: () => 1e9, inodes: () => 1e9, take: () => {} };
   const tableLog = { tasks: new MemoryTaskLog(runtime.clock), logStart: 0, trimBefore: async () => {} };
-  const artifacts = new ArtifactStore(runtime, join(folder, 'artifacts'), tableLog, artifactDefaults, () => 1e9);
+  const artifacts = new ArtifactStore(runtime, join(folder, 'artifacts'), tableLog, artifactDefaults, room);
   await artifacts.open();
   for (let start = 0; start < 2; start++) {
     const history = new HistoryService(runtime.clock, () =>
@@ -321,10 +329,10 @@ t.test('an entry keeps the artifacts of its run from the collector, before and a
     const clock = new ManualClock();
     const collector = new Collector(clock, artifacts, findNamed);
     clock.ms += heldAfterStartMs;
-    t.match(await collector.collect(table), { inUse: 2, removed: 2 });
+    t.match(await collector.collect(table), { inUse: 4, removed: 2 });
     t.strictSame(
       parts.map(({ digest }) => table.find(digest) !== 0),
-      [true, true, false, false],
+      [true, true, false, false, true, true],
     );
     await history.stop();
     t.equal(filesIn(join(folder, 'history')), 1);

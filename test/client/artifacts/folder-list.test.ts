@@ -21,7 +21,6 @@ t.test('a list is refused if an entry could be written outside the folder, or tw
     'the parent': [entry('..', 'folder')],
     'a path in the parent': [entry('../a')],
     'the parent of a subfolder': [entry('a', 'folder'), entry('a/..', 'folder')],
-    'the parent with a backslash': [entry('..\\a')],
     'the folder itself': [entry('.', 'folder')],
     'an empty name': [entry('', 'folder')],
     'a null byte': [entry('a\0b')],

@@ -8,9 +8,11 @@ function network(room: number) {
   const partitions = new Map([['orders', 8]]);
   const topics = {
     named: async (name: string) => ({ partitions: partitions.get(name) }),
-    ask: async (_method: unknown, request: { readonly name: string; readonly partitions: number }) => {
+    ask: async (_method: unknown, request: { names?: string[]; name: string; partitions: number }) => {
+      if (request.names !== undefined) return { topics: [{ partitions: partitions.get(request.names[0]!) }] };
       if (request.partitions > room) throw new TaskdError(ErrorCode.QUOTA, 'no room');
       partitions.set(request.name, request.partitions);
+      return {};
     },
   };
   return { topics } as unknown as BrokerNetwork;

@@ -1,0 +1,147 @@
+/**
+ * Follows log files through their rotations, by polling. Each line is emitted once, and the lines of a followed name
+ * keep their order across its rotated files. Don't call `scan` or `read` while another such call is in progress.
+ */
+import type { Logger } from '../base/logger.js';
+import type { Clock } from '../runtime/clock.js';
+import type { Flush } from './lines.js';
+import type { Selection } from './listing.js';
+import { type Beginning, Scanner } from './scanner.js';
+import type { SavedSource, Source } from './source.js';
+import { Sources } from './sources.js';
+
+/** Scans begin at least this far apart, and use at most a tenth of the time. */
+const scanMsMin = 250;
+const scanMsMax = 5_000;
+/** A record of several lines is complete if the file has not changed for this long. */
+const recordMs = 1_000;
+/** A last line without a line break is emitted after this long, in a rotated file and under the followed name. */
+const rotatedLineMs = 5_000;
+const liveLineMs = 3_600_000;
+/** Close a rotated or deleted file that has not changed for this long. */
+const quietMs = 30_000;
+/** Open files that changed within this time are checked at each `read`. Others are checked by scans. */
+const busyMs = 5_000;
+/** Deleted files keep their disk space while they are open. Beyond this many unread bytes, the oldest is closed. */
+const deletedBytesMax = 1024 ** 3;
+
+export interface FollowOptions {
+  readonly selection: Selection;
+  /** See `splitLines`. */
+  readonly recordStart?: RegExp | undefined;
+  readonly beginning: Beginning;
+  /** Undefined if following begins now. */
+  readonly saved?: Iterable<SavedSource> | undefined;
+}
+
+/** Receives the records of the log `name`. See `Emit`. */
+export interface LineSink {
+  line(name: string, value: Uint8Array, isPartial: boolean): void;
+  /** True if `read` should stop for now. */
+  readonly isFull: boolean;
+}
+
+export class Follower {
+  readonly sources: Sources;
+  readonly scanner: Scanner;
+  readonly #clock: Clock;
+  readonly #recordStart: RegExp | undefined;
+  /** Groups that may have something to read, in the order of their turns. */
+  readonly #due = new Set<string>();
+  #nextScanMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, logger: Logger, { selection, recordStart, beginning, saved }: FollowOptions) {
+    this.#clock = clock;
+    this.#recordStart = recordStart;
+    this.sources = new Sources(clock, logger, saved ?? []);
+    this.scanner = new Scanner(clock, this.sources, selection, beginning, saved === undefined);
+  }
+
+  get isScanDue(): boolean {
+    return this.#clock.monotonicMs() >= this.#nextScanMs;
+  }
+
+  /** Looks for new, renamed and changed files. Call this whenever `isScanDue`, even while nothing can be read. */
+  async scan(): Promise<void> {
+    const beganMs = this.#clock.monotonicMs();
+    const isComplete = await this.scanner.scan();
+    const nowMs = this.#clock.monotonicMs();
+    this.#nextScanMs = nowMs + Math.min(scanMsMax, Math.max(isComplete ? scanMsMin : 20, 9 * (nowMs - beganMs)));
+    this.#closeUnneeded(nowMs);
+    for (const { saved, isStale, unread } of this.sources.all()) if (isStale || unread > 0) this.#due.add(saved.group);
+  }
+
+  /** Emits new records, a part of each file in turn. With `isLast`, also emits those that may be incomplete. */
+  async read(sink: LineSink, isLast = false): Promise<void> {
+    const nowMs = this.#clock.monotonicMs();
+    for (const { saved, changedMs } of this.sources.open) if (nowMs - changedMs < busyMs) this.#due.add(saved.group);
+    // A group that is added again gets another turn in this loop.
+    for (const group of this.#due) {
+      if (sink.isFull) return;
+      this.#due.delete(group);
+      try {
+        if (await this.#turn(group, sink, isLast)) this.#due.add(group);
+      } catch (error) {
+        this.sources.warn(group, error);
+      }
+    }
+  }
+
+  close(): void {
+    for (const source of [...this.sources.open]) this.sources.close(source);
+  }
+
+  /** Reads the oldest source of the group that has new records. Returns true if the group may have more. */
+  async #turn(group: string, sink: LineSink, isLast: boolean): Promise<boolean> {
+    const nowMs = this.#clock.monotonicMs();
+    const own = (this.sources.groups.get(group) ?? []).filter(({ saved }) => !saved.isCopy && saved.state !== 'gone');
+    own.sort((a, b) => Number(a.isLive) - Number(b.isLive));
+    // Take the sizes of newer files first. A writer ends the old file before it begins the new one.
+    for (const source of [...own].reverse()) if (source.file !== undefined) source.seen(source.file.state(), nowMs);
+    for (const [i, source] of own.entries()) {
+      const { saved } = source;
+      if (source.isSought) return false;
+      const isFollowed = !source.isLive && own.slice(i + 1).some((next) => next.saved.name === saved.name);
+      const flush = isLast ? 'all' : flushOf(source, nowMs - source.changedMs, isFollowed);
+      if (!source.isStale && (source.unread === 0 || flush === source.flushed)) continue;
+      const file = await this.sources.fileOf(source);
+      const { offset } = saved;
+      const emit = (value: Uint8Array, isPartial: boolean): void => sink.line(saved.name, value, isPartial);
+      if (file === undefined || !(await source.read(file, this.#recordStart, flush, emit))) {
+        if (file !== undefined) this.sources.detach(source, 'truncated');
+        this.#nextScanMs = Math.min(this.#nextScanMs, nowMs + (file === undefined ? scanMsMin : 0));
+        return false;
+      }
+      if (saved.offset !== offset) this.sources.changed(source);
+      if (source.isStale) return true;
+    }
+    return false;
+  }
+
+  #closeUnneeded(nowMs: number): void {
+    let deletedBytes = 0;
+    for (const source of [...this.sources.open].sort((a, b) => b.saved.number - a.saved.number)) {
+      const isDone = source.unread === 0 && !source.isLive && nowMs - source.changedMs >= quietMs;
+      if (source.isListed) {
+        if (isDone || source.saved.isCopy) this.sources.close(source);
+        continue;
+      }
+      if (source.seen(source.file!.state(), nowMs)) continue;
+      deletedBytes += source.unread;
+      if (isDone) {
+        if (source.file!.state().isDeleted) source.saved.inode = '';
+        this.sources.giveUp(source, 'the file was deleted');
+      } else if (source.unread > 0 && deletedBytes - source.unread > deletedBytesMax) {
+        // Its content may still be in a compressed copy.
+        this.sources.detach(source, 'missing');
+      }
+    }
+  }
+}
+
+/** `isFollowed`: the writer has begun a newer file. */
+function flushOf({ isLive, isListed, saved }: Source, unchangedMs: number, isFollowed: boolean): Flush {
+  const isWritten = isLive || (isListed && saved.path === saved.name);
+  if (isFollowed || unchangedMs >= (isWritten ? liveLineMs : rotatedLineMs)) return 'all';
+  return unchangedMs >= recordMs ? 'lines' : 'wait';
+}

@@ -1,0 +1,68 @@
+/** Splits the bytes of a log file into records. Pure. */
+
+/** Longer lines are split. */
+export const lineBytesMax: number = 1024 * 1024;
+/** `splitLines` makes progress with this many bytes, whatever they are. */
+export const splitBytes: number = lineBytesMax + 2;
+/** Records that one call emits at most. */
+const recordsMax = 10_000;
+/** `recordStart` sees this many bytes of a line. */
+const testedBytes = 1_024;
+const LF = 10;
+const CR = 13;
+
+/**
+ * What to do at the end of the bytes:
+ * - `wait`: keep the last record, because more lines may belong to it.
+ * - `lines`: emit all complete lines.
+ * - `all`: also emit a last line that has no line break.
+ */
+export type Flush = 'wait' | 'lines' | 'all';
+
+/** `isPartial`: no line break follows the record. `value` is a view of the bytes. */
+export type Emit = (value: Uint8Array, isPartial: boolean) => void;
+
+/**
+ * Emits the records in `bytes`, without their last LF or CRLF. Returns how many bytes they have used. Each line is a
+ * record. With `recordStart`, a line that doesn't match it belongs to the record before.
+ */
+export function splitLines(bytes: Buffer, recordStart: RegExp | undefined, flush: Flush, emit: Emit): number {
+  /** The lines from `used` to `line` are complete, and belong to one record. */
+  let used = 0;
+  let line = 0;
+  let count = 0;
+  const emitLines = (): void => {
+    emit(bytes.subarray(used, line - 2 >= used && bytes[line - 2] === CR ? line - 2 : line - 1), false);
+    used = line;
+    count++;
+  };
+  while (count < recordsMax) {
+    const found = bytes.indexOf(LF, line);
+    const end = found < 0 ? bytes.length : found;
+    const isLong = end - used > lineBytesMax + (bytes[end - 1] === CR ? 1 : 0);
+    if (line > used) {
+      const text = (): string => bytes.toString('utf8', line, Math.min(end, line + testedBytes)).replace(/\r$/, '');
+      if (isLong || (found < 0 ? flush !== 'wait' : recordStart!.test(text()))) {
+        emitLines();
+        continue;
+      }
+    }
+    if (isLong || (found < 0 && flush === 'all' && end > used)) {
+      line = isLong ? characterStart(bytes, used + lineBytesMax) : end;
+      emit(bytes.subarray(used, line), true);
+      used = line;
+      count++;
+    } else if (found < 0) break;
+    else {
+      line = found + 1;
+      if (recordStart === undefined) emitLines();
+    }
+  }
+  return used;
+}
+
+/** Moves `at` back to the first byte of its UTF-8 character. */
+function characterStart(bytes: Buffer, at: number): number {
+  for (let back = 0; back < 4; back++) if ((bytes[at - back]! & 0xc0) !== 0x80) return at - back;
+  return at;
+}

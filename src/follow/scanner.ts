@@ -1,0 +1,315 @@
+/**
+ * Finds out which source each file holds. A *scan* has these steps:
+ *
+ * 1. List the files. A file with the device, inode and content of a source still holds that source.
+ * 2. A source whose file is truncated or missing continues in a rotated file with the same content.
+ * 3. Another rotated file is a copy if its content is the beginning of a source. Otherwise it holds a new source, and so
+ *    does every other file with the followed name.
+ * 4. List the files again. If a group has changed meanwhile, a rotation is in progress: add none of its new sources, and
+ *    leave the group to the next scan.
+ */
+import type { Clock } from '../runtime/clock.js';
+import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
+import { type Found, findInode, folderOf, isGzip, listFiles, type Selection } from './listing.js';
+import { Source } from './source.js';
+import type { Sources } from './sources.js';
+
+/** How long to look for the copy of a source. Newer sources of its group wait meanwhile. */
+const soughtMs = 1_000;
+/** A gzip file that ends early and has not grown for this long is damaged. */
+const incompleteMs = 10_000;
+const goneMsMax = 24 * 3_600_000;
+const groupGoneMax = 16;
+
+/** When following first began, and whether the content that existed then is skipped. */
+export interface Beginning {
+  readonly sinceMs: number;
+  readonly skipsOld: boolean;
+}
+
+/** The result of the steps 2 and 3 for one group. */
+interface Proposal {
+  readonly added: Source[];
+  isSettled: boolean;
+}
+
+interface Opened {
+  readonly found: Found;
+  readonly file: LogFile;
+  /** The source that stands for this file, if it is known to be a copy. */
+  readonly copy: Source | undefined;
+}
+
+const idOf = ({ device, inode }: Pick<FileInfo, 'device' | 'inode'>): string => `${device}:${inode}`;
+const isOtherBirth = (a: number, b: number): boolean => a !== 0 && b !== 0 && a !== b;
+
+export class Scanner {
+  /** Number of files that the selection named in the last scan. */
+  selected = 0;
+  readonly #clock: Clock;
+  readonly #sources: Sources;
+  readonly #selection: Selection;
+  readonly #beginning: Beginning;
+  /** By file: the size at the first scan, if that much is skipped. Undefined before the first scan. */
+  #skipped: Map<string, number> | undefined;
+
+  /** `isFirst`: following begins now, and not after a restart. */
+  constructor(clock: Clock, sources: Sources, selection: Selection, beginning: Beginning, isFirst: boolean) {
+    this.#clock = clock;
+    this.#sources = sources;
+    this.#selection = selection;
+    this.#beginning = beginning;
+    this.#skipped = isFirst && beginning.skipsOld ? undefined : new Map();
+  }
+
+  /** Returns false if a group was left to the next scan. */
+  async scan(): Promise<boolean> {
+    const listed = this.#list();
+    this.selected = listed.filter(({ isSelected }) => isSelected).length;
+    this.#skipped ??= new Map(listed.map((found) => [idOf(found), found.size]));
+    const unknown = byGroup(await this.#recognise(listed));
+    const before = byGroup(listed);
+    const proposals = new Map<string, Proposal>();
+    for (const { saved, isSought } of this.#sources.all())
+      if (isSought) unknown.set(saved.group, unknown.get(saved.group) ?? []);
+    for (const [group, files] of unknown)
+      proposals.set(group, await this.#propose(group, files, before.get(group) ?? []));
+    const after = proposals.size === 0 ? before : byGroup(this.#list());
+    const namesOf = (files: readonly Found[] = []): string =>
+      files
+        .map((each) => `${each.path} ${idOf(each)}`)
+        .sort()
+        .join();
+    let isComplete = true;
+    for (const [group, { added, isSettled }] of proposals) {
+      if (isSettled && namesOf(before.get(group)) === namesOf(after.get(group))) this.#accept(group, added);
+      else {
+        for (const source of added) this.#sources.close(source);
+        isComplete = false;
+      }
+    }
+    this.#forgetOld();
+    return isComplete;
+  }
+
+  #list(): Found[] {
+    const sources = this.#sources;
+    return listFiles(
+      this.#selection,
+      (path) => sources.groups.has(path),
+      (path, error) => sources.warn(path, error),
+    );
+  }
+
+  /** Step 1. Returns the files that hold no known source, and may hold a new one. */
+  async #recognise(listed: readonly Found[]): Promise<Found[]> {
+    const byId = new Map<string, Found>();
+    // A file may have several names. Prefer the followed one.
+    for (const found of listed) if (byId.get(idOf(found))?.isLive !== true) byId.set(idOf(found), found);
+    const sources = this.#sources.all();
+    // An inode that was used again belongs to the source that has it now.
+    for (const source of [...sources.filter(isFound), ...sources.filter((each) => !isFound(each))]) {
+      const found = byId.get(idOf(source.saved));
+      try {
+        const info = found ?? (isFound(source) ? this.#lookFor(source) : undefined);
+        if (info === undefined || !(await this.#isStillIn(source, info))) continue;
+        source.isLive = found?.isLive === true;
+      } catch (error) {
+        this.#sources.warn(found?.path ?? source.saved.path, error);
+      }
+      byId.delete(idOf(source.saved));
+    }
+    const { sinceMs, skipsOld } = this.#beginning;
+    return [...byId.values()].filter(({ size, isLive, isSelected, modifiedMs }) => {
+      return size > 0 && (isLive || modifiedMs >= sinceMs || (isSelected && !skipsOld));
+    });
+  }
+
+  /** For a source whose file was not listed. Returns the file if it has some other name. */
+  #lookFor(source: Source): FileInfo | undefined {
+    const { path, group, device, inode } = source.saved;
+    source.isLive = false;
+    if (!source.isListed) return undefined;
+    const same = fileInfo(path);
+    if (same !== undefined && idOf(same) === idOf(source.saved)) return same;
+    const isDeleted = source.file?.state().isDeleted === true;
+    const info = isDeleted ? undefined : findInode([path, realPath(group)].map(folderOf), device, inode);
+    if (info !== undefined) return info;
+    if (source.file === undefined) this.#sources.detach(source, 'missing');
+    else source.isListed = false;
+    return undefined;
+  }
+
+  /** `info` has the source's inode. Checks that it also has its content, and notes its path and size. */
+  async #isStillIn(source: Source, info: FileInfo): Promise<boolean> {
+    const sources = this.#sources;
+    const { saved } = source;
+    const wasFound = isFound(source);
+    const isChanged = info.modifiedMs !== saved.modifiedMs || (!isGzip(info.path) && info.size !== saved.size);
+    const isOther = isOtherBirth(info.bornMs, saved.bornMs) && source.file === undefined;
+    source.isListed = true;
+    if (wasFound && !isOther && !isChanged && info.path === saved.path) return true;
+    if (saved.isCopy && wasFound && isChanged && !isOther && info.path === saved.path) {
+      // The copy was not complete, or it is not a copy after all.
+      sources.forget(source);
+      return false;
+    }
+    const file = isOther ? 'incomplete' : (source.file ?? (await sources.openFile(info)));
+    // The file was renamed again. The next scan finds it.
+    if (file === undefined) return true;
+    if (file !== 'incomplete') sources.keep(source, file);
+    if (file === 'incomplete' || (await source.compare(file)) !== 'same') {
+      if (wasFound) sources.detach(source, isOther ? 'missing' : 'truncated');
+      sources.close(source);
+      saved.inode = '';
+      return false;
+    }
+    this.#attach(source, info, file);
+    return true;
+  }
+
+  #attach(source: Source, { path, device, inode, bornMs, size }: FileInfo, file: LogFile): void {
+    Object.assign(source.saved, { state: 'found', goneMs: 0, path, device, inode, bornMs });
+    source.isListed = true;
+    source.seen(file.state(), this.#clock.monotonicMs());
+    // The listed size is from before the content was compared, so it is a size of this content.
+    source.saved.size = isGzip(path) ? source.size : size;
+    source.isStale ||= source.unread > 0;
+    this.#sources.keep(source, file);
+    this.#sources.changed(source);
+  }
+
+  /** The steps 2 and 3. `unknown` are those of the group's files, `listed`, that step 1 has returned. */
+  async #propose(group: string, unknown: readonly Found[], listed: readonly Found[]): Promise<Proposal> {
+    const proposal: Proposal = { added: [], isSettled: true };
+    const own = this.#sources.groups.get(group) ?? [];
+    const opened: Opened[] = [];
+    try {
+      const copies = own.some((source) => source.isSought && !source.saved.isCopy) ? own.filter(isCopy) : [];
+      for (const found of listed) {
+        const copy = copies.find((each) => isFound(each) && idOf(each.saved) === idOf(found));
+        const file = copy !== undefined || unknown.includes(found) ? await this.#open(found, proposal) : undefined;
+        if (file !== undefined) opened.push({ found, file, copy });
+      }
+      // The followed name comes first, and then each file before its shorter copies.
+      opened.sort(
+        (a, b) => Number(b.found.isLive) - Number(a.found.isLive) || b.file.state().size - a.file.state().size,
+      );
+      await this.#continueInCopies(own, opened);
+      for (const each of opened.filter(({ copy }) => copy === undefined)) {
+        if (await this.#add(group, each, proposal)) opened.splice(opened.indexOf(each), 1);
+      }
+      // A truncation since step 1 would have made the copy look new.
+      for (const source of [...own, ...proposal.added].filter(({ isLive }) => isLive)) {
+        const file = await this.#sources.fileOf(source);
+        if (file === undefined || (await source.compare(file)) !== 'same') proposal.isSettled = false;
+      }
+    } catch (error) {
+      this.#sources.warn(group, error);
+      proposal.isSettled = false;
+    }
+    for (const { file } of opened) file.close();
+    return proposal;
+  }
+
+  async #open(found: Found, proposal: Proposal): Promise<LogFile | undefined> {
+    try {
+      const file = await this.#sources.openFile(found);
+      if (file !== 'incomplete' && file !== undefined) return file;
+      if (file === undefined || Math.abs(this.#clock.wallMs() - found.modifiedMs) < incompleteMs)
+        proposal.isSettled = false;
+      else this.#sources.warn(found.path, 'it is not a complete gzip file');
+    } catch (error) {
+      this.#sources.warn(found.path, error);
+    }
+    return undefined;
+  }
+
+  /** Step 2. Removes the files that it uses from `opened`. */
+  async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
+    const homeless = own.filter((source) => !isFound(source)).reverse();
+    homeless.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
+    // A copy is shorter if lines were read between the copying and the truncation.
+    for (const wanted of ['same', 'shorter']) {
+      for (const source of homeless) {
+        const { saved } = source;
+        for (const each of isFound(source) || (wanted === 'shorter' && saved.state !== 'truncated') ? [] : opened) {
+          const { found, file, copy } = each;
+          // Only the number of the device may differ under the followed name. It can change with a mount.
+          if (found.isLive && (found.inode !== saved.inode || isOtherBirth(found.bornMs, saved.bornMs))) continue;
+          if ((copy !== undefined && saved.isCopy) || (await source.compare(file)) !== wanted) continue;
+          const { size } = file.state();
+          if (saved.isCopy && size !== saved.size) continue;
+          this.#sources.lose(source, size, 'the file was truncated, and its copy ends earlier');
+          if (size < saved.offset) await source.skipTo(file, size);
+          saved.head = saved.head.slice(0, size - saved.start);
+          if (copy !== undefined) this.#sources.forget(copy);
+          this.#attach(source, found, file);
+          source.isLive = found.isLive;
+          opened.splice(opened.indexOf(each), 1);
+          break;
+        }
+      }
+    }
+  }
+
+  /** Step 3. Returns false if the file is not used. */
+  async #add(group: string, { found, file }: Opened, { added }: Proposal): Promise<boolean> {
+    const source = await Source.of(file, found, this.#clock.monotonicMs());
+    if (source === undefined) return false;
+    const { saved } = source;
+    if (/^(?:\xff\xfe|\xfe\xff)/.test(saved.head)) {
+      this.#sources.warn(found.path, 'it is in UTF-16, whose lines are not recognised: write it in UTF-8');
+      return false;
+    }
+    for (const original of found.isLive ? [] : [...(this.#sources.groups.get(group) ?? []), ...added]) {
+      const { head } = original.saved;
+      if (!isFound(original) || !(head.startsWith(saved.head) || saved.head.startsWith(head))) continue;
+      const own = await this.#sources.fileOf(original);
+      saved.isCopy ||= own !== undefined && (await original.hasCopy(own, file));
+    }
+    const skipped = this.#skipped?.get(idOf(found));
+    if (saved.isCopy) await source.skipTo(file, saved.size);
+    else if (skipped !== undefined && !isGzip(found.path)) await source.skipLines(file, Math.min(skipped, saved.size));
+    source.isLive = found.isLive;
+    this.#sources.keep(source, file);
+    added.push(source);
+    return true;
+  }
+
+  #accept(group: string, added: Source[]): void {
+    added.sort((a, b) => Number(a.isLive) - Number(b.isLive) || a.saved.modifiedMs - b.saved.modifiedMs);
+    for (const source of added) {
+      this.#sources.add(source);
+      this.#skipped?.delete(idOf(source.saved));
+    }
+    for (const source of this.#sources.groups.get(group) ?? []) {
+      if (!source.isSought || this.#clock.monotonicMs() - source.changedMs < soughtMs) continue;
+      const what = source.saved.state === 'truncated' ? 'was truncated' : 'has disappeared';
+      this.#sources.giveUp(source, `the file ${what}, and no copy was found`);
+    }
+  }
+
+  #forgetOld(): void {
+    const oldMs = this.#clock.wallMs() - goneMsMax;
+    for (const own of [...this.#sources.groups.values()]) {
+      const gone = own.filter(({ saved }) => saved.state === 'gone');
+      for (const [i, source] of gone.entries()) {
+        if (source.saved.goneMs < oldMs || i < gone.length - groupGoneMax) this.#sources.forget(source);
+      }
+    }
+  }
+}
+
+const isFound = ({ saved }: Source): boolean => saved.state === 'found';
+const isCopy = ({ saved }: Source): boolean => saved.isCopy;
+
+function byGroup(files: readonly Found[]): Map<string, Found[]> {
+  const groups = new Map<string, Found[]>();
+  for (const found of files) {
+    const own = groups.get(found.group);
+    if (own === undefined) groups.set(found.group, [found]);
+    else own.push(found);
+  }
+  return groups;
+}

@@ -1,0 +1,158 @@
+/** All sources of a follower, by group. Limits their open files, and collects what has changed for saving. */
+import type { Logger } from '../base/logger.js';
+import type { Clock } from '../runtime/clock.js';
+import {
+  type FileInfo,
+  type GzipSummary,
+  type LogFile,
+  openGzip,
+  openPlain,
+  summarizeGzip,
+} from '../runtime/node/log-files.js';
+import { isGzip } from './listing.js';
+import { type SavedSource, Source } from './source.js';
+
+const openMax = 512;
+const summariesMax = 256;
+const warningsMax = 10_000;
+
+/** Bytes that a file had, and that can no longer be read. */
+export interface Loss {
+  readonly name: string;
+  readonly bytes: number;
+  readonly why: string;
+}
+
+type Place = Pick<FileInfo, 'path' | 'inode' | 'modifiedMs'>;
+
+export class Sources {
+  /** The sources of each group, in the order of their numbers. */
+  readonly groups: Map<string, Source[]> = new Map<string, Source[]>();
+  /** Sources with an open file, the least recently used first. */
+  readonly open: Set<Source> = new Set<Source>();
+  /** By number: the sources that have changed. Undefined for a forgotten one. The owner clears this. */
+  readonly changes: Map<number, SavedSource | undefined> = new Map<number, SavedSource | undefined>();
+  /** The owner reports and clears these. */
+  readonly losses: Loss[] = [];
+  truncations = 0;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #summaries = new Map<string, GzipSummary | 'incomplete'>();
+  readonly #warned = new Set<string>();
+  #lastNumber = 0;
+
+  constructor(clock: Clock, logger: Logger, saved: Iterable<SavedSource>) {
+    this.#clock = clock;
+    this.#logger = logger;
+    for (const each of [...saved].sort((a, b) => a.number - b.number)) {
+      this.#insert(new Source({ ...each }, clock.monotonicMs()));
+      this.#lastNumber = each.number;
+    }
+  }
+
+  all(): Source[] {
+    return [...this.groups.values()].flat();
+  }
+
+  add(source: Source): void {
+    source.saved.number = ++this.#lastNumber;
+    this.#insert(source);
+    this.changed(source);
+  }
+
+  changed({ saved }: Source): void {
+    this.changes.set(saved.number, saved);
+  }
+
+  forget(source: Source): void {
+    const { group, number } = source.saved;
+    this.close(source);
+    const others = this.groups.get(group)!.filter((each) => each !== source);
+    if (others.length === 0) this.groups.delete(group);
+    else this.groups.set(group, others);
+    this.changes.set(number, undefined);
+  }
+
+  /** Call this if the source's file has other content now, or can't be found. */
+  detach(source: Source, state: 'truncated' | 'missing'): void {
+    const { saved } = source;
+    if (state === 'truncated') saved.inode = '';
+    if (state === 'truncated' && source.isLive) this.truncations++;
+    this.#leaveFile(source, state);
+  }
+
+  /** Stops looking for the content. Reports its unread bytes as lost. */
+  giveUp(source: Source, why: string): void {
+    this.lose(source, source.saved.offset, why);
+    source.saved.goneMs = this.#clock.wallMs();
+    this.#leaveFile(source, 'gone');
+  }
+
+  /** Reports the unread bytes after the position `size` as lost. */
+  lose(source: Source, size: number, why: string): void {
+    const { saved } = source;
+    const bytes = saved.isCopy ? 0 : saved.size - Math.max(size, saved.offset);
+    source.size = saved.size = size;
+    if (bytes > 0) this.losses.push({ name: saved.name, bytes, why });
+  }
+
+  /** Returns the open file of a source. Returns undefined if it is no longer at its path. */
+  async fileOf(source: Source): Promise<LogFile | undefined> {
+    const file = source.file ?? (await this.openFile(source.saved));
+    if (file === undefined || file === 'incomplete') return undefined;
+    this.keep(source, file);
+    return file;
+  }
+
+  /** Gives a source an open file. Closes another one if there are too many, preferably one without unread bytes. */
+  keep(source: Source, file: LogFile): void {
+    source.file = file;
+    this.open.delete(source);
+    if (this.open.size >= openMax) {
+      const listed = [...this.open].filter(({ isListed }) => isListed);
+      const oldest = listed.find(({ unread }) => unread === 0) ?? listed[0];
+      if (oldest !== undefined) this.close(oldest);
+    }
+    this.open.add(source);
+  }
+
+  close(source: Source): void {
+    source.file?.close();
+    source.file = undefined;
+    this.open.delete(source);
+  }
+
+  /** Returns undefined if the file is no longer at its path, and 'incomplete' for a gzip file that ends early. */
+  async openFile(place: Place): Promise<LogFile | 'incomplete' | undefined> {
+    if (!isGzip(place.path)) return openPlain(place);
+    const key = `${place.inode} ${place.modifiedMs}`;
+    const summary = this.#summaries.get(key) ?? (await summarizeGzip(place));
+    if (summary === undefined) return undefined;
+    // A file can be completed without getting another time.
+    if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
+    if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
+    return summary === 'incomplete' ? summary : openGzip(place, summary);
+  }
+
+  /** Logs each problem of a path once. */
+  warn(path: string, problem: unknown): void {
+    const text = problem instanceof Error ? `it can't be read (${problem.message})` : String(problem);
+    if (this.#warned.has(path + text)) return;
+    if (this.#warned.size >= warningsMax) this.#warned.clear();
+    this.#warned.add(path + text);
+    this.#logger.warn({ path }, `a path is skipped for now: ${text}`);
+  }
+
+  #leaveFile(source: Source, state: SavedSource['state']): void {
+    this.close(source);
+    source.saved.state = state;
+    source.isLive = false;
+    source.changedMs = this.#clock.monotonicMs();
+    this.changed(source);
+  }
+
+  #insert(source: Source): void {
+    const { group } = source.saved;
+    this.groups.set(group, [...(this.groups.get(group) ?? []), source]);
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * Reads log files that other programs write, rename, truncate and compress. Plain files are read synchronously, because
+ * their new bytes are almost always in the page cache. Errors are those of Node.js.
+ */
+import fs from 'node:fs';
+import { createGunzip } from 'node:zlib';
+
+/** Bytes at both ends of a gzip file's content that `GzipSummary` keeps. */
+const endBytes = 512;
+const blockBytes = 4_096;
+const nothing = Buffer.alloc(0);
+
+export interface FileInfo {
+  readonly path: string;
+  readonly device: string;
+  readonly inode: string;
+  readonly size: number;
+  readonly modifiedMs: number;
+  /** When the file was created. 0 if that is unknown. */
+  readonly bornMs: number;
+}
+
+/** The content of an open file. For a gzip file, positions and sizes are those after decompression. */
+export interface LogFile {
+  /** Returns fewer bytes at the end of the file. */
+  read(position: number, length: number): Promise<Buffer>;
+  state(): { readonly size: number; readonly modifiedMs: number; readonly isDeleted: boolean };
+  /**
+   * Returns the position of the first byte that is not NUL, or the size. A file begins with NULs if it was truncated
+   * while a program without O_APPEND wrote to it.
+   */
+  start(): number;
+  close(): void;
+}
+
+const isAbsent = (error: unknown): boolean =>
+  ['ENOENT', 'ENOTDIR', 'ESTALE'].includes((error as NodeJS.ErrnoException).code ?? '');
+
+function unlessAbsent<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (isAbsent(error)) return undefined;
+    throw error;
+  }
+}
+
+function inodeOf({ ino }: fs.Stats, exact: () => fs.BigIntStats): string {
+  return String(Number.isSafeInteger(ino) ? ino : exact().ino);
+}
+
+/** Without the system call statx, Node.js reports the time of the last change as the time of birth. */
+let hasBirthTimes: boolean | undefined;
+const differsInBirth = ({ birthtimeMs, ctimeMs }: fs.Stats): boolean => birthtimeMs !== ctimeMs;
+
+/** Follows links. Returns undefined unless the path is a regular file. */
+export function fileInfo(path: string): FileInfo | undefined {
+  return unlessAbsent(() => {
+    const stats = fs.statSync(path, { throwIfNoEntry: false });
+    if (stats?.isFile() !== true) return undefined;
+    const inode = inodeOf(stats, () => fs.statSync(path, { bigint: true }));
+    hasBirthTimes ??= ['/', process.execPath].some((each) => differsInBirth(fs.statSync(each)));
+    hasBirthTimes ||= differsInBirth(stats);
+    const bornMs = hasBirthTimes ? stats.birthtimeMs : 0;
+    return { path, device: String(stats.dev), inode, size: stats.size, modifiedMs: stats.mtimeMs, bornMs };
+  });
+}
+
+export interface Listed {
+  readonly name: string;
+  readonly kind: 'folder' | 'link' | 'other';
+}
+
+/** Returns no entries if the path is not a folder. */
+export function listFolder(folder: string): Listed[] {
+  return (unlessAbsent(() => fs.readdirSync(folder, { withFileTypes: true })) ?? []).map((entry) => ({
+    name: entry.name,
+    kind: entry.isDirectory() ? 'folder' : entry.isSymbolicLink() ? 'link' : 'other',
+  }));
+}
+
+/** Returns the path with all links resolved, or the path itself if it doesn't exist. */
+export const realPath = (path: string): string => unlessAbsent(() => fs.realpathSync.native(path)) ?? path;
+
+/** Returns undefined if the path no longer names this inode. */
+function openInode({ path, inode }: Pick<FileInfo, 'path' | 'inode'>): number | undefined {
+  // O_NONBLOCK, in case the path has become a pipe.
+  const fd = unlessAbsent(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK));
+  if (fd === undefined || inodeOf(fs.fstatSync(fd), () => fs.fstatSync(fd, { bigint: true })) === inode) return fd;
+  fs.closeSync(fd);
+  return undefined;
+}
+
+function readAt(fd: number, position: number, length: number): Buffer {
+  const bytes = Buffer.allocUnsafe(length);
+  return bytes.subarray(0, length === 0 ? 0 : (unlessAbsent(() => fs.readSync(fd, bytes, 0, length, position)) ?? 0));
+}
+
+const firstNonZero = (bytes: Buffer): number => bytes.findIndex((byte) => byte !== 0);
+
+/** Returns undefined if the path no longer names this inode. */
+export function openPlain(info: Pick<FileInfo, 'path' | 'inode'>): LogFile | undefined {
+  const fd = openInode(info);
+  if (fd === undefined) return undefined;
+  const state = (): ReturnType<LogFile['state']> => {
+    const { size = 0, mtimeMs = 0, nlink = 0 } = unlessAbsent(() => fs.fstatSync(fd)) ?? {};
+    return { size, modifiedMs: mtimeMs, isDeleted: nlink === 0 };
+  };
+  const start = (): number => {
+    const { size } = state();
+    const inBlock = (block: number): number => firstNonZero(readAt(fd, block * blockBytes, blockBytes));
+    let low = 0;
+    for (let high = inBlock(0) >= 0 ? 0 : Math.ceil(size / blockBytes); low < high; ) {
+      const middle = Math.floor((low + high) / 2);
+      if (inBlock(middle) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return inBlock(low) < 0 ? size : low * blockBytes + inBlock(low);
+  };
+  return {
+    read: async (position, length) => readAt(fd, position, length),
+    state,
+    start,
+    close: () => fs.closeSync(fd),
+  };
+}
+
+/** What one pass over a gzip file has found. */
+export interface GzipSummary {
+  readonly size: number;
+  readonly start: number;
+  /** The bytes from `start` on, and the last bytes. */
+  readonly first: Buffer;
+  readonly last: Buffer;
+}
+
+async function* gunzipped(fd: number): AsyncGenerator<Buffer, void> {
+  const gunzip = createGunzip({ chunkSize: 256 * 1024 });
+  let position = 0;
+  const feed = (): void => {
+    if (gunzip.destroyed) return;
+    try {
+      const bytes = readAt(fd, position, 64 * 1024);
+      position += bytes.length;
+      if (bytes.length === 0) gunzip.end();
+      else gunzip.write(bytes, feed);
+    } catch (error) {
+      gunzip.destroy(error as Error);
+    }
+  };
+  feed();
+  yield* gunzip;
+}
+
+/** Returns undefined if the path no longer names this inode, and 'incomplete' if the file ends early or is damaged. */
+export async function summarizeGzip(
+  info: Pick<FileInfo, 'path' | 'inode'>,
+): Promise<GzipSummary | 'incomplete' | undefined> {
+  const fd = openInode(info);
+  if (fd === undefined) return undefined;
+  const summary = { size: 0, start: 0, first: nothing, last: nothing };
+  try {
+    for await (const chunk of gunzipped(fd)) {
+      if (summary.first.length < endBytes) {
+        const skipped = summary.first.length > 0 ? 0 : firstNonZero(chunk);
+        summary.start += skipped < 0 ? chunk.length : skipped;
+        if (skipped >= 0) summary.first = Buffer.concat([summary.first, chunk.subarray(skipped, skipped + endBytes)]);
+      }
+      summary.last = Buffer.concat([summary.last, chunk.subarray(-endBytes)]).subarray(-endBytes);
+      summary.size += chunk.length;
+    }
+    return summary;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code?.startsWith('Z_') === true) return 'incomplete';
+    throw error;
+  } finally {
+    fs.closeSync(fd);
+  }
+}
+
+/** Reading is fast at both ends, and at positions that only grow. Returns undefined like `openPlain`. */
+export function openGzip(info: Pick<FileInfo, 'path' | 'inode'>, summary: GzipSummary): LogFile | undefined {
+  const fd = openInode(info);
+  if (fd === undefined) return undefined;
+  const { size, start, first, last } = summary;
+  let chunks: AsyncGenerator<Buffer, void> | undefined;
+  let window: Buffer = nothing;
+  let windowStart = 0;
+  const read = async (position: number, length: number): Promise<Buffer> => {
+    const end = Math.min(size, position + length);
+    if (position >= end) return nothing;
+    if (position >= start && end <= start + first.length) return first.subarray(position - start, end - start);
+    if (position >= size - last.length) return last.subarray(position - size + last.length, end - size + last.length);
+    if (chunks === undefined || position < windowStart) {
+      await chunks?.return();
+      [chunks, window, windowStart] = [gunzipped(fd), nothing, 0];
+    }
+    let parts = [window];
+    for (let have = windowStart + window.length; have < end; ) {
+      if (have <= position) [parts, windowStart] = [[], have];
+      const { value } = await chunks.next();
+      if (value === undefined) break;
+      parts.push(value);
+      have += value.length;
+    }
+    window = (parts.length === 1 ? parts[0]! : Buffer.concat(parts)).subarray(position - windowStart);
+    windowStart = position;
+    return window.subarray(0, end - position);
+  };
+  const state = (): ReturnType<LogFile['state']> => {
+    const { mtimeMs, nlink } = fs.fstatSync(fd);
+    return { size, modifiedMs: mtimeMs, isDeleted: nlink === 0 };
+  };
+  // End the stream first, because it reads ahead.
+  const close = (): void => void Promise.resolve(chunks?.return()).finally(() => fs.closeSync(fd));
+  return { read, state, start: () => start, close };
+}

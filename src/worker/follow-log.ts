@@ -1,0 +1,78 @@
+import { ErrorCode, TaskdError } from '../base/errors.js';
+import { type Logger, silentLogger } from '../base/logger.js';
+import { shown } from '../base/options.js';
+import { Follower } from '../follow/follower.js';
+import { folderOf } from '../follow/listing.js';
+import { absolutePath } from '../runtime/node/local-files.js';
+import { nodeRuntime } from '../runtime/node/node-runtime.js';
+import type { RunContext } from './processor.js';
+
+const pollMs = 100;
+/** Lines that are read in one turn of the event loop. */
+const turnLines = 1_000;
+/** At the end, wait at most this long for a rotation in progress, or for a writer that doesn't stop. */
+const endMs = 2_000;
+
+/**
+ * Calls `work`, and copies the lines that are added to the file `path` meanwhile into the run's log. The file need not
+ * exist yet, and may be rotated. Returns the result of `work` once the last lines are copied.
+ *
+ * ```js
+ * await followLog(context, '/var/log/backup.log', () => promisify(execFile)('backup', ['--all']));
+ * ```
+ */
+export async function followLog<T>(context: Pick<RunContext, 'log'>, path: string, work: () => T): Promise<Awaited<T>> {
+  if (typeof path !== 'string' || path === '' || typeof work !== 'function') {
+    throw new TaskdError(
+      ErrorCode.INVALID,
+      `followLog got ${shown(path)} and ${shown(work)}: give a path and a function`,
+    );
+  }
+  const file = absolutePath(path);
+  const { clock } = nodeRuntime(silentLogger);
+  const logger: Logger = Object.create(silentLogger, {
+    warn: { value: (_fields: unknown, message: string) => context.log(`${file}: ${message}`) },
+  });
+  const follower = new Follower(clock, logger, {
+    selection: { folders: () => [folderOf(file)], matches: (each) => each === file },
+    beginning: { sinceMs: clock.wallMs(), skipsOld: true },
+  });
+  /** Returns true if there may be more to read. */
+  const read = async (isLast: boolean): Promise<boolean> => {
+    let count = 0;
+    const sink = {
+      isFull: false,
+      line(_name: string, value: Uint8Array): void {
+        context.log(Buffer.from(value).toString());
+        sink.isFull = ++count >= turnLines;
+      },
+    };
+    if (isLast || follower.isScanDue) await follower.scan();
+    for (const { bytes, why } of follower.sources.losses.splice(0))
+      context.log(`${file}: ${bytes} bytes are lost: ${why}`);
+    await follower.read(sink, isLast);
+    return sink.isFull || (isLast && follower.sources.all().some(({ isSought }) => isSought));
+  };
+  await follower.scan();
+  let untilMs: number | undefined;
+  let wake = (): void => {};
+  const following = (async (): Promise<void> => {
+    for (;;) {
+      const endsMs = untilMs;
+      const hasMore = await read(endsMs !== undefined);
+      if (endsMs !== undefined && (!hasMore || clock.monotonicMs() > endsMs)) return;
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+        clock.timer(hasMore || untilMs !== undefined ? 1 : pollMs, resolve);
+      });
+    }
+  })().catch((error: unknown) => context.log(`${file} can't be followed: ${error}`));
+  try {
+    return await work();
+  } finally {
+    untilMs = clock.monotonicMs() + endMs;
+    wake();
+    await following;
+    follower.close();
+  }
+}

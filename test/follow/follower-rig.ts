@@ -1,0 +1,113 @@
+import fs from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { selectionOf } from '../../src/cli/patterns.js';
+import { Follower } from '../../src/follow/follower.js';
+import type { SavedSource } from '../../src/follow/source.js';
+import { temporaryFolder } from '../support/broker-node.js';
+import { ManualClock } from '../support/manual-clock.js';
+import { MemoryLogger } from '../support/rpc-pair.js';
+
+/** A follower of real files, with a manual clock. The files get their times from that clock. */
+export class FollowerRig {
+  readonly folder: string;
+  readonly clock: ManualClock = new ManualClock();
+  readonly logger: MemoryLogger = new MemoryLogger();
+  /** The names of the lines that `pass` has returned. */
+  readonly names: Set<string> = new Set<string>();
+  pattern = 'app.log';
+  skipsOld = false;
+  oldFolder: string | undefined;
+  recordStart: RegExp | undefined;
+  follower: Follower | undefined;
+  #sinceMs: number | undefined;
+  readonly #saved = new Map<number, SavedSource>();
+
+  constructor(t: { teardown(callback: () => unknown): void }) {
+    this.folder = fs.realpathSync(temporaryFolder(t));
+    t.teardown(() => this.kill());
+  }
+
+  path(name: string): string {
+    return join(this.folder, name);
+  }
+
+  append(name: string, text: string | Uint8Array): void {
+    fs.mkdirSync(dirname(this.path(name)), { recursive: true });
+    fs.appendFileSync(this.path(name), text);
+    this.touch(name);
+  }
+
+  touch(name: string): void {
+    this.clock.ms += 1;
+    fs.utimesSync(this.path(name), 0, this.clock.wallMs() / 1_000);
+  }
+
+  rename(from: string, to: string): void {
+    fs.renameSync(this.path(from), this.path(to));
+  }
+
+  copy(from: string, to: string): void {
+    this.append(to, fs.readFileSync(this.path(from)));
+  }
+
+  truncate(name: string): void {
+    fs.truncateSync(this.path(name));
+    this.touch(name);
+  }
+
+  remove(name: string): void {
+    fs.rmSync(this.path(name));
+  }
+
+  /** Like gzip, keeps the file's time. */
+  compress(name: string): void {
+    const { mtime } = fs.statSync(this.path(name));
+    fs.writeFileSync(this.path(`${name}.gz`), gzipSync(fs.readFileSync(this.path(name))));
+    fs.utimesSync(this.path(`${name}.gz`), 0, mtime);
+    this.remove(name);
+  }
+
+  /** The next `pass` starts another follower, with what was saved after the last one. */
+  kill(): void {
+    this.follower?.close();
+    this.follower = undefined;
+  }
+
+  /** Scans without reading, as while the broker is away. */
+  scan(): Promise<void> {
+    const selection = { ...selectionOf([this.path(this.pattern)], () => false), oldFolder: this.oldFolder };
+    const saved = this.#sinceMs === undefined ? undefined : this.#saved.values();
+    this.#sinceMs ??= ++this.clock.ms && this.clock.wallMs();
+    const beginning = { sinceMs: this.#sinceMs, skipsOld: this.skipsOld };
+    this.follower ??= new Follower(this.clock, this.logger, {
+      selection,
+      beginning,
+      saved,
+      recordStart: this.recordStart,
+    });
+    return this.follower.scan();
+  }
+
+  /** Lets `ms` pass in four steps. Returns the new lines, with … after a partial one, and the losses. */
+  async pass(ms = 0): Promise<string[]> {
+    const lines: string[] = [];
+    const line = (name: string, value: Uint8Array, isPartial: boolean): void => {
+      lines.push(`${value}${isPartial ? '…' : ''}`);
+      this.names.add(basename(name));
+    };
+    for (let step = 0; step < (ms === 0 ? 1 : 4); step++) {
+      this.clock.ms += ms / 4;
+      await this.scan();
+      const { changes, losses } = this.follower!.sources;
+      for (const { bytes } of losses.splice(0)) lines.push(`LOST ${bytes}`);
+      await this.follower!.read({ line, isFull: false });
+      for (const [number, source] of changes) {
+        if (source === undefined) this.#saved.delete(number);
+        else this.#saved.set(number, JSON.parse(JSON.stringify(source)));
+      }
+      changes.clear();
+    }
+    return lines;
+  }
+}
