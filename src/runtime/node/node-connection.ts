@@ -31,8 +31,8 @@ export class NodeConnection implements Connection {
   readonly local: Address;
   readonly remote: Address;
   readonly isEncrypted: boolean;
-  /** For an accepted TLS connection: its TCP socket. */
-  below: net.Socket | undefined;
+  /** True on the side of the server. */
+  isAccepted = false;
   readonly #socket: net.Socket;
   readonly #sender: RegionSender;
   /** Created when the first file region is written. */
@@ -112,8 +112,8 @@ export class NodeConnection implements Connection {
   end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    if (this.below === undefined) this.#sendEnd();
-    else setTimeout(() => this.#sendEnd(), tlsEndMs);
+    if (this.isAccepted && this.isEncrypted) setTimeout(() => this.#sendEnd(), tlsEndMs);
+    else this.#sendEnd();
   }
 
   #sendEnd(): void {
@@ -198,11 +198,9 @@ export class NodeConnection implements Connection {
 
   #destroy(): void {
     if (this.#socket.destroyed) return;
-    // Node.js can send RST only on the TCP socket below a TLS socket. A FIN would leave TIME_WAIT on this side.
-    if (this.isEncrypted) {
-      this.below?.resetAndDestroy();
-      this.#socket.destroy();
-    } else this.#socket.resetAndDestroy();
+    // Node.js can't send RST for a TLS socket. Resetting the TCP socket below it can crash the process.
+    if (this.isEncrypted) this.#socket.destroy();
+    else this.#socket.resetAndDestroy();
   }
 }
 

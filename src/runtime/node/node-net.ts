@@ -73,8 +73,8 @@ export class NodeNet implements Net {
     const tls =
       identity === undefined
         ? undefined
-        : new TlsAcceptor(identity, this.#logger, this.#hostConnections, (socket, below) => {
-            accept(Object.assign(new NodeConnection(socket, this.#sender), { below }));
+        : new TlsAcceptor(identity, this.#logger, this.#hostConnections, (socket) => {
+            accept(Object.assign(new NodeConnection(socket, this.#sender), { isAccepted: true }));
           });
     const what = `listen on ${address.host}:${address.port}`;
     return new Promise((resolve, reject) => {

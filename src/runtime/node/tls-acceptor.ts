@@ -41,23 +41,23 @@ export class TlsAcceptor {
   readonly #queued = new ByHost<Socket>();
   #isPausing = false;
   /**
-   * Callbacks to run when a handshake ends, which return the TCP socket. Keyed by peer address, because the TLS server reports a different socket
+   * Callbacks to run when a handshake ends. Keyed by peer address, because the TLS server reports a different socket
    * object than the one it was given.
    */
-  readonly #settle = new Map<string, () => Socket>();
+  readonly #settle = new Map<string, () => void>();
   readonly #loggedMs = new Map<string, number>();
   /** TLS context for the cluster's certificate. Set only if the operator supplied a certificate too. */
   #cluster: tls.SecureContext | undefined;
 
   /**
-   * `accepted` gets the `TLSSocket` of each completed handshake with its TCP socket, and the plain socket of each client that doesn't use
+   * `accepted` gets the `TLSSocket` of each completed handshake, and the plain socket of each client that doesn't use
    * TLS.
    */
   constructor(
     identity: ServerIdentity,
     logger: Logger,
     hostConnectionsMax: number,
-    accepted: (socket: Socket, below?: Socket) => void,
+    accepted: (socket: Socket) => void,
   ) {
     this.#logger = logger;
     this.#hostConnectionsMax = hostConnectionsMax;
@@ -70,7 +70,7 @@ export class TlsAcceptor {
     });
     this.renew(identity);
     this.#server.on('secureConnection', (socket) => {
-      const below = this.#settle.get(peerOf(socket))?.();
+      this.#settle.get(peerOf(socket))?.();
       if ((socket as tls.TLSSocket & { servername?: string }).servername === refusedServerName) {
         const reason = "it doesn't trust this server's certificate: check the end of its connection string (ca=…)";
         this.#warn('a client refused this server', socket.remoteAddress, reason);
@@ -78,7 +78,7 @@ export class TlsAcceptor {
         return;
       }
       socket.allowHalfOpen = true;
-      accepted(socket, below);
+      accepted(socket);
     });
     this.#server.on('tlsClientError', (error, socket) => {
       // The address is missing if the client has disconnected. `#awaitFirstBytes` logs that case.
@@ -119,14 +119,13 @@ export class TlsAcceptor {
     const peer = peerOf(socket);
     const timeout = setTimeout(() => {
       this.#warn('a connection was cut', host, `it sent nothing for ${helloDeadlineMs} ms (helloDeadlineMs)`);
-      socket.resetAndDestroy();
+      socket.destroy();
     }, helloDeadlineMs);
-    const settle = (): Socket => {
+    const settle = (): void => {
       clearTimeout(timeout);
       this.#pending.delete(host, socket);
       this.#queued.delete(host, socket);
       if (this.#settle.get(peer) === settle) this.#settle.delete(peer);
-      return socket;
     };
     socket.once('close', settle);
     this.#pending.add(host, socket);
@@ -182,7 +181,7 @@ export class TlsAcceptor {
     if (socket === undefined) return;
     this.#warn('a connection was cut', socket.remoteAddress, reason);
     this.#settle.get(peerOf(socket))?.();
-    socket.resetAndDestroy();
+    socket.destroy();
   }
 
   #warn(message: string, host: string | undefined, reason: string): void {
