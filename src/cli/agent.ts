@@ -111,6 +111,8 @@ function parse(argv: readonly string[]): Command {
 }
 
 function parseRegExp(text: string): RegExp {
+  if (/^\/.+\/[a-z]*$/.test(text))
+    throw new InvalidArgumentError('leave out the slashes around it; for a literal /, write [/].');
   try {
     return new RegExp(text);
   } catch (error) {
@@ -133,11 +135,16 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
     );
   }
   const absolute = (pattern: string): string => absolutePattern(pattern, process.cwd());
-  const isExcluded = pathTest((flags.exclude ?? []).map((each) => (each.includes('/') ? absolute(each) : each)));
+  const isExcluded = pathTest((flags.exclude ?? []).map((each) => (/^\.\.?\//.test(each) ? absolute(each) : each)));
   const selection = selectionOf(given.map(absolute), (path) => path.startsWith(`${folder}/`) || isExcluded(path));
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
   const runtime = nodeRuntime(logger);
-  const network: ClientNetwork = connect({ runtime, ...(flags.server === undefined ? {} : { servers: flags.server }) });
+  const { host = hostname() } = flags;
+  const network: ClientNetwork = connect({
+    runtime,
+    clientId: `agent-${host}`.slice(0, 100),
+    ...(flags.server === undefined ? {} : { servers: flags.server }),
+  });
   const metrics = new MetricSet();
   const admin =
     flags.adminPort === 0
@@ -157,7 +164,7 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
         recordStart: flags.recordStart,
         fromEnd: flags.from === 'end',
         topic: flags.topic,
-        host: flags.host ?? hostname(),
+        host,
       },
     });
     running.registerMetrics(metrics);

@@ -6,6 +6,8 @@ export interface Sink {
   /** Commands pass bytes to print stored data unchanged. */
   out(text: string | Uint8Array): void;
   err(text: string): void;
+  /** Returns a promise while the reader of `out` is behind. It resolves when that has caught up. */
+  room?(): Promise<unknown> | undefined;
 }
 
 /**
@@ -36,6 +38,11 @@ export class Output {
     if (this.isJson) this.#document(items.map(json));
     else if (items.length === 0) this.#sink.err(`${empty}\n`);
     else this.#sink.out(renderTable(items, columns, this.#width));
+  }
+
+  /** Commands with unbounded output await this, so that a slow reader doesn't fill the memory. */
+  room(): Promise<unknown> | undefined {
+    return this.#sink.room?.();
   }
 
   /** Prints `value` as one line of JSON, for commands whose output never ends. */

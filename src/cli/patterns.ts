@@ -4,34 +4,61 @@ import picomatch from 'picomatch';
 import type { Selection } from '../follow/listing.js';
 import { listFolder } from '../runtime/node/log-files.js';
 
-/** Returns a test for absolute paths. A pattern without `/` is compared with the name of the file. */
+/** Parentheses and bars are ordinary characters, as in shells. */
+const escaped = (pattern: string): string =>
+  pattern.replace(/\\.|[()|]/g, (text) => (text.length === 1 ? `\\${text}` : text));
+
+/** Converts `{8..11}` and `{a..c}` to a regular expression. */
+function expandRange(from: string, to: string): string {
+  if (!/^\d{1,4}$/.test(from) || !/^\d{1,4}$/.test(to)) return `[${from}-${to}]`;
+  const [first, last] = [Number(from), Number(to)].sort((a, b) => a - b) as [number, number];
+  const width = /^0\d/.test(from) ? from.length : 0;
+  return `(?:${Array.from({ length: last - first + 1 }, (_, i) => String(first + i).padStart(width, '0')).join('|')})`;
+}
+
+function compile(pattern: string, dot = false): (path: string) => boolean {
+  const test = picomatch(escaped(pattern), { dot, posix: true, noextglob: true, nonegate: true, expandRange });
+  return (path) => test(path);
+}
+
+/**
+ * Returns a test for absolute paths. A pattern without `/` is compared with the name of the file. Another pattern also
+ * matches everything in a matching folder. If it is relative, it may begin in any folder.
+ */
 export function pathTest(patterns: readonly string[]): (path: string) => boolean {
-  const tests = patterns.map((pattern) => {
-    const test = picomatch(pattern, { dot: true });
-    return pattern.includes('/') ? test : (path: string) => test(posix.basename(path));
+  const tests = patterns.flatMap((pattern) => {
+    if (!pattern.includes('/')) {
+      const test = compile(pattern, true);
+      return (path: string) => test(posix.basename(path));
+    }
+    const whole = (pattern.startsWith('/') ? pattern : `/**/${pattern}`).replace(/\/$/, '');
+    return [compile(whole, true), compile(`${whole}/**`, true)];
   });
   return (path) => tests.some((test) => test(path));
 }
 
 /** Makes a pattern absolute. Special characters in `folder` stay literal. */
 export function absolutePattern(pattern: string, folder: string): string {
-  return posix.resolve(folder.replace(/[*?[\]{}()!+@|\\]/g, '\\$&'), pattern);
+  return posix.resolve(folder.replace(/[*?[\]{}\\]/g, '\\$&'), pattern);
 }
 
 /** `patterns` are absolute. As in shells, `*` doesn't match a leading dot, and `**` doesn't follow links to folders. */
 export function selectionOf(patterns: readonly string[], isExcluded: (path: string) => boolean): Selection {
-  const isMatch = picomatch([...patterns]);
+  const tests = patterns.map((pattern) => compile(pattern));
   const walks = patterns.map((pattern) => {
-    const { base, glob } = picomatch.scan(pattern, { unescape: true });
-    if (glob === '') return { root: posix.dirname(base), steps: [] };
+    const parts = pattern.split('/');
+    const first = parts.findIndex((part, i) => i === parts.length - 1 || /[*?[{]/.test(part.replace(/\\./g, '')));
+    const rest = parts.slice(first);
     // Braces may contain slashes.
-    const steps = /\{[^}]*\//.test(glob)
+    const steps = /\{[^}]*\//.test(rest.join('/'))
       ? ['**']
-      : glob.split('/').filter((step, i, all) => step === '**' || i < all.length - 1);
-    return { root: base || '/', steps: steps.map((step) => (step === '**' ? undefined : picomatch(step))) };
+      : rest.filter((step, i) => step === '**' || i < rest.length - 1);
+    const root = parts.slice(0, first).join('/').replace(/\\(.)/g, '$1') || '/';
+    return { root, steps: steps.map((step) => (step === '**' ? undefined : compile(step))) };
   });
   return {
-    matches: (path) => isMatch(path) && !isExcluded(path),
+    matches: (path) => tests.some((test) => test(path)) && !isExcluded(path),
+    isExcluded,
     folders(failed) {
       const folders = new Set<string>();
       const walk = (folder: string, steps: readonly (((name: string) => boolean) | undefined)[]): void => {

@@ -24,6 +24,8 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => {});
   const sink: Sink = {
     out: (text) => void process.stdout.write(text),
+    room: () =>
+      process.stdout.writableNeedDrain ? new Promise((resolve) => process.stdout.once('drain', resolve)) : undefined,
     // Redact tokens, because errors quote user input, which may include a misplaced connection string.
     err: (text) => void process.stderr.write(withoutTokens(text)),
   };
@@ -73,7 +75,12 @@ const deliveryTimeoutMs = 10_000;
 /** Creates a client, and waits until a server has answered. */
 async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
   const servers = cluster.credentials === undefined ? cluster.servers : formatConnectionString(cluster);
-  const client = new TaskdClient({ servers, deliveryTimeoutMs, runtime: nodeRuntime(silentLogger) });
+  const client = new TaskdClient({
+    servers,
+    clientId: `taskctl-${Math.random().toString(36).slice(2, 9)}`,
+    deliveryTimeoutMs,
+    runtime: nodeRuntime(silentLogger),
+  });
   try {
     await client.nodes();
     return client;

@@ -2,13 +2,15 @@
  * Lists the files to follow, and their rotated files. A *group* is a followed name, such as app.log, with the files that
  * rotation makes of it: app.log.1, app.log-20300131, app.log.2.gz, app-2030-01-31.log, app.1.log.
  */
-import { type FileInfo, fileInfo, listFolder } from '../runtime/node/log-files.js';
+import { type FileInfo, fileInfo, type Listed, linkTarget, listFolder } from '../runtime/node/log-files.js';
 
 /** Which files to follow. All paths are absolute. */
 export interface Selection {
   /** The folders that can contain matching files. Calls `failed` for a folder that can't be read. */
   folders(failed: (path: string, error: unknown) => void): Iterable<string>;
   matches(path: string): boolean;
+  /** True for a file that must not be read, even as a rotated file. */
+  isExcluded?(path: string): boolean;
   /** Where rotated files are moved, like logrotate's `olddir`. Absolute, or relative to the folder of the log. */
   readonly oldFolder?: string | undefined;
 }
@@ -32,15 +34,50 @@ const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
 
 export const isGzip = (path: string): boolean => path.endsWith('.gz');
 export const folderOf = (path: string): string => path.slice(0, path.lastIndexOf('/')) || '/';
+const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 const inFolder = (folder: string, name: string): string => (folder === '/' ? `/${name}` : `${folder}/${name}`);
 
-/** `isGroup` says whether a path is the name of a group that is already followed. */
+/** The files of one folder that can be read. */
+class Listing {
+  /** Each name, and the same without .gz. */
+  readonly names = new Map<string, string>();
+  readonly links = new Set<string>();
+  #byBase: Map<string, string[]> | undefined;
+
+  constructor(folder: string, entries: readonly Listed[], selection: Selection) {
+    const all = new Set(entries.map(({ name }) => name));
+    for (const { name, kind } of entries) {
+      const plain = isGzip(name) ? name.slice(0, -3) : name;
+      // While both exist, the compressed file may be incomplete.
+      if (kind === 'folder' || unreadable.test(name) || (plain !== name && all.has(plain))) continue;
+      if (selection.isExcluded?.(inFolder(folder, name)) === true) continue;
+      this.names.set(name, plain);
+      if (kind === 'link') this.links.add(name);
+    }
+  }
+
+  /** Returns the names that rotation may have made of the name `log`. */
+  rotatedFrom(log: string): readonly string[] {
+    if (this.#byBase === undefined) {
+      this.#byBase = new Map();
+      for (const [name, plain] of this.names) {
+        for (const base of new Set([...basesOf(plain), plain.replace(infix, '$1'), plain])) {
+          if (base !== name) this.#byBase.set(base, [...(this.#byBase.get(base) ?? []), name]);
+        }
+      }
+    }
+    return this.#byBase.get(log) ?? [];
+  }
+}
+
+/** `followed` has the groups that are already followed. */
 export function listFiles(
   selection: Selection,
-  isGroup: (path: string) => boolean,
+  followed: ReadonlyMap<string, unknown>,
   failed: (path: string, error: unknown) => void,
 ): Found[] {
-  const found: Found[] = [];
+  const found = new Map<string, Found>();
+  const isGroup = (path: string): boolean => followed.has(path);
   const guarded = <T>(path: string, work: (path: string) => T): T | undefined => {
     try {
       return work(path);
@@ -49,39 +86,71 @@ export function listFiles(
       return undefined;
     }
   };
-  const namesIn = (folder: string): Set<string> =>
-    new Set(guarded(folder, listFolder)?.flatMap(({ name, kind }) => (kind === 'folder' ? [] : name)));
-  for (const folder of selection.folders(failed)) {
-    const own = namesIn(folder);
-    const isFollowed = (name: string, mayBeAbsent: boolean): boolean =>
-      (mayBeAbsent || own.has(name) || isGroup(inFolder(folder, name))) && selection.matches(inFolder(folder, name));
-    const add = (from: string, names: ReadonlySet<string>): void => {
-      for (const name of names) {
-        const plain = isGzip(name) ? name.slice(0, -3) : name;
-        // While both exist, the compressed file may be incomplete.
-        if (unreadable.test(name) || (plain !== name && names.has(plain))) continue;
-        const path = inFolder(from, name);
-        const isSelected = from === folder && selection.matches(path);
-        const isOwn = from === folder && (isSelected || (plain !== name && selection.matches(inFolder(from, plain))));
-        const bySuffix = basesOf(plain).find((base) => isFollowed(base, logName.test(base)));
-        const isRotated = (base: string): boolean => base !== plain && !isGroup(inFolder(folder, plain));
-        const byInfix = [plain.replace(infix, '$1')].find((base) => isRotated(base) && isFollowed(base, false));
-        const base = bySuffix ?? byInfix ?? (isOwn ? plain : undefined);
-        const info = base === undefined ? undefined : guarded(path, fileInfo);
-        if (info === undefined) continue;
-        const group = inFolder(folder, base!);
-        // worker.1.log may be a log of its own beside worker.log.
-        const reported = isOwn && bySuffix === undefined ? inFolder(folder, plain) : group;
-        found.push({ ...info, group, name: reported, isLive: path === group, isSelected });
-      }
-    };
-    add(folder, own);
+  // Without its log, old/app.log.1 was probably moved from the folder of another app.log.
+  const followedNames = new Set(Array.from(followed.keys(), nameOf));
+  const listings = new Map<string, Listing>();
+  const listingOf = (folder: string): Listing => {
+    if (!listings.has(folder)) listings.set(folder, new Listing(folder, guarded(folder, listFolder) ?? [], selection));
+    return listings.get(folder)!;
+  };
+  const add = (path: string, group: string, name: string, isSelected: boolean): void => {
+    const info = guarded(path, fileInfo);
+    if (info === undefined && path.includes('\ufffd')) failed(path, 'its name is not UTF-8: rename it');
+    if (info === undefined) return;
+    // A pattern may also name a file in the folder for old files. It still belongs to the log that it was rotated from.
+    const other = found.get(path);
+    if (other !== undefined && folderOf(group) === folderOf(path)) found.set(path, { ...other, isSelected });
+    else
+      found.set(path, {
+        ...info,
+        group,
+        name,
+        isLive: path === group,
+        isSelected: isSelected || other?.isSelected === true,
+      });
+  };
+  /** Adds the rotated files of `log` that are in `folder`, and those in its folder for old files. */
+  const addRotated = (group: string, log: string, folder?: string): void => {
     const { oldFolder } = selection;
-    if (oldFolder === undefined) continue;
-    const old = oldFolder.startsWith('/') ? oldFolder : inFolder(folder, oldFolder);
-    if (old !== folder) add(old, namesIn(old));
+    const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(folderOf(log), oldFolder);
+    for (const each of new Set([folder, old === folderOf(log) ? undefined : old])) {
+      if (each === undefined) continue;
+      for (const name of listingOf(each).rotatedFrom(nameOf(log))) add(inFolder(each, name), group, group, false);
+    }
+  };
+  for (const folder of selection.folders(failed)) {
+    const listing = listingOf(folder);
+    const groups = new Set<string>();
+    const isFollowed = (name: string, mayBeAbsent: boolean): boolean =>
+      (mayBeAbsent || listing.names.has(name) || isGroup(inFolder(folder, name))) &&
+      selection.matches(inFolder(folder, name));
+    for (const [name, plain] of listing.names) {
+      const path = inFolder(folder, name);
+      const isSelected = selection.matches(path);
+      const isOwn = isSelected || (plain !== name && selection.matches(inFolder(folder, plain)));
+      const bySuffix = basesOf(plain).find((base) =>
+        isFollowed(base, logName.test(base) && (isOwn || !followedNames.has(base))),
+      );
+      const isRotated = (base: string): boolean => base !== plain && !isGroup(inFolder(folder, plain));
+      const byInfix = [plain.replace(infix, '$1')].find((base) => isRotated(base) && isFollowed(base, false));
+      const base = bySuffix ?? byInfix ?? (isOwn ? plain : undefined);
+      if (base === undefined) continue;
+      const group = inFolder(folder, base);
+      const target = path === group && listing.links.has(name) ? linkTarget(path) : undefined;
+      // The target is followed under its own name.
+      if (target !== undefined && selection.matches(target)) continue;
+      if (target !== undefined) addRotated(group, target, folderOf(target));
+      // worker.1.log may be a log of its own beside worker.log.
+      add(path, group, isOwn && bySuffix === undefined ? inFolder(folder, plain) : group, isSelected);
+      groups.add(group);
+    }
+    for (const group of groups) addRotated(group, group);
   }
-  return found;
+  for (const group of selection.oldFolder === undefined ? [] : followed.keys()) {
+    // The log itself is absent at the moment.
+    if (!listingOf(folderOf(group)).names.has(nameOf(group)) && selection.matches(group)) addRotated(group, group);
+  }
+  return [...found.values()];
 }
 
 /** Returns the names that `name` may have had before rotation added a suffix, shortest first. */

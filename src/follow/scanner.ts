@@ -23,7 +23,8 @@ const groupGoneMax = 16;
 
 /** When following first began, and whether the content that existed then is skipped. */
 export interface Beginning {
-  readonly sinceMs: number;
+  /** Moves back with the clock, so that a clock that was ahead hides no rotated files. */
+  sinceMs: number;
   readonly skipsOld: boolean;
 }
 
@@ -50,8 +51,8 @@ export class Scanner {
   readonly #sources: Sources;
   readonly #selection: Selection;
   readonly #beginning: Beginning;
-  /** By file: the size at the first scan, if that much is skipped. Undefined before the first scan. */
-  #skipped: Map<string, number> | undefined;
+  /** By group, until it is first accepted: the files of the first scan, if their content is skipped. */
+  #skipped: Map<string, readonly Found[]> | undefined;
 
   /** `isFirst`: following begins now, and not after a restart. */
   constructor(clock: Clock, sources: Sources, selection: Selection, beginning: Beginning, isFirst: boolean) {
@@ -64,10 +65,13 @@ export class Scanner {
 
   /** Returns false if a group was left to the next scan. */
   async scan(): Promise<boolean> {
+    this.#beginning.sinceMs = Math.min(this.#beginning.sinceMs, this.#clock.wallMs());
     const listed = this.#list();
     this.selected = listed.filter(({ isSelected }) => isSelected).length;
-    this.#skipped ??= new Map(listed.map((found) => [idOf(found), found.size]));
+    const isFirst = this.#skipped === undefined;
+    this.#skipped ??= new Map();
     const unknown = byGroup(await this.#recognise(listed));
+    if (isFirst) for (const [group, files] of unknown) this.#skipped.set(group, files);
     const before = byGroup(listed);
     const proposals = new Map<string, Proposal>();
     for (const { saved, isSought } of this.#sources.all())
@@ -94,11 +98,7 @@ export class Scanner {
 
   #list(): Found[] {
     const sources = this.#sources;
-    return listFiles(
-      this.#selection,
-      (path) => sources.groups.has(path),
-      (path, error) => sources.warn(path, error),
-    );
+    return listFiles(this.#selection, sources.groups, (path, error) => sources.warn(path, error));
   }
 
   /** Step 1. Returns the files that hold no known source, and may hold a new one. */
@@ -127,8 +127,14 @@ export class Scanner {
 
   /** For a source whose file was not listed. Returns the file if it has some other name. */
   #lookFor(source: Source): FileInfo | undefined {
-    const { path, group, device, inode } = source.saved;
+    const { path, name, group, device, inode } = source.saved;
     source.isLive = false;
+    if (![name, `${name}.gz`].some((each) => this.#selection.matches(each)) || this.#selection.isExcluded?.(path)) {
+      // The patterns have changed. Remember the position for a while, in case they change back.
+      source.saved.size = source.saved.offset;
+      this.#sources.giveUp(source, 'the file is no longer selected');
+      return undefined;
+    }
     if (!source.isListed) return undefined;
     const same = fileInfo(path);
     if (same !== undefined && idOf(same) === idOf(source.saved)) return same;
@@ -268,7 +274,8 @@ export class Scanner {
       const own = await this.#sources.fileOf(original);
       saved.isCopy ||= own !== undefined && (await original.hasCopy(own, file));
     }
-    const skipped = this.#skipped?.get(idOf(found));
+    const isSame = (each: Found): boolean => idOf(each) === idOf(found) && each.bornMs === found.bornMs;
+    const skipped = this.#skipped?.get(group)?.find(isSame)?.size;
     if (saved.isCopy) await source.skipTo(file, saved.size);
     else if (skipped !== undefined && !isGzip(found.path)) await source.skipLines(file, Math.min(skipped, saved.size));
     source.isLive = found.isLive;
@@ -279,10 +286,8 @@ export class Scanner {
 
   #accept(group: string, added: Source[]): void {
     added.sort((a, b) => Number(a.isLive) - Number(b.isLive) || a.saved.modifiedMs - b.saved.modifiedMs);
-    for (const source of added) {
-      this.#sources.add(source);
-      this.#skipped?.delete(idOf(source.saved));
-    }
+    for (const source of added) this.#sources.add(source);
+    this.#skipped?.delete(group);
     for (const source of this.#sources.groups.get(group) ?? []) {
       if (!source.isSought || this.#clock.monotonicMs() - source.changedMs < soughtMs) continue;
       const what = source.saved.state === 'truncated' ? 'was truncated' : 'has disappeared';

@@ -3,6 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { selectionOf } from '../../src/cli/patterns.js';
 import { Follower } from '../../src/follow/follower.js';
+import type { Beginning } from '../../src/follow/scanner.js';
 import type { SavedSource } from '../../src/follow/source.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { ManualClock } from '../support/manual-clock.js';
@@ -17,10 +18,11 @@ export class FollowerRig {
   readonly names: Set<string> = new Set<string>();
   pattern = 'app.log';
   skipsOld = false;
+  excluded = '';
   oldFolder: string | undefined;
   recordStart: RegExp | undefined;
   follower: Follower | undefined;
-  #sinceMs: number | undefined;
+  #beginning: Beginning | undefined;
   readonly #saved = new Map<number, SavedSource>();
 
   constructor(t: { teardown(callback: () => unknown): void }) {
@@ -76,10 +78,13 @@ export class FollowerRig {
 
   /** Scans without reading, as while the broker is away. */
   scan(): Promise<void> {
-    const selection = { ...selectionOf([this.path(this.pattern)], () => false), oldFolder: this.oldFolder };
-    const saved = this.#sinceMs === undefined ? undefined : this.#saved.values();
-    this.#sinceMs ??= ++this.clock.ms && this.clock.wallMs();
-    const beginning = { sinceMs: this.#sinceMs, skipsOld: this.skipsOld };
+    const selection = {
+      ...selectionOf([this.path(this.pattern)], (path) => basename(path) === this.excluded),
+      oldFolder: this.oldFolder,
+    };
+    const saved = this.#beginning === undefined ? undefined : this.#saved.values();
+    if (saved === undefined) this.clock.ms++;
+    const beginning = (this.#beginning ??= { sinceMs: this.clock.wallMs(), skipsOld: this.skipsOld });
     this.follower ??= new Follower(this.clock, this.logger, {
       selection,
       beginning,

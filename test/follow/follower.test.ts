@@ -174,6 +174,83 @@ t.test('when a link is switched, both files are read to their ends', async (t) =
   t.same(await rig.pass(), ['two', 'three']);
 });
 
+t.test('rotated files are found beside the target of a link, and in the folder for old files', async (t) => {
+  for (const [log, old] of [
+    ['real/0.log', 'real/0.log'],
+    ['app.log', 'old/app.log'],
+    ['real/0.log', 'real/old/0.log'],
+  ] as const) {
+    const rig = Object.assign(new FollowerRig(t), { oldFolder: 'old' });
+    rig.append(log, 'one\n');
+    if (log !== 'app.log') fs.symlinkSync(log, rig.path('app.log'));
+    await rig.pass();
+    rig.kill();
+    for (const [i, line] of ['two', 'three'].entries()) {
+      rig.append(log, `${line}\n`);
+      rig.copy(log, `${old}.${i}`);
+      rig.compress(`${old}.${i}`);
+      rig.remove(log);
+    }
+    t.same([await rig.pass(4_000), [...rig.names]], [['two', 'three'], ['app.log']], old);
+  }
+});
+
+t.test('a file that is excluded after a restart is not read, until it is included again', async (t) => {
+  const rig = Object.assign(new FollowerRig(t), { pattern: '*.log' });
+  for (const name of ['w.log', 'w.2.log']) rig.append(name, `${name}\n`);
+  await rig.pass();
+  for (const [excluded, expected] of [
+    ['w.2.log', []],
+    ['', ['secret']],
+  ] as const) {
+    rig.kill();
+    rig.excluded = excluded;
+    if (excluded !== '') rig.append('w.2.log', 'secret\n');
+    t.same(await rig.pass(4_000), expected);
+  }
+});
+
+t.test('a clock that was ahead at the first start hides no rotated files', async (t) => {
+  const rig = new FollowerRig(t);
+  rig.clock.ms = 7_200_000;
+  await rig.pass();
+  rig.clock.ms = 0;
+  await rig.pass();
+  rig.kill();
+  rig.append('app.log.1', 'one\n');
+  t.same(await rig.pass(), ['one']);
+});
+
+t.test('skipping to the end applies only to the files of the first scan, not to their inodes', async (t) => {
+  const rig = Object.assign(new FollowerRig(t), { skipsOld: true });
+  for (const name of ['app.log.1', 'app.log']) rig.append(name, 'before the start\n');
+  await rig.pass();
+  rig.rename('app.log', 'app.log.2');
+  rig.truncate('app.log.1');
+  rig.rename('app.log.1', 'app.log');
+  rig.append('app.log', 'new\n');
+  t.same(await rig.pass(), ['new']);
+});
+
+t.test('a file that patterns reach in two ways is read once', async (t) => {
+  for (const [pattern, oldFolder] of [
+    ['**/*.log', 'old'],
+    ['**/*.log', undefined],
+    ['**/*', 'old'],
+  ] as const) {
+    const rig = Object.assign(new FollowerRig(t), { pattern, oldFolder });
+    rig.append('app.log', 'one\n');
+    fs.symlinkSync('app.log', rig.path('a.log'));
+    await rig.pass();
+    rig.copy('app.log', 'old/app.log.1');
+    rig.truncate('app.log');
+    rig.append('app.log', 'two\n');
+    const lines = await rig.pass(4_000);
+    rig.compress('old/app.log.1');
+    t.same([...lines, ...(await rig.pass(4_000)), ...rig.names], ['two', 'app.log'], pattern);
+  }
+});
+
 t.test('what cannot be followed is skipped, with one warning if it is a file', async (t) => {
   const rig = Object.assign(new FollowerRig(t), { pattern: '*' });
   execFileSync('mkfifo', [rig.path('pipe')]);

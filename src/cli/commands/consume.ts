@@ -120,6 +120,7 @@ async function printAll(
       else output.bytes(flags.format(record));
       // After `close`, the consumer handles no more records.
       if (--left === 0) void consumer.close();
+      return output.room();
     });
   } catch (error) {
     throw forPeople(error as Error);

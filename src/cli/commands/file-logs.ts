@@ -54,6 +54,7 @@ async function printLines(
   const consumer = client.consumer({
     ...{ topics: [topic], concurrency: 1, stopAtEnd: follow !== true },
     from: since === undefined ? 'earliest' : { timeMs: Math.max(0, nowMs - since) },
+    onTrouble: ({ message }) => output.note(message),
     onDataLoss: () => {
       output.note('some lines were deleted or lost on the broker before they were read');
       return 'skip';
@@ -87,6 +88,7 @@ async function printLines(
       else pieces.push(key, space, value, lineBreak);
     }
     flush();
+    return output.room();
   });
   return undefined;
 }

@@ -3,6 +3,7 @@
  * their new bytes are almost always in the page cache. Errors are those of Node.js.
  */
 import fs from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { createGunzip } from 'node:zlib';
 
 /** Bytes at both ends of a gzip file's content that `GzipSummary` keeps. */
@@ -81,6 +82,16 @@ export function listFolder(folder: string): Listed[] {
 
 /** Returns the path with all links resolved, or the path itself if it doesn't exist. */
 export const realPath = (path: string): string => unlessAbsent(() => fs.realpathSync.native(path)) ?? path;
+
+/** Returns the path that a link leads to, even if no file is there at the moment. */
+export function linkTarget(link: string): string | undefined {
+  try {
+    return realPath(resolve(realPath(dirname(link)), fs.readlinkSync(link)));
+  } catch {
+    // `fileInfo` reports the problem.
+    return undefined;
+  }
+}
 
 /** Returns undefined if the path no longer names this inode. */
 function openInode({ path, inode }: Pick<FileInfo, 'path' | 'inode'>): number | undefined {

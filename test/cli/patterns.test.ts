@@ -1,0 +1,51 @@
+import fs from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import t from 'tap';
+import { absolutePattern, pathTest, selectionOf } from '../../src/cli/patterns.js';
+import { listFiles } from '../../src/follow/listing.js';
+import { temporaryFolder } from '../support/broker-node.js';
+
+t.test('patterns select the files that a shell would', async (t) => {
+  const folder = join(temporaryFolder(t), 'a [b] (c)');
+  for (const name of ['a.log', 'd.log', '.h.log', 'w1', 'w8', 'w09', 'w11', 'shop (prod)/x|y.log', 'e/f/g.log']) {
+    fs.mkdirSync(dirname(join(folder, name)), { recursive: true });
+    fs.writeFileSync(join(folder, name), '');
+  }
+  const expected = {
+    '[!d].log': ['a.log'],
+    '*.log': ['a.log', 'd.log'],
+    'w{8..11}': ['w11', 'w8'],
+    'w{08..11}': ['w09', 'w11'],
+    '{a..c}.log': ['a.log'],
+    'shop (prod)/*.log': ['shop (prod)/x|y.log'],
+    '*(prod)/x|y.log': ['shop (prod)/x|y.log'],
+    'shop (prod)/x|y.log': ['shop (prod)/x|y.log'],
+    '{a,e/f/g}.log': ['a.log', 'e/f/g.log'],
+    'e/**': ['e/f/g.log'],
+  };
+  for (const [pattern, names] of Object.entries(expected)) {
+    const found = listFiles(
+      selectionOf([absolutePattern(pattern, folder)], () => false),
+      new Map(),
+      () => {},
+    );
+    t.same(found.map(({ path }) => relative(folder, path)).sort(), names, pattern);
+  }
+});
+
+t.test('a filter matches names, ends of paths and folders', async (t) => {
+  const path = '/var/log/private/.db/error.log';
+  for (const pattern of [
+    '*.log',
+    '[!a]*',
+    '**/private/**',
+    'private/',
+    '/var/log/private',
+    '.db/error.log',
+    'var/**',
+  ]) {
+    t.ok(pathTest([pattern])(path), pattern);
+  }
+  for (const pattern of ['log', 'private', '/private/**', 'vate/', '[!e]*'])
+    t.notOk(pathTest([pattern])(path), pattern);
+});
