@@ -31,8 +31,11 @@ export function pathTest(patterns: readonly string[]): (path: string) => boolean
       const test = compile(pattern, true);
       return (path: string) => test(posix.basename(path));
     }
-    const whole = (pattern.startsWith('/') ? pattern : `/**/${pattern}`).replace(/\/$/, '');
-    return [compile(whole, true), compile(`${whole}/**`, true)];
+    const whole = (pattern.startsWith('/') ? pattern.slice(1) : `**/${pattern}`).replace(/\/$/, '');
+    return [whole, `${whole}/**`].map((each) => {
+      const test = compile(each || '**', true);
+      return (path: string) => test(path.slice(1));
+    });
   });
   return (path) => tests.some((test) => test(path));
 }
