@@ -38,6 +38,7 @@ import { replayRulesNewest } from '../scheduler/core/replay-rules.js';
 import { ProbedAssignment } from '../scheduler/probed-assignment.js';
 import { Scheduler, type SchedulerDeps } from '../scheduler/scheduler.js';
 import type { ShardAssignment } from '../scheduler/shard-assignment.js';
+import { listConnections } from '../wire/methods.js';
 import { otherNameServers } from './config.js';
 import { Membership } from './membership.js';
 import { type ReservedPort, reservePort } from './reserved-port.js';
@@ -194,6 +195,7 @@ class RolesProcess implements RunningRoles {
     const server = this.#server;
     const identity = this.#identity;
     const address = (): Address => this.address;
+    server.onCall(listConnections, (_request, call) => call.reply(server.list(call.peer)));
     addRpcMetrics(metrics, server, this.#connections);
     addRegionMetrics(metrics, runtime.net.regions);
     addBackgroundReadMetrics(metrics, runtime.files.backgroundReads);

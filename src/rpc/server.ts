@@ -11,7 +11,7 @@ import { PrefaceHandler } from '../transport/preface-handler.js';
 import { Ticker } from '../transport/ticker.js';
 import { GatherBudget } from '../wire/gather-budget.js';
 import type { taskd } from '../wire/generated/messages.js';
-import { listConnections, type Method } from '../wire/methods.js';
+import type { Method } from '../wire/methods.js';
 import type { AccessControl } from './access.js';
 import { AuditLog } from './audit.js';
 import { Dispatcher } from './dispatcher.js';
@@ -72,7 +72,6 @@ export class RpcServer implements ServiceRegistry {
     this.#identity = identity;
     this.#ticker = new Ticker(runtime.clock);
     this.#backlog = new Backlog(runtime.clock);
-    this.onCall(listConnections, (_request, call) => call.reply(this.#list(call.peer)));
   }
 
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
@@ -137,7 +136,8 @@ export class RpcServer implements ServiceRegistry {
     for (const channel of [...this.#pending, ...this.#open.keys()]) channel.close('reset', 'the server is closed');
   }
 
-  #list({ principal }: Peer): taskd.IListConnectionsResponse {
+  /** Answers `connection.list`. */
+  list({ principal }: Peer): taskd.IListConnectionsResponse {
     if (principal?.isServer === false && !principal.rights.includes('view')) {
       throw principal.forbidden('listing the connections', 'view');
     }
