@@ -146,17 +146,19 @@ function keepPayloadNumbers(body: unknown, text: string): void {
   }
 }
 
+/** Read this much of a body that is too large. Some clients, such as Java's, see no answer until they have sent all. */
+const discardedBytesMax = 64 * 1024 * 1024;
+
 async function readBody(request: IncomingMessage): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   // Don't destroy the request when the loop exits early, or the client would never get the error response.
   for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > bodyBytesMax) {
-      throw new HttpProblem(413, 'TOO_LARGE', `the body is larger than ${bodyBytesMax} bytes`);
-    }
-    chunks.push(chunk);
+    if (bytes <= bodyBytesMax) chunks.push(chunk);
+    else if (bytes > discardedBytesMax) break;
   }
+  if (bytes > bodyBytesMax) throw new HttpProblem(413, 'TOO_LARGE', `the body is larger than ${bodyBytesMax} bytes`);
   const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
   if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;
