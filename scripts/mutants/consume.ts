@@ -43,8 +43,8 @@ export const consumeMutants: MutantList = {
       edits: [
         [
           'client/consumer/handler-runner.js',
-          'await storeFailed(record, reason, verdict);',
-          'storeFailed(record, reason, verdict).catch(() => {});',
+          'await storeFailed(record.asStored(), reason, verdict);',
+          'storeFailed(record.asStored(), reason, verdict).catch(() => {});',
         ],
       ],
     },

@@ -34,7 +34,7 @@ const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
 
 export const isGzip = (path: string): boolean => path.endsWith('.gz');
 export const folderOf = (path: string): string => path.slice(0, path.lastIndexOf('/')) || '/';
-const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
+export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 const inFolder = (folder: string, name: string): string => (folder === '/' ? `/${name}` : `${folder}/${name}`);
 
 /** The files of one folder that can be read. */

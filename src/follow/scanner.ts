@@ -10,7 +10,7 @@
  */
 import type { Clock } from '../runtime/clock.js';
 import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
-import { type Found, findInode, folderOf, isGzip, listFiles, type Selection } from './listing.js';
+import { type Found, findInode, folderOf, isGzip, listFiles, nameOf, type Selection } from './listing.js';
 import { Source } from './source.js';
 import type { Sources } from './sources.js';
 
@@ -104,16 +104,29 @@ export class Scanner {
   /** Step 1. Returns the files that hold no known source, and may hold a new one. */
   async #recognise(listed: readonly Found[]): Promise<Found[]> {
     const byId = new Map<string, Found>();
-    // A file may have several names. Prefer the followed one.
-    for (const found of listed) if (byId.get(idOf(found))?.isLive !== true) byId.set(idOf(found), found);
+    // A file may have several names. Take the first followed one, or else the first. So all files of a log that is
+    // reached by two paths land in one group.
+    for (const found of listed) {
+      const other = byId.get(idOf(found));
+      if (other === undefined || (found.isLive && !other.isLive)) byId.set(idOf(found), found);
+    }
     const sources = this.#sources.all();
     // An inode that was used again belongs to the source that has it now.
     for (const source of [...sources.filter(isFound), ...sources.filter((each) => !isFound(each))]) {
       const found = byId.get(idOf(source.saved));
       try {
+        const isMoved = found !== undefined && found.group !== source.saved.group;
+        // Another path leads to the same log now. Move it even if it was truncated, because its copy is listed there.
+        const isAlias = isMoved && nameOf(found.group) === nameOf(source.saved.group);
+        if (isAlias && !isOtherBirth(found.bornMs, source.saved.bornMs)) this.#sources.move(source, found.group);
         const info = found ?? (isFound(source) ? this.#lookFor(source) : undefined);
         if (info === undefined || !(await this.#isStillIn(source, info))) continue;
-        source.isLive = found?.isLive === true;
+        // A file that was renamed to another followed name stays ahead of its successor until it has been read.
+        if (isMoved && !isAlias && source.unread === 0) {
+          this.#sources.move(source, found.group);
+          source.saved.name = found.name;
+        }
+        source.isLive = found?.isLive === true && found.group === source.saved.group;
       } catch (error) {
         this.#sources.warn(found?.path ?? source.saved.path, error);
       }
@@ -139,7 +152,9 @@ export class Scanner {
     const same = fileInfo(path);
     if (same !== undefined && idOf(same) === idOf(source.saved)) return same;
     const isDeleted = source.file?.state().isDeleted === true;
-    const info = isDeleted ? undefined : findInode([path, realPath(group)].map(folderOf), device, inode);
+    const info = isDeleted
+      ? undefined
+      : findInode([path, source.saved.realPath, realPath(group)].map(folderOf), device, inode);
     if (info !== undefined) return info;
     if (source.file === undefined) this.#sources.detach(source, 'missing');
     else source.isListed = false;

@@ -4,7 +4,7 @@
  * the bytes before the position up to which it was read.
  */
 import { crc32 } from '../base/crc32.js';
-import type { FileInfo, LogFile } from '../runtime/node/log-files.js';
+import { type FileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
 import { type Emit, type Flush, splitBytes, splitLines } from './lines.js';
 import { isGzip } from './listing.js';
 
@@ -33,6 +33,8 @@ export interface SavedSource {
   isCopy: boolean;
   /** As in `FileInfo`. `inode` is empty if that file has other content now. */
   path: string;
+  /** Where the file was first found, with all links resolved. */
+  realPath: string;
   device: string;
   inode: string;
   bornMs: number;
@@ -81,7 +83,7 @@ export class Source {
     const head = (await file.read(start, markBytes)).toString('latin1');
     if (head === '' || head[0] === '\0') return undefined;
     const { size, modifiedMs } = file.state();
-    const place = { path, device, inode, bornMs, modifiedMs, size };
+    const place = { path, realPath: realPath(path), device, inode, bornMs, modifiedMs, size };
     const read = { start, head, offset: start, tail: 0 };
     return new Source({ number: 0, group, name, state: 'found', goneMs: 0, isCopy: false, ...place, ...read }, nowMs);
   }

@@ -65,12 +65,18 @@ export class Sources {
   }
 
   forget(source: Source): void {
-    const { group, number } = source.saved;
     this.close(source);
-    const others = this.groups.get(group)!.filter((each) => each !== source);
-    if (others.length === 0) this.groups.delete(group);
-    else this.groups.set(group, others);
-    this.changes.set(number, undefined);
+    this.#remove(source);
+    this.changes.set(source.saved.number, undefined);
+  }
+
+  /** Moves a source to the group in which its rotated files will be listed. */
+  move(source: Source, group: string): void {
+    this.#remove(source);
+    source.saved.group = group;
+    this.#insert(source);
+    this.groups.get(group)!.sort((a, b) => a.saved.number - b.saved.number);
+    this.changed(source);
   }
 
   /** Call this if the source's file has other content now, or can't be found. */
@@ -149,6 +155,13 @@ export class Sources {
     source.isLive = false;
     source.changedMs = this.#clock.monotonicMs();
     this.changed(source);
+  }
+
+  #remove(source: Source): void {
+    const { group } = source.saved;
+    const others = this.groups.get(group)!.filter((each) => each !== source);
+    if (others.length === 0) this.groups.delete(group);
+    else this.groups.set(group, others);
   }
 
   #insert(source: Source): void {

@@ -251,6 +251,43 @@ t.test('a file that patterns reach in two ways is read once', async (t) => {
   }
 });
 
+t.test('a log is read once, even if links and renames give it other paths before it is rotated', async (t) => {
+  const changes: Record<string, [log: string, change: (rig: FollowerRig) => void]> = {
+    'a link before it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('a'))],
+    'a link after it': ['m/app.log', (rig) => fs.symlinkSync('m', rig.path('z'))],
+    'a renamed folder': ['n/app.log', (rig) => rig.rename('m', 'n')],
+    'a renamed file': ['m/web.log', (rig) => rig.rename('m/app.log', 'm/web.log')],
+  };
+  for (const [name, [log, change]] of Object.entries(changes)) {
+    const rig = Object.assign(new FollowerRig(t), { pattern: '*/*.log' });
+    rig.append('m/app.log', 'one\n');
+    const lines = await rig.pass();
+    change(rig);
+    for (const [i, line] of ['two', 'three'].entries()) {
+      lines.push(...(await rig.pass(4_000)));
+      rig.kill();
+      rig.append(log, `${line}\n`);
+      rig.copy(log, `${log}.${i}`);
+      rig.truncate(log);
+      rig.compress(`${log}.${i}`);
+    }
+    t.same([...lines, ...(await rig.pass(4_000))], ['one', 'two', 'three'], name);
+  }
+});
+
+t.test('when a link to a folder is switched while the follower is away, both files are read', async (t) => {
+  const rig = Object.assign(new FollowerRig(t), { pattern: 'current/*.log' });
+  rig.append('v1/app.log', 'one\n');
+  fs.symlinkSync('v1', rig.path('current'));
+  await rig.pass();
+  rig.kill();
+  rig.append('v1/app.log', 'two\n');
+  rig.append('v2/app.log', 'three\n');
+  fs.unlinkSync(rig.path('current'));
+  fs.symlinkSync('v2', rig.path('current'));
+  t.same(await rig.pass(4_000), ['two', 'three']);
+});
+
 t.test('what cannot be followed is skipped, with one warning if it is a file', async (t) => {
   const rig = Object.assign(new FollowerRig(t), { pattern: '*' });
   execFileSync('mkfifo', [rig.path('pipe')]);
