@@ -14,7 +14,7 @@ import type { Files, FolderLock } from '../runtime/files.js';
 import { readFile, replaceFile, syncParents } from '../runtime/whole-file.js';
 
 const format = 1;
-/** `sources` is written again when `outbox` would have more unchanged sources than this, and than changed ones. */
+/** Write `sources` again once `outbox` has this many sources, plus twice the number that one save changes. */
 const idleChangesMax = 200;
 
 /** A batch with its producer id and sequences. */
@@ -66,13 +66,13 @@ export class AgentState {
     return state;
   }
 
-  /** Replaces the batches of the last save. After a rejection, repeat the call. */
+  /** Replaces the batches of the last save, and keeps the objects in `changes`. After a rejection, repeat the call. */
   async save(
     beginning: Beginning,
     changes: ReadonlyMap<number, SavedSource | undefined>,
     batches: readonly OutgoingBatch[],
   ): Promise<void> {
-    // A new generation drops the last batches. So it needs a caller that has read more, after these were stored.
+    // A new generation drops the saved batches. A save without changes may come before the broker has stored them.
     const isOutdated = changes.size > 0 && this.#changed.size > idleChangesMax + 2 * changes.size;
     if (this.#generation === 0 || isOutdated) {
       await this.#write('sources', {
@@ -85,7 +85,7 @@ export class AgentState {
       this.#changed.clear();
     }
     const merged = new Map([...this.#changed].map((number) => [number, this.sources.get(number)]));
-    for (const [number, source] of changes) merged.set(number, source && { ...source });
+    for (const [number, source] of changes) merged.set(number, source);
     const stored: Stored = {
       ...{ format, generation: this.#generation, beginning },
       sources: [...merged.values()].filter((source) => source !== undefined),

@@ -98,7 +98,9 @@ export class Agent {
       await this.#persistently(() => this.#topic(), mayRepeat);
       await this.#send(this.#state.batches, true);
       while (this.#stopByMs === Number.POSITIVE_INFINITY) if (!(await this.#round())) await this.#pause(pollMs);
-      if (this.#state.batches.length > 0) await this.#state.save(this.#beginning, new Map(), []);
+      if (this.#state.batches.length > 0) {
+        await this.#persistently(() => this.#state.save(this.#beginning, new Map(), []));
+      }
     } catch (error) {
       if (!(error instanceof Stopped)) throw error;
     } finally {
@@ -134,6 +136,7 @@ export class Agent {
 
   async #save(batches: readonly OutgoingBatch[]): Promise<void> {
     const { changes } = this.#follower.sources;
+    // Copy the sources, because scans change them during the save.
     const saved = new Map([...changes].map(([number, source]) => [number, source && { ...source }]));
     changes.clear();
     await this.#persistently(() => this.#state.save(this.#beginning, saved, batches));

@@ -5,7 +5,7 @@ import { historyTopicName } from '../base/history-limits.js';
 import { partitionKey } from '../base/partition-key.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import type { Schedulers } from '../client/schedulers.js';
-import type { TaskLog } from '../coordinator/task-log.js';
+import type { TaskLog, TrimmableLog } from '../coordinator/task-log.js';
 import type { SpaceOptions } from '../log/disk-space.js';
 import { LogStore } from '../log/log-store.js';
 import type { NodeIdentity } from '../rpc/server.js';
@@ -30,7 +30,6 @@ import {
   produce,
   searchHistory,
 } from '../wire/methods.js';
-import type { TrimmableLog } from './artifacts/artifact-log.js';
 import { ArtifactService, artifactsTopic } from './artifacts/artifact-service.js';
 import { type ArtifactOptions, artifactDefaults } from './artifacts/artifact-store.js';
 import { namedFinder } from './artifacts/named.js';
@@ -377,7 +376,7 @@ export class Broker {
       options: artifacts,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
-      // Artifacts stop earlier than records, so that they can't keep jobs from running.
+      // Artifacts stop earlier than records, so that topics and runs with small payloads go on.
       room: {
         bytes: () => space.leftBytes - 2 * space.minFreeBytes,
         inodes: () => space.spareInodes,

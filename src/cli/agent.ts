@@ -8,7 +8,6 @@ import { AgentState, StateError } from '../agent/agent-state.js';
 import { MetricSet } from '../base/counters.js';
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import { withoutTokens } from '../base/secrets.js';
 import { type ClientNetwork, connect } from '../client/client-network.js';
 import { FileError } from '../runtime/files.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
@@ -17,7 +16,7 @@ import { AdminServer } from './admin.js';
 import { ExitCode } from './exit-codes.js';
 import { checkFlags, gathering, isGathering } from './flag-rules.js';
 import { openLog } from './logs.js';
-import { printable } from './output.js';
+import { writeError } from './output.js';
 import { parsePath } from './paths.js';
 import { absolutePattern, pathTest, selectionOf } from './patterns.js';
 import { parseCount } from './quantities.js';
@@ -66,7 +65,7 @@ export async function agent(argv: readonly string[]): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
     if (!(error instanceof Failure) && !isTaskdError(error)) throw error;
-    writeError(error.message);
+    writeError('agent', error.message);
     if (error instanceof Failure) return error.exitCode;
     return error.code === ErrorCode.INVALID ? ExitCode.USAGE : ExitCode.REFUSED;
   }
@@ -105,7 +104,7 @@ function parse(argv: readonly string[]): Command {
     .addOption(new Option('--log-format <format>').choices(['json', 'pretty', 'auto']).default('auto'))
     .addHelpText('after', epilogue)
     .exitOverride()
-    .configureOutput({ outputError: (text) => writeError(text.replace(/^error: /, '').trim()) });
+    .configureOutput({ outputError: (text) => writeError('agent', text.replace(/^error: /, '').trim()) });
   checkFlags(command, argv, isGathering);
   return command.parse(argv, { from: 'user' });
 }
@@ -160,12 +159,10 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
     });
     const running = new Agent(runtime, network.brokerNetwork().topics, state, {
       selection: { ...selection, oldFolder: flags.oldFolder?.replace(/(?<=.)\/+$/, '') },
-      ...{
-        recordStart: flags.recordStart,
-        fromEnd: flags.from === 'end',
-        topic: flags.topic,
-        host,
-      },
+      recordStart: flags.recordStart,
+      fromEnd: flags.from === 'end',
+      topic: flags.topic,
+      host,
     });
     running.registerMetrics(metrics);
     // A second signal ends the process at once, which loses nothing.
@@ -199,9 +196,4 @@ function openState({ files }: Runtime, folder: string): Promise<AgentState> {
       `${error.code === 'LOCKED' ? 'another process uses it' : error.message}. Give another folder with --data`,
     );
   });
-}
-
-/** Redacts tokens, because errors quote user input, which may include a misplaced connection string. */
-function writeError(message: string): void {
-  process.stderr.write(`taskd agent: ${printable(withoutTokens(message), ' ')}\n`);
 }

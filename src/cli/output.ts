@@ -1,5 +1,6 @@
 /** Prints the output of taskctl: tables and lines for people, or one JSON document for programs. */
 import stringWidth from 'string-width';
+import { withoutTokens } from '../base/secrets.js';
 import { jsonText } from './json.js';
 
 export interface Sink {
@@ -176,4 +177,9 @@ export function printable(text: string, lineBreak: string, tab = ' '): string {
     .replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, (character) =>
       character === '\n' ? lineBreak : character === '\t' ? tab : '�',
     );
+}
+
+/** Prints an error of `taskd COMMAND`. Redacts tokens, because errors may quote a misplaced connection string. */
+export function writeError(command: string, message: string): void {
+  process.stderr.write(`taskd ${command}: ${printable(withoutTokens(message), ' ')}\n`);
 }

@@ -61,3 +61,11 @@ export interface TaskLog {
    */
   offsetAt(timeMs: number): Promise<number>;
 }
+
+/** A log whose owner deletes its old records. */
+export interface TrimmableLog {
+  readonly tasks: TaskLog;
+  readonly logStart: number;
+  /** Deletes the records below `offset`. Durable when it resolves. */
+  trimBefore(offset: number): Promise<void>;
+}

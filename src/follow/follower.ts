@@ -101,8 +101,8 @@ export class Follower {
     for (const [i, source] of own.entries()) {
       const { saved } = source;
       if (source.isSought) return false;
-      const isFollowed = !source.isLive && own.slice(i + 1).some((next) => next.saved.name === saved.name);
-      const flush = isLast ? 'all' : flushOf(source, nowMs - source.changedMs, isFollowed);
+      const hasSuccessor = !source.isLive && own.slice(i + 1).some((next) => next.saved.name === saved.name);
+      const flush = isLast ? 'all' : flushOf(source, nowMs - source.changedMs, hasSuccessor);
       if (!source.isStale && (source.unread === 0 || flush === source.flushed)) continue;
       const file = await this.sources.fileOf(source);
       const { offset } = saved;
@@ -139,9 +139,9 @@ export class Follower {
   }
 }
 
-/** `isFollowed`: the writer has begun a newer file. */
-function flushOf({ isLive, isListed, saved }: Source, unchangedMs: number, isFollowed: boolean): Flush {
+/** `hasSuccessor`: the writer has begun a newer file. */
+function flushOf({ isLive, isListed, saved }: Source, unchangedMs: number, hasSuccessor: boolean): Flush {
   const isWritten = isLive || (isListed && saved.path === saved.name);
-  if (isFollowed || unchangedMs >= (isWritten ? liveLineMs : rotatedLineMs)) return 'all';
+  if (hasSuccessor || unchangedMs >= (isWritten ? liveLineMs : rotatedLineMs)) return 'all';
   return unchangedMs >= recordMs ? 'lines' : 'wait';
 }

@@ -2,7 +2,9 @@
  * Lists the files to follow, and their rotated files. A *group* is a followed name, such as app.log, with the files that
  * rotation makes of it: app.log.1, app.log-20300131, app.log.2.gz, app-2030-01-31.log, app.1.log.
  */
+
 import { type FileInfo, fileInfo, type Listed, linkTarget, listFolder } from '../runtime/node/log-files.js';
+import { parentOf } from '../runtime/whole-file.js';
 
 /** Which files to follow. All paths are absolute. */
 export interface Selection {
@@ -33,7 +35,6 @@ const logName = /\.(?:log|txt|out|json)$/;
 const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
 
 export const isGzip = (path: string): boolean => path.endsWith('.gz');
-export const folderOf = (path: string): string => path.slice(0, path.lastIndexOf('/')) || '/';
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 const inFolder = (folder: string, name: string): string => (folder === '/' ? `/${name}` : `${folder}/${name}`);
 
@@ -99,7 +100,7 @@ export function listFiles(
     if (info === undefined) return;
     // A pattern may also name a file in the folder for old files. It still belongs to the log that it was rotated from.
     const other = found.get(path);
-    if (other !== undefined && folderOf(group) === folderOf(path)) found.set(path, { ...other, isSelected });
+    if (other !== undefined && parentOf(group) === parentOf(path)) found.set(path, { ...other, isSelected });
     else
       found.set(path, {
         ...info,
@@ -112,8 +113,8 @@ export function listFiles(
   /** Adds the rotated files of `log` that are in `folder`, and those in its folder for old files. */
   const addRotated = (group: string, log: string, folder?: string): void => {
     const { oldFolder } = selection;
-    const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(folderOf(log), oldFolder);
-    for (const each of new Set([folder, old === folderOf(log) ? undefined : old])) {
+    const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(parentOf(log), oldFolder);
+    for (const each of new Set([folder, old === parentOf(log) ? undefined : old])) {
       if (each === undefined) continue;
       for (const name of listingOf(each).rotatedFrom(nameOf(log))) add(inFolder(each, name), group, group, false);
     }
@@ -139,7 +140,7 @@ export function listFiles(
       const target = path === group && listing.links.has(name) ? linkTarget(path) : undefined;
       // The target is followed under its own name.
       if (target !== undefined && selection.matches(target)) continue;
-      if (target !== undefined) addRotated(group, target, folderOf(target));
+      if (target !== undefined) addRotated(group, target, parentOf(target));
       // worker.1.log may be a log of its own beside worker.log.
       add(path, group, isOwn && bySuffix === undefined ? inFolder(folder, plain) : group, isSelected);
       groups.add(group);
@@ -148,7 +149,7 @@ export function listFiles(
   }
   for (const group of selection.oldFolder === undefined ? [] : followed.keys()) {
     // The log itself is absent at the moment.
-    if (!listingOf(folderOf(group)).names.has(nameOf(group)) && selection.matches(group)) addRotated(group, group);
+    if (!listingOf(parentOf(group)).names.has(nameOf(group)) && selection.matches(group)) addRotated(group, group);
   }
   return [...found.values()];
 }

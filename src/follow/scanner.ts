@@ -8,9 +8,11 @@
  * 4. List the files again. If a group has changed meanwhile, a rotation is in progress: add none of its new sources, and
  *    leave the group to the next scan.
  */
+
 import type { Clock } from '../runtime/clock.js';
 import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
-import { type Found, findInode, folderOf, isGzip, listFiles, nameOf, type Selection } from './listing.js';
+import { parentOf } from '../runtime/whole-file.js';
+import { type Found, findInode, isGzip, listFiles, nameOf, type Selection } from './listing.js';
 import { Source } from './source.js';
 import type { Sources } from './sources.js';
 
@@ -154,7 +156,7 @@ export class Scanner {
     const isDeleted = source.file?.state().isDeleted === true;
     const info = isDeleted
       ? undefined
-      : findInode([path, source.saved.realPath, realPath(group)].map(folderOf), device, inode);
+      : findInode([path, source.saved.realPath, realPath(group)].map(parentOf), device, inode);
     if (info !== undefined) return info;
     if (source.file === undefined) this.#sources.detach(source, 'missing');
     else source.isListed = false;
@@ -175,12 +177,17 @@ export class Scanner {
       sources.forget(source);
       return false;
     }
-    const file = isOther ? 'incomplete' : (source.file ?? (await sources.openFile(info)));
+    if (isOther) {
+      if (wasFound) sources.detach(source, 'missing');
+      saved.inode = '';
+      return false;
+    }
+    const file = source.file ?? (await sources.openFile(info));
     // The file was renamed again. The next scan finds it.
     if (file === undefined) return true;
     if (file !== 'incomplete') sources.keep(source, file);
     if (file === 'incomplete' || (await source.compare(file)) !== 'same') {
-      if (wasFound) sources.detach(source, isOther ? 'missing' : 'truncated');
+      if (wasFound) sources.detach(source, 'truncated');
       sources.close(source);
       saved.inode = '';
       return false;
@@ -200,7 +207,7 @@ export class Scanner {
     this.#sources.changed(source);
   }
 
-  /** The steps 2 and 3. `unknown` are those of the group's files, `listed`, that step 1 has returned. */
+  /** Steps 2 and 3 for one group. `listed` has all its files, and `unknown` those that hold no known source. */
   async #propose(group: string, unknown: readonly Found[], listed: readonly Found[]): Promise<Proposal> {
     const proposal: Proposal = { added: [], isSettled: true };
     const own = this.#sources.groups.get(group) ?? [];
@@ -248,11 +255,11 @@ export class Scanner {
 
   /** Step 2. Removes the files that it uses from `opened`. */
   async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
-    const homeless = own.filter((source) => !isFound(source)).reverse();
-    homeless.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
+    const withoutFile = own.filter((source) => !isFound(source)).reverse();
+    withoutFile.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
     // A copy is shorter if lines were read between the copying and the truncation.
     for (const wanted of ['same', 'shorter']) {
-      for (const source of homeless) {
+      for (const source of withoutFile) {
         const { saved } = source;
         for (const each of isFound(source) || (wanted === 'shorter' && saved.state !== 'truncated') ? [] : opened) {
           const { found, file, copy } = each;

@@ -33,12 +33,12 @@ export interface SavedSource {
   isCopy: boolean;
   /** As in `FileInfo`. `inode` is empty if that file has other content now. */
   path: string;
-  /** Where the file was first found, with all links resolved. */
-  realPath: string;
   device: string;
   inode: string;
   bornMs: number;
   modifiedMs: number;
+  /** Where the file was first found, with all links resolved. */
+  realPath: string;
   /** The size that this content is known to have reached. */
   size: number;
   /** The position of the first byte that is not NUL, and the bytes from there on, in Latin-1. */

@@ -37,6 +37,10 @@ const measureMs = 1_000;
 /** Size of the journal's reserve, as a fraction of the main reserve. */
 const journalShare = 1 / 16;
 
+export function defaultMinFreeBytes(totalBytes: number): number {
+  return Math.min(minFreeBytesMax, totalBytes * minFreeShare);
+}
+
 export const reserveName = 'reserve';
 export const journalReserveName = 'reserve-journal';
 
@@ -86,7 +90,7 @@ export class DiskSpace {
 
   /** Users' records are refused when less than this is free. */
   get minFreeBytes(): number {
-    return this.#options.minFreeBytes ?? Math.min(minFreeBytesMax, this.#totalBytes * minFreeShare);
+    return this.#options.minFreeBytes ?? defaultMinFreeBytes(this.#totalBytes);
   }
 
   /** Current size of the file `reserve`. */

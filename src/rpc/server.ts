@@ -143,23 +143,17 @@ export class RpcServer implements ServiceRegistry {
     }
     const nowMs = this.#runtime.clock.monotonicMs();
     const connections = Array.from(this.#open, ([channel, { peer, running }]) => ({
-      ...{
-        address: formatAddress(peer.address),
-        clientId: peer.clientId,
-        kind: peer.kind,
-        token: peer.principal?.name ?? '',
-      },
-      ...{
-        encrypted: channel.isEncrypted,
-        ageMs: Math.round(nowMs - peer.acceptedMs),
-        requests: peer.requests,
-        running,
-      },
-      ...{
-        sentBytes: channel.writtenBytes,
-        queuedBytes: channel.queuedBytes,
-        closing: channel.hasPeerEnd || peer.isAskedToLeave,
-      },
+      address: formatAddress(peer.address),
+      clientId: peer.clientId,
+      kind: peer.kind,
+      token: peer.principal?.name ?? '',
+      encrypted: channel.isEncrypted,
+      ageMs: Math.round(nowMs - peer.acceptedMs),
+      requests: peer.requests,
+      running,
+      sentBytes: channel.writtenBytes,
+      queuedBytes: channel.queuedBytes,
+      closing: channel.hasPeerEnd || peer.isAskedToLeave,
     }));
     const { nodeId } = this.#identity;
     return { nodeId, connections, pending: this.#pending.size, connectionsMax: this.#connectionsMax };

@@ -69,6 +69,6 @@ export async function makeSubfolder(files: Files, folder: string): Promise<void>
   await files.makeFolder(folder);
 }
 
-function parentOf(path: string): string {
+export function parentOf(path: string): string {
   return path.slice(0, path.lastIndexOf('/')) || '/';
 }

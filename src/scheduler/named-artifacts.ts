@@ -41,7 +41,11 @@ async function namedIn({ records, shard }: ShardDriver, offsets: Float64Array): 
   const found = new Set<string>();
   for (let at = 0; at < offsets.length; at += stepRecords) {
     for (const record of await records.all([...new Set(offsets.subarray(at, at + stepRecords))])) {
-      if (record === undefined) throw new TaskdError(ErrorCode.DATA_LOSS, `a record of shard ${shard} can't be read`);
+      if (record === undefined)
+        throw new TaskdError(
+          ErrorCode.DATA_LOSS,
+          `a record of shard ${shard} can't be read: check it with "taskctl log" (see docs/storage.md, Damaged logs)`,
+        );
       if (record.value !== undefined) for (const hex of digestsIn(record.value)) found.add(hex);
     }
   }

@@ -2,9 +2,10 @@
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Attempt } from './attempt.js';
+import { LeasePhase } from './lease-core.js';
 import { NonRetryable } from './run-error.js';
 
-const roomRetryMs = 2_000;
+const retryMs = 2_000;
 
 /** The artifacts of the worker's app. */
 export interface PayloadStore {
@@ -48,7 +49,7 @@ export class AttemptArtifacts {
   }
 
   store(attempt: Attempt, result: Uint8Array): Promise<string> {
-    if (this.mayStore) return this.#transfer(attempt, 'storing', () => this.#storeWhenRoom(attempt, result));
+    if (this.mayStore) return this.#transfer(attempt, 'storing', () => this.#store.store(result));
     const what = `the result has ${result.length} bytes, but a scheduler of an older release allows only 64 KiB`;
     return Promise.reject(new NonRetryable(`${what}: update all schedulers`));
   }
@@ -58,34 +59,29 @@ export class AttemptArtifacts {
     if (this.#transferring.size > 0) this.#transferring.delete(attempt);
   }
 
-  /** Waits for room in the quota or on the disk, because another attempt would repeat the work and fail the same way. */
-  async #storeWhenRoom(attempt: Attempt, result: Uint8Array): Promise<string> {
-    const { clock, logger } = this.#runtime;
-    for (let isFirst = true; ; isFirst = false) {
-      try {
-        return await this.#store.store(result);
-      } catch (error) {
-        if (!isTaskdError(error, ErrorCode.QUOTA, ErrorCode.STORAGE_FULL) || attempt.report !== undefined) throw error;
-        const message = `the processor has succeeded, but its result can't be stored: ${error.message}`;
-        if (attempt.deadline !== undefined && clock.wallMs() >= attempt.deadline) throw new NonRetryable(message);
-        if (isFirst) attempt.log(message);
-        if (isFirst) logger.warn({ run: attempt.runId }, message);
-        await new Promise<void>((resolve) => clock.timer(roomRetryMs, resolve));
-      }
-    }
-  }
-
-  /** Tries until the attempt has ended, so that an outage of the broker costs no attempt. */
+  /**
+   * Tries until the attempt has ended, so that an outage of the broker costs no attempt. Also waits for room in the quota
+   * or on the disk, because another attempt would repeat the work and fail in the same way.
+   */
   async #transfer<T>(attempt: Attempt, kind: 'loading' | 'storing', work: () => Promise<T>): Promise<T> {
+    const { clock, logger } = this.#runtime;
     this.#transferring.set(attempt, kind);
     this.#changed();
     try {
-      for (;;) {
+      for (let hasWarned = false; ; ) {
         try {
           return await work();
         } catch (error) {
-          if (!mayRepeat(error) || attempt.report !== undefined) throw error;
+          if (attempt.phase !== LeasePhase.RUNNING) throw error;
+          if (isTaskdError(error, ErrorCode.QUOTA, ErrorCode.STORAGE_FULL)) {
+            const message = `the processor has succeeded, but its result can't be stored: ${error.message}`;
+            if (attempt.deadline !== undefined && clock.wallMs() >= attempt.deadline) throw new NonRetryable(message);
+            if (!hasWarned) attempt.log(message);
+            if (!hasWarned) logger.warn({ run: attempt.runId }, message);
+            hasWarned = true;
+          } else if (!mayRepeat(error)) throw error;
         }
+        await new Promise<void>((resolve) => clock.timer(retryMs, resolve));
       }
     } finally {
       this.#transferring.delete(attempt);

@@ -23,7 +23,7 @@ const stallMs = 1_000;
  */
 export class ClusterLink implements OwnerLink {
   readonly payloads: PayloadStore;
-  /** A run with larger arguments fails. */
+  /** An attempt with larger arguments fails. */
   argumentsBytesMax: number = payloadBytesMax;
   readonly #runtime: Runtime;
   readonly #self: ClientIdentity;

@@ -2,9 +2,9 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { type Logger, silentLogger } from '../base/logger.js';
 import { shown } from '../base/options.js';
 import { Follower } from '../follow/follower.js';
-import { folderOf } from '../follow/listing.js';
 import { absolutePath } from '../runtime/node/local-files.js';
 import { nodeRuntime } from '../runtime/node/node-runtime.js';
+import { parentOf } from '../runtime/whole-file.js';
 import type { RunContext } from './processor.js';
 
 const pollMs = 100;
@@ -34,7 +34,7 @@ export async function followLog<T>(context: Pick<RunContext, 'log'>, path: strin
     warn: { value: (_fields: unknown, message: string) => context.log(`${file}: ${message}`) },
   });
   const follower = new Follower(clock, logger, {
-    selection: { folders: () => [folderOf(file)], matches: (each) => each === file },
+    selection: { folders: () => [parentOf(file)], matches: (each) => each === file },
     beginning: { sinceMs: clock.wallMs(), skipsOld: true },
   });
   /** Returns true if there may be more to read. */

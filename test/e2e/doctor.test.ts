@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
-import { acceptBacklog } from '../../src/cli/doctor/listen-checks.js';
 import type { Finding } from '../../src/cli/doctor/report.js';
+import { acceptBacklog } from '../../src/runtime/node/node-net.js';
 
 const taskd = join(root, 'bin', 'taskd.cjs');
 const folder = mkdtempSync(join(tmpdir(), 'taskd-doctor-'));

@@ -9,7 +9,7 @@ import { digestAt, digestBytes } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { BatchClass } from '../../batch/header.js';
 import type { NewRecord } from '../../batch/record.js';
-import type { TaskLog } from '../../coordinator/task-log.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { ArtifactTable } from './artifact-table.js';
@@ -17,12 +17,6 @@ import { ArtifactTable } from './artifact-table.js';
 const recordArtifactsMax = 10_000;
 const appendRecordsMax = 16;
 const retryMs = 1_000;
-
-export interface TrimmableLog {
-  readonly tasks: TaskLog;
-  readonly logStart: number;
-  trimBefore(offset: number): Promise<void>;
-}
 
 interface Waiter {
   /** The waiter is done when this many records have been written. */

@@ -5,6 +5,7 @@
  * Rights are those of the app. Reading needs the right to see it. Uploading needs `submit` or `work`. Deleting and
  * checking all artifacts need `manage`.
  */
+
 import {
   artifactBytesMax,
   artifactPageMax,
@@ -17,13 +18,14 @@ import type { MetricSet } from '../../base/counters.js';
 import { digestBytes } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { checkName } from '../../client/job-definition.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
 import type { Timer } from '../../runtime/clock.js';
 import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import * as methods from '../../wire/methods.js';
-import { stopping, type TrimmableLog } from './artifact-log.js';
+import { stopping } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
 import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
 import { Collector, type FindNamed } from './collector.js';
@@ -293,7 +295,7 @@ function partsOf(ranges: readonly taskd.ArtifactRange[], payload: Uint8Array): P
     if (size > artifactBytesMax) {
       throw new TaskdError(
         ErrorCode.TOO_LARGE,
-        `an artifact has ${size} bytes; at most ${artifactBytesMax} are allowed`,
+        `an artifact has ${size} bytes; at most ${artifactBytesMax} are allowed: split the file`,
       );
     }
     if (offset + length > size) throw invalid(`a range ends at ${offset + length}, but its artifact has ${size} bytes`);
@@ -320,5 +322,8 @@ function invalid(message: string): TaskdError {
 }
 
 function tooLarge(what: string, max: number): TaskdError {
-  return new TaskdError(ErrorCode.TOO_LARGE, `the request has ${what}; at most ${max} are allowed`);
+  return new TaskdError(
+    ErrorCode.TOO_LARGE,
+    `the request has ${what}; at most ${max} are allowed: send several requests`,
+  );
 }

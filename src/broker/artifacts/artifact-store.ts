@@ -8,13 +8,15 @@
  * Order of effects in an upload: check the digest, write and sync the file, add the artifact to its table, write the
  * record, answer. In a deletion: remove it from its table, write the record, delete the file.
  */
+
 import { folderListBytesMax } from '../../base/artifact-limits.js';
 import { digestAt, digestBytes, digestOf, digestsIn, formatDigest } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { FieldReader, range } from '../../wire/fields.js';
 import { ArtifactFiles } from './artifact-files.js';
-import { ArtifactLog, type TrimmableLog } from './artifact-log.js';
+import { ArtifactLog } from './artifact-log.js';
 import { type ArtifactFile, type ArtifactTable, chargedBytes, type HolderKind } from './artifact-table.js';
 import { type Part, Uploads, wrongDigest } from './uploads.js';
 

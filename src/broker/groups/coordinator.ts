@@ -18,11 +18,13 @@
  * Timeouts are used only to remove members. All timeouts restart when the coordinator becomes active. They also restart
  * when `tick` is called late, which means that this process was paused and could not receive heartbeats.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { groupBeatMs } from '../../base/limits.js';
 import { partitionOf, topicIdOf } from '../../base/partition-key.js';
 import { setBackMsMax } from '../../batch/append-time.js';
 import type { NewRecord } from '../../batch/record.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import { AgeClock } from '../../runtime/age-clock.js';
 import { formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -43,7 +45,7 @@ import {
 import { GroupShard, type GroupVerdict, replaced, unknownMember } from './core/group-shard.js';
 import type { Member } from './core/member.js';
 import { partitionKeysOf, topicPartitionsOf } from './core/topic-partitions.js';
-import { GroupLog, type GroupLogOptions, type GroupPartition } from './group-log.js';
+import { GroupLog, type GroupLogOptions } from './group-log.js';
 import {
   groupFull,
   groupMembersMax,
@@ -92,7 +94,7 @@ export class GroupCoordinator {
 
   constructor(
     runtime: Runtime,
-    partition: GroupPartition,
+    partition: TrimmableLog,
     topics: GroupTopics,
     assignors: ReadonlyMap<string, Assignor>,
     options: GroupLogOptions = {},

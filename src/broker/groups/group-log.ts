@@ -13,16 +13,8 @@ import type { Logger } from '../../base/logger.js';
 import { BatchClass } from '../../batch/header.js';
 import type { NewRecord } from '../../batch/record.js';
 import { ShardRuntime } from '../../coordinator/shard-runtime.js';
-import type { TaskLog } from '../../coordinator/task-log.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { GroupShard, GroupVerdict } from './core/group-shard.js';
-
-/** One partition of `__groups`. */
-export interface GroupPartition {
-  readonly tasks: TaskLog;
-  readonly logStart: number;
-  /** Deletes the records below `offset`. Durable when it resolves. */
-  trimBefore(offset: number): Promise<void>;
-}
 
 export interface GroupLogOptions {
   /** Minimum growth of the log, in bytes, between two snapshots. Default 16 MiB. */
@@ -41,7 +33,7 @@ const snapshotGrowthFactor = 4;
 
 export class GroupLog {
   readonly #shard: GroupShard;
-  readonly #partition: GroupPartition;
+  readonly #partition: TrimmableLog;
   readonly #logger: Logger;
   readonly #runtime: ShardRuntime<GroupVerdict>;
   readonly #rewriteBytes: number;
@@ -52,7 +44,7 @@ export class GroupLog {
   #isHolding = false;
   #held: HeldWrite[] = [];
 
-  constructor(shard: GroupShard, partition: GroupPartition, logger: Logger, options: GroupLogOptions = {}) {
+  constructor(shard: GroupShard, partition: TrimmableLog, logger: Logger, options: GroupLogOptions = {}) {
     this.#shard = shard;
     this.#partition = partition;
     this.#logger = logger;

@@ -1,6 +1,7 @@
 import type { MetricSet } from '../../base/counters.js';
 import type { TaskdError } from '../../base/errors.js';
 import { groupPartition, schedulersGroup } from '../../base/group-partition.js';
+import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Principal } from '../../rpc/access.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -29,7 +30,7 @@ import { GroupCoordinator } from './coordinator.js';
 import type { Group } from './core/group.js';
 import { groupRemoved } from './core/group-record.js';
 import { noGroup } from './core/group-shard.js';
-import type { GroupLogOptions, GroupPartition } from './group-log.js';
+import type { GroupLogOptions } from './group-log.js';
 import { addGroupMetrics } from './group-metrics.js';
 import { describeGroup, groupSummary } from './group-report.js';
 import { isGroupShown, joinedTopics, joinRefusal, memberRefusal, topicVisibility } from './group-rights.js';
@@ -75,7 +76,7 @@ export class Groups {
   }
 
   /** Starts to replay the logs, one per partition of `__groups`. A coordinator serves once it has read its log. */
-  start(logs: readonly GroupPartition[], topics: GroupTopics, options: GroupLogOptions = {}): void {
+  start(logs: readonly TrimmableLog[], topics: GroupTopics, options: GroupLogOptions = {}): void {
     this.#topics = topics;
     this.#offsets = new OffsetService(this.#runtime, topics);
     this.#coordinators = logs.map((log) => new GroupCoordinator(this.#runtime, log, topics, this.#assignors, options));

@@ -62,13 +62,13 @@ async function printLines(
   });
   onStop(() => void consumer.close());
   const [isHost, isFile] = [pathTest(host), pathTest(file)];
-  let last = { key: Buffer.alloc(0) as Buffer, host: '', path: '', isShown: isHost('-') && isFile('-') };
+  let last = { key: noBytes, host: '', path: '', isShown: isHost('-') && isFile('-') };
   await consumer.runBatch((records: readonly ConsumerRecord[]) => {
     const pieces: Uint8Array[] = [];
     const flush = (): void => {
       if (pieces.length > 0) output.bytes(Buffer.concat(pieces.splice(0).slice(0, -1)));
     };
-    for (const { key = last.key.subarray(0, 0), value = key.subarray(0, 0), headers, timestampMs } of records) {
+    for (const { key = noBytes, value = noBytes, headers, timestampMs } of records) {
       if (!key.equals(last.key)) {
         const [, name = '', path = key.toString()] = /^([^/]*):(\/.*)$/s.exec(key.toString()) ?? [];
         last = { key: Buffer.from(key), host: name, path, isShown: isHost(name || '-') && isFile(path || '-') };
@@ -93,5 +93,6 @@ async function printLines(
   return undefined;
 }
 
+const noBytes: Buffer = Buffer.alloc(0);
 const space = Buffer.from(' ');
 const lineBreak = Buffer.from('\n');

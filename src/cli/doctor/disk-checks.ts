@@ -1,5 +1,6 @@
 /** Checks the data folder, its disk, and the kernel's limits for unwritten data. */
 import { writeGroupBytesMax } from '../../base/limits.js';
+import { defaultMinFreeBytes } from '../../log/disk-space.js';
 import { byteSize, duration } from '../quantities.js';
 import { type Check, count, counted, fix, note, ok, type Result, shellWord, sysctl, unavailable } from './check.js';
 import type { DiskProblem, Load } from './readings.js';
@@ -84,9 +85,8 @@ const diskSync: Check = {
   },
 };
 
-/** The same rule as in log/disk-space.ts. */
 function minFreeBytes({ minFree }: Load, totalBytes: number): number {
-  if (minFree === undefined) return Math.min(10 * GIB, 0.05 * totalBytes);
+  if (minFree === undefined) return defaultMinFreeBytes(totalBytes);
   return typeof minFree === 'number' ? minFree : minFree.share * totalBytes;
 }
 

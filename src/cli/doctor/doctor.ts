@@ -4,11 +4,10 @@
  */
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import { nameServerConnectionsMax } from '../../base/limits.js';
-import { withoutTokens } from '../../base/secrets.js';
 import { ConfigError, readConfig } from '../config.js';
 import { ExitCode } from '../exit-codes.js';
 import { checkFlags } from '../flag-rules.js';
-import { printable } from '../output.js';
+import { writeError } from '../output.js';
 import { duration, parseBytes, parseCount, parseDurationTo } from '../quantities.js';
 import { settings } from '../settings.js';
 import type { Environment } from '../variables.js';
@@ -55,7 +54,7 @@ export async function doctor(argv: readonly string[]): Promise<number> {
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
     if (!(error instanceof ConfigError)) throw error;
-    for (const line of error.lines) writeError(line);
+    for (const line of error.lines) writeError('doctor', line);
     return ExitCode.USAGE;
   }
   if (process.stderr.isTTY && !flags.json) process.stderr.write(`Measuring for ${duration(load.sampleMs)}…\n`);
@@ -96,7 +95,7 @@ function parseFlags(argv: readonly string[]): Flags {
     .option('--json', 'print one JSON document')
     .addHelpText('after', epilogue)
     .exitOverride()
-    .configureOutput({ outputError: (text) => writeError(text.replace(/^error: /, '').trim()) });
+    .configureOutput({ outputError: (text) => writeError('doctor', text.replace(/^error: /, '').trim()) });
   // As for the server, the last value of a repeated flag wins.
   checkFlags(command, argv, () => true);
   return command.parse(argv, { from: 'user' }).opts<Flags>();
@@ -133,9 +132,4 @@ function loadOf(flags: Flags, environment: Environment, workingDirectory: string
     minFree: config.minFreeShare === undefined ? config.space.minFreeBytes : { share: config.minFreeShare },
     sampleMs: flags.sample ?? 5_000,
   };
-}
-
-/** Redacts tokens, because errors quote user input, which may include a misplaced connection string. */
-function writeError(message: string): void {
-  process.stderr.write(`taskd doctor: ${printable(withoutTokens(message), ' ')}\n`);
 }

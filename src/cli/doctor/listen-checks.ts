@@ -1,10 +1,9 @@
 /** Checks the path of an incoming connection: the SYN queue, the handshake and the accept queue. */
+import { acceptBacklog } from '../../runtime/node/node-net.js';
 import { duration } from '../quantities.js';
 import { type Check, count, counted, fix, note, ok, sysctl, unavailable } from './check.js';
 import type { Load, Readings } from './readings.js';
 
-/** The backlog that runtime/node/node-net.ts passes to listen(2). A larger somaxconn has no effect on taskd. */
-export const acceptBacklog = 4_096;
 const restart = 'Then restart taskd: the kernel sets the length of the queue when a program starts to listen.';
 
 /** The queue length that the load needs. After a restart of the server, all clients connect at the same time. */

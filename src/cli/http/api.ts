@@ -158,7 +158,12 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
     if (bytes <= bodyBytesMax) chunks.push(chunk);
     else if (bytes > discardedBytesMax) break;
   }
-  if (bytes > bodyBytesMax) throw new HttpProblem(413, 'TOO_LARGE', `the body is larger than ${bodyBytesMax} bytes`);
+  if (bytes > bodyBytesMax)
+    throw new HttpProblem(
+      413,
+      'TOO_LARGE',
+      `the body is larger than ${bodyBytesMax} bytes: store the data elsewhere, such as in an artifact`,
+    );
   const text = utf8Text(Buffer.concat(chunks))?.replace(/^\ufeff/, '');
   if (text === undefined) throw new HttpProblem(400, 'INVALID', 'the body is not UTF-8: encode it as UTF-8');
   if (text.trim() === '') return undefined;

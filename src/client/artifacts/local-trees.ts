@@ -37,7 +37,7 @@ export class LocalTrees {
         if (size > artifactBytesMax) {
           throw new TaskdError(
             ErrorCode.TOO_LARGE,
-            `${full} has ${size} bytes; at most ${artifactBytesMax} are allowed`,
+            `${full} has ${size} bytes; at most ${artifactBytesMax} are allowed: split the file`,
           );
         }
         digest = await digestOfFile(full, size);

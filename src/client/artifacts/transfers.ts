@@ -125,7 +125,10 @@ export class Transfers {
     const digest = parseDigest(text);
     const { size } = await this.stat(app, digest);
     if (size > bytesMax) {
-      throw new TaskdError(ErrorCode.TOO_LARGE, `${text} has ${size} bytes; at most ${bytesMax} can be read here`);
+      throw new TaskdError(
+        ErrorCode.TOO_LARGE,
+        `${text} has ${size} bytes; at most ${bytesMax} can be read here: pass its digest in the arguments, and fetch it with artifacts.get`,
+      );
     }
     const bytes = Buffer.allocUnsafeSlow(size);
     let at = 0;

@@ -20,7 +20,7 @@ import { TlsAcceptor } from './tls-acceptor.js';
 import { connectTls } from './tls-client.js';
 
 /** Length of the accept queue. It is long, so that all clients can reconnect at the same time after a restart. */
-const acceptBacklog = 4_096;
+export const acceptBacklog = 4_096;
 
 class NodeListener implements Listener {
   readonly address: Address;
