@@ -51,6 +51,7 @@ export interface GaugeFamily {
 export class MetricSet {
   readonly #metrics: Metric[] = [];
   readonly #families: MetricFamily[] = [];
+  readonly #included: (() => MetricSet)[] = [];
 
   counter(name: string, help: string, read: () => number, labels: Record<string, string> = {}): void {
     this.#metrics.push({ name, help, kind: 'counter', labels, read });
@@ -69,11 +70,16 @@ export class MetricSet {
     this.family({ name, help, kind: 'gauge', read: rows });
   }
 
+  /** Adds the metrics of a component that is replaced while the process runs. `read` returns its present ones. */
+  include(read: () => MetricSet): void {
+    this.#included.push(read);
+  }
+
   all(): readonly Metric[] {
-    return this.#metrics;
+    return [...this.#metrics, ...this.#included.flatMap((read) => read().all())];
   }
 
   families(): readonly MetricFamily[] {
-    return this.#families;
+    return [...this.#families, ...this.#included.flatMap((read) => read().families())];
   }
 }

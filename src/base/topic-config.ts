@@ -47,7 +47,7 @@ export function fullTopicConfig(config: TopicConfig, internal: boolean): FullTop
 }
 
 /** Returns what is wrong with the first invalid setting, or undefined if all are valid. */
-export function topicConfigProblem(config: TopicConfig, replicas: number): string | undefined {
+export function topicConfigProblem(config: TopicConfig): string | undefined {
   const { retentionMs, retentionBytes, flushIntervalMs, retryDelaysMs } = config;
   if (retentionMs !== undefined && retentionMs !== 0 && !isWithin(retentionMs, retentionMsMin, retentionMsMax)) {
     return `retentionMs is ${retentionMs}: give 0 to keep records forever, or ${retentionMsMin} to ${retentionMsMax}`;
@@ -62,9 +62,7 @@ export function topicConfigProblem(config: TopicConfig, replicas: number): strin
   if (flushIntervalMs !== undefined && !isWithin(flushIntervalMs, 0, flushIntervalMsMax)) {
     return `flushIntervalMs is ${flushIntervalMs}: give 0 to sync before each answer, or up to ${flushIntervalMsMax}`;
   }
-  if (flushIntervalMs && replicas > 1) {
-    return `flushIntervalMs is ${flushIntervalMs} and the topic has ${replicas} replicas: set it to 0, or use one replica`;
-  }
+
   if (retryDelaysMs === undefined) return undefined;
   if (!Array.isArray(retryDelaysMs))
     return `retryDelaysMs is ${shown(retryDelaysMs)}: give an array, such as [1000, 60000]`;

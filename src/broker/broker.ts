@@ -6,6 +6,7 @@ import { partitionKey } from '../base/partition-key.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import type { Schedulers } from '../client/schedulers.js';
 import type { TaskLog, TrimmableLog } from '../coordinator/task-log.js';
+import { brokersName } from '../log/data-folder.js';
 import type { SpaceOptions } from '../log/disk-space.js';
 import { LogStore } from '../log/log-store.js';
 import type { NodeIdentity } from '../rpc/server.js';
@@ -49,7 +50,7 @@ import { answerTrim } from './log-trims.js';
 import { Maintenance } from './maintenance.js';
 import { answerMarks } from './mark-check.js';
 import { PartitionTaskLog } from './partition-task-log.js';
-import { Partitions } from './partitions.js';
+import { Partitions, type SharedLogs } from './partitions.js';
 import { ProduceService } from './produce-service.js';
 import { Scrub } from './scrub.js';
 import { TopicRights } from './topic-rights.js';
@@ -79,6 +80,13 @@ export interface BrokerOptions {
   readonly isArtifactsOnly?: boolean;
 }
 
+/** What a broker that is one of several uses while it leads. It doesn't close any of it. */
+export interface SharedStore {
+  readonly store: LogStore;
+  readonly logs: SharedLogs;
+  readonly scrub: Scrub;
+}
+
 /** The parts of a broker that exist once its data folder is open. */
 interface Parts {
   readonly store: LogStore;
@@ -97,6 +105,8 @@ interface Parts {
 
 /** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
+/** A new leader waits this long for all partitions. Then it serves the ones that it leads. */
+const sharedOpeningMs = 3_000;
 
 /** The broker of one process: topics and their logs, produce and fetch. */
 export class Broker {
@@ -109,12 +119,20 @@ export class Broker {
   readonly #produceQuota: ClientQuota;
   readonly #fetchQuota: ClientQuota;
   #parts: Parts | undefined;
+  #shared: SharedStore | undefined;
   #groups: Groups | undefined;
   #artifacts: ArtifactService | undefined;
   #isServing = false;
   #isStopped = false;
 
-  private constructor(runtime: Runtime, identity: NodeIdentity, address: () => Address, options: BrokerOptions) {
+  /** Registers the handlers in `services`. Use `start`, unless the broker is one of several. */
+  constructor(
+    runtime: Runtime,
+    services: ServiceRegistry,
+    identity: NodeIdentity,
+    address: () => Address,
+    options: BrokerOptions,
+  ) {
     this.#runtime = runtime;
     this.#identity = identity;
     this.#address = address;
@@ -122,6 +140,7 @@ export class Broker {
     this.#timers = new Timers(runtime.clock);
     this.#produceQuota = new ClientQuota(options.produceQuota ?? noQuota, 'produce quota');
     this.#fetchQuota = new ClientQuota(options.fetchQuota ?? noQuota, 'fetch quota');
+    this.#register(services);
   }
 
   /**
@@ -139,15 +158,24 @@ export class Broker {
     address: () => Address,
     options: BrokerOptions,
   ): Promise<Broker> {
-    const broker = new Broker(runtime, identity, address, options);
-    broker.#register(services);
+    const broker = new Broker(runtime, services, identity, address, options);
     try {
-      await broker.#open();
+      await broker.#openOwn();
     } catch (error) {
       await broker.stop();
       throw error;
     }
     return broker;
+  }
+
+  /** Starts to serve the partitions of several brokers. After `stop`, it rejects or never ends. */
+  openShared(shared: SharedStore): Promise<void> {
+    this.#shared = shared;
+    return this.#open(shared.store);
+  }
+
+  wasDeleted(topicId: number): boolean {
+    return this.#needParts().cluster.shard.wasDeleted(topicId);
   }
 
   get clusterId(): string {
@@ -218,7 +246,7 @@ export class Broker {
       return;
     }
     const maintained = parts.maintenance.stop();
-    parts.scrub.stop();
+    if (this.#shared === undefined) parts.scrub.stop();
     parts.fetch.stop();
     parts.produce.stop();
     parts.delay.stop();
@@ -227,30 +255,32 @@ export class Broker {
     await parts.history.stop();
     await maintained;
     await parts.partitions.stop();
-    await parts.store.close();
+    if (this.#shared === undefined) await parts.store.close();
   }
 
-  async #open(): Promise<void> {
-    const { clusterId } = this.#identity;
-    const { dataFolder, segmentBytes, space } = this.#options;
-    const store = await LogStore.open(this.#runtime, dataFolder, {
-      ...(clusterId === '' ? {} : { clusterId }),
-      ...(segmentBytes === undefined ? {} : { segmentBytes }),
-      ...(space === undefined ? {} : { space }),
-    });
-    store.onFailed = (error) => {
-      this.#runtime.logger.error({ error }, `records can no longer be stored safely, so taskd exits: ${error.message}`);
-      this.#runtime.process.exit(1);
-    };
-    const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1);
+  async #openOwn(): Promise<void> {
+    const { dataFolder } = this.#options;
+    if (await this.#runtime.files.exists(`${dataFolder}/${brokersName}`)) {
+      const text = `${dataFolder} belongs to one of several brokers, and alone it may lack acknowledged records`;
+      throw new TaskdError(ErrorCode.CONFLICT, `${text}: add --brokers, or see "Restore" in docs/replicas.md`);
+    }
+    const store = await openStore(this.#runtime, this.#options, this.#identity.clusterId || undefined);
+    await this.#open(store);
+  }
+
+  async #open(store: LogStore): Promise<void> {
+    const { dataFolder } = this.#options;
+    const shared = this.#shared;
+    const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1, shared?.logs);
     const { clock } = this.#runtime;
     const fetches = new FetchService(partitions, this.#timers, this.#fetchQuota, clock);
     try {
       await partitions.openTopic(clusterTopic);
     } catch (error) {
-      await store.close();
+      if (shared === undefined) await store.close();
       throw error;
     }
+    this.#assertRunning();
     const clusterLog = partitions.get(clusterTopic.topicId, 0);
     const tasks = new PartitionTaskLog(this.#runtime, clusterLog);
     const cluster = new Cluster({ tasks, partition: clusterLog, logger: this.#runtime.logger }, this.#runtime.random);
@@ -261,7 +291,9 @@ export class Broker {
     const delayCalls = new DelayService(delay);
     const maintenance = new Maintenance(this.#runtime.clock, this.#runtime.logger, store, partitions);
     const { scrubBytesPerSecond = 0 } = this.#options;
-    const scrub = new Scrub(this.#runtime.clock, this.#runtime.logger, scrubBytesPerSecond, () => partitions.all());
+    const scrub =
+      shared?.scrub ??
+      new Scrub(this.#runtime.clock, this.#runtime.logger, scrubBytesPerSecond, () => partitions.all());
     const history = new HistoryService(clock, () => {
       const topic = cluster.shard.topicNamed(historyTopicName);
       if (topic === undefined || partitions.find(topic.topicId, 0) === undefined) return undefined;
@@ -284,6 +316,7 @@ export class Broker {
     };
     clusterLog.assertServing();
     await cluster.start();
+    this.#assertRunning();
     if (this.#options.isArtifactsOnly) {
       await this.#openTopics(
         partitions,
@@ -295,9 +328,11 @@ export class Broker {
     }
     await this.#openTopics(partitions, [...cluster.shard.topics()]);
     await topics.sweep();
+    this.#assertRunning();
     maintenance.start();
-    scrub.start();
+    if (shared === undefined) scrub.start();
     await this.#startGroups(cluster, topics, partitions);
+    this.#assertRunning();
     delay.start();
     history.start();
     this.#startArtifacts(this.#parts);
@@ -338,6 +373,7 @@ export class Broker {
   async #startGroups(cluster: Cluster, topics: TopicService, partitions: Partitions): Promise<void> {
     const wanted = { name: groupsTopic, partitions: groupsTopicPartitions, replicas: 1, ifAbsent: true };
     const { topicId, partitions: count } = cluster.shard.topicNamed(groupsTopic) ?? (await topics.create(wanted));
+    this.#assertRunning();
     const logs = Array.from({ length: count }, (_, number) => this.#trimmable(topicId, number));
     this.#groups?.start(logs, new BrokerTopics(cluster.shard, partitions), this.#options.groups);
     cluster.shard.onTopics = () => this.#groups?.topicsChanged();
@@ -354,11 +390,15 @@ export class Broker {
         try {
           await partitions.openTopic(topic);
         } catch (error) {
-          this.#runtime.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
+          if (!this.#isStopped) this.#runtime.logger.error({ error, topic: topic.name }, 'a topic could not be opened');
         }
       }
     };
-    await Promise.all(Array.from({ length: topicsOpeningMax }, worker));
+    const opened = Promise.all(
+      Array.from({ length: this.#shared === undefined ? topicsOpeningMax : topics.length }, worker),
+    );
+    if (this.#shared === undefined) await opened;
+    else await Promise.race([opened, new Promise<void>((resolve) => this.#timers.after(sharedOpeningMs, resolve))]);
     for (const { topicId, partition, problem } of partitions.all()) {
       if (problem !== undefined)
         this.#runtime.logger.error({ topicId, partition, problem }, 'a partition accepts no records');
@@ -415,10 +455,33 @@ export class Broker {
     });
   }
 
+  #assertRunning(): void {
+    if (this.#isStopped) throw stopped();
+  }
+
   #needParts(): Parts {
     if (this.#parts === undefined) throw starting();
     return this.#parts;
   }
+}
+
+/** Opens the data folder. The process exits if the folder can no longer be written safely. */
+export async function openStore(
+  runtime: Runtime,
+  options: BrokerOptions,
+  clusterId: string | undefined,
+): Promise<LogStore> {
+  const { dataFolder, segmentBytes, space } = options;
+  const store = await LogStore.open(runtime, dataFolder, {
+    ...(clusterId === undefined ? {} : { clusterId }),
+    ...(segmentBytes === undefined ? {} : { segmentBytes }),
+    ...(space === undefined ? {} : { space }),
+  });
+  store.onFailed = (error) => {
+    runtime.logger.error({ error }, `records can no longer be stored safely, so taskd exits: ${error.message}`);
+    runtime.process.exit(1);
+  };
+  return store;
 }
 
 function settle<A>(call: ServerCall<A>, answer: Promise<A>): void {

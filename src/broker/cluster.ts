@@ -192,17 +192,14 @@ export class Cluster {
   }
 }
 
-function check({ name, partitions, replicas, config }: Omit<NewTopic, 'ifAbsent'>): void {
+function check({ name, partitions, config }: Omit<NewTopic, 'ifAbsent'>): void {
   checkTopicName(name);
   if (partitions < 1 || partitions > topicPartitionsMax) {
     const message = `a topic must have 1 to ${topicPartitionsMax} partitions, but "${name}" asks for ${partitions}`;
     throw new TaskdError(ErrorCode.INVALID, message);
   }
-  if (replicas > 1) {
-    const message = `"${name}" asks for ${replicas} replicas, but this version supports only 1`;
-    throw new TaskdError(ErrorCode.INVALID, message);
-  }
-  const problem = topicConfigProblem(config ?? {}, replicas);
+
+  const problem = topicConfigProblem(config ?? {});
   if (problem !== undefined) throw new TaskdError(ErrorCode.INVALID, `topic "${name}": ${problem}`);
 }
 

@@ -259,7 +259,9 @@ export class FetchService {
   /** Returns the partition's part of the answer. Returns undefined if the data must first be read from the disk. */
   #find(fetch: Fetch, wanted: Wanted, bytesMax: number): Found | undefined {
     const state = this.#partitions.find(wanted.topicId, wanted.partition);
-    if (state === undefined) return { state, pieces: [], bytes: 0, error: notFound(wanted) };
+    if (state === undefined) {
+      return { state, pieces: [], bytes: 0, error: this.#partitions.absence(wanted.topicId, wanted.partition) };
+    }
     const error = problemOf(state, wanted.offset);
     if (error !== undefined || wanted.offset >= state.highWatermark || bytesMax === 0) {
       return { state, pieces: [], bytes: 0, error };
@@ -373,11 +375,6 @@ function checkedMemoryFull(): TaskdError {
   const message =
     'the memory for answers with checked batches is full, for this connection or for the whole broker: read earlier answers first, and send fewer fetches in parallel';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
-}
-
-function notFound({ topicId, partition }: Wanted): TaskdError {
-  const message = `this broker has no partition ${partition} of the topic with id ${topicId}`;
-  return new TaskdError(ErrorCode.NOT_FOUND, message);
 }
 
 /** Collects the data of all partitions of a fetch, up to its byte limit. */

@@ -15,3 +15,14 @@ export function blockedByFullDisk(cause: TaskdError): TaskdError {
 export function storageFailed(name: string, problem: string): TaskdError {
   return new TaskdError(ErrorCode.STORAGE_FAILED, `${name} accepts no records: ${problem}`);
 }
+
+/** For records that were appended, but not committed before another broker became the leader. */
+export function deposed(name: string): TaskdError {
+  const message = `this broker stopped leading ${name} before the records were committed; send them again`;
+  return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.OTHER });
+}
+
+export function stopped(hasFollowers: boolean): TaskdError {
+  if (!hasFollowers) return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping', { retry: Retry.OTHER });
+  return new TaskdError(ErrorCode.NOT_LEADER, 'this broker no longer leads; ask another one', { retry: Retry.OTHER });
+}

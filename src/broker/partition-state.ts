@@ -12,11 +12,12 @@ import type { Logger } from '../base/logger.js';
 import { headerBytes, isControl, readHeader } from '../batch/header.js';
 import { readRecords } from '../batch/record.js';
 import type { PartitionLog } from '../log/partition-log.js';
+import type { LeaderLog } from './leader-log.js';
 import { decodePartitionSnapshot, encodePartitionSnapshot } from './partition-snapshot.js';
 import { ProducerTable } from './producer-table.js';
 
 /** Types of control records, which the broker writes to a log for its own use. */
-export const ControlRecord = { NO_OP: 1, TRIM: 2 } as const;
+export const ControlRecord = { NO_OP: 1, TRIM: 2, VOTERS: 3 } as const;
 
 /** Shared by all partitions of a broker. */
 export interface StateHost {
@@ -31,6 +32,7 @@ export interface StateHost {
 export class PartitionState {
   readonly producers: ProducerTable = new ProducerTable();
   readonly #log: PartitionLog;
+  readonly #leader: LeaderLog;
   readonly #host: StateHost;
   #trimOffset = 0;
   #recordsEnd = 0;
@@ -39,8 +41,9 @@ export class PartitionState {
   #snapshotBytes = 0;
   #saving: Promise<void> | undefined;
 
-  constructor(log: PartitionLog, host: StateHost) {
-    this.#log = log;
+  constructor(leader: LeaderLog, host: StateHost) {
+    this.#log = leader.log;
+    this.#leader = leader;
     this.#host = host;
   }
 
@@ -140,7 +143,7 @@ export class PartitionState {
   async moveLogStart(offset: number): Promise<void> {
     if (offset <= this.#log.logStart) return;
     await this.#saveNow();
-    await this.#log.trimTo(offset);
+    await this.#leader.trimTo(offset);
   }
 
   /** Bytes appended since the last snapshot. They must be replayed when the partition is next opened. */
@@ -149,19 +152,20 @@ export class PartitionState {
   }
 
   async #trim(): Promise<void> {
-    const offset = Math.min(this.#trimOffset, this.#log.syncedEnd);
+    const offset = Math.min(this.#trimOffset, this.#leader.committedEnd);
     await this.moveLogStart(offset);
   }
 
   async #saveNow(): Promise<void> {
-    const { bytesAppended, syncedEnd } = this.#log;
-    const controlTail = Math.max(0, syncedEnd - Math.max(this.#recordsEnd, this.#log.logStart));
+    const { bytesAppended } = this.#log;
+    const { committedEnd } = this.#leader;
+    const controlTail = Math.max(0, committedEnd - Math.max(this.#recordsEnd, this.#log.logStart));
     const bytes = encodePartitionSnapshot({
       trimOffset: this.#trimOffset,
       controlTail,
       ...this.producers.committedState(),
     });
-    await this.#log.saveSnapshot(syncedEnd, bytes);
+    await this.#leader.saveSnapshot(committedEnd, bytes);
     this.#savedBytes = bytesAppended;
     this.#snapshotBytes = bytes.length;
   }

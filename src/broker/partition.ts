@@ -1,16 +1,15 @@
 /**
- * One partition of a topic. This broker has the only replica, so it is always the leader, and each synced record is
- * committed.
+ * One partition of a topic, on the broker that leads it. Its `LeaderLog` decides when records are committed.
  *
  * ```
  *  opening ──producers loaded, term raised, no-op synced──▶ active ──write or sync error──▶ failed
  *     ├───────────── log damaged, or disk error ──────────────────────────────────────────────┘
  *     └─disk full─▶ full ──space available, no-op synced──▶ active
- *  any state ──stop──▶ stopped
+ *  any state ──stop, or another broker leads──▶ stopped
  * ```
  *
  * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. The end offset is
- *   valid once the no-op is committed.
+ *   valid once the no-op is committed. With several brokers, Raft has already done both.
  * - *full*: the disk has no space for the no-op. Records committed before the broker started can be read. Appends are
  *   refused with STORAGE_FULL until there is space.
  * - *active*: appends and reads.
@@ -29,12 +28,14 @@ import type { FullTopicConfig } from '../base/topic-config.js';
 import { BatchBuilder } from '../batch/builder.js';
 import { Attribute, BatchClass } from '../batch/header.js';
 import type { Gap } from '../log/gaps.js';
-import type { LogKeeper } from '../log/log-keeper.js';
+
 import type { PartitionLog } from '../log/partition-log.js';
 import { type CommitWaiter, CommitWaiters } from './commit-waiters.js';
-import { appendedInPart, blockedByFullDisk, storageFailed } from './partition-errors.js';
+import { type LeaderLog, type ReadableLog, SoleReplica } from './leader-log.js';
+import { appendedInPart, blockedByFullDisk, deposed, stopped, storageFailed } from './partition-errors.js';
 import { ControlRecord, PartitionState, type StateHost, trimValue } from './partition-state.js';
 import type { ProducedBatch } from './produced-batches.js';
+import { newGaps } from './scrub.js';
 
 /** A reader in this process that follows the committed records. */
 export interface CommitListener {
@@ -60,12 +61,6 @@ export interface Appended {
   readonly overlap?: number;
 }
 
-/** The part of a partition's log that other code may use. Appends must go through `Partition`. */
-export type ReadableLog = Pick<
-  PartitionLog,
-  'hotBytes' | 'lastTimestampMs' | 'offsetForTime' | 'read' | 'readHot' | 'regions' | 'regionsNow'
-> & { readonly keeper: Pick<LogKeeper, 'stats' | 'rollNext'> };
-
 export class Partition {
   readonly topicId: number;
   readonly partition: number;
@@ -76,6 +71,7 @@ export class Partition {
   /** Called after each move of the watermark and each change of state. Wakes waiting fetches. */
   onCommitted: (partition: Partition) => void = () => {};
   readonly #log: PartitionLog;
+  readonly #leader: LeaderLog;
   readonly #state: PartitionState;
   readonly #commitWaiters = new CommitWaiters();
   /** Waiters that wait only for the write, not for the sync. */
@@ -102,9 +98,11 @@ export class Partition {
   bytesAppended = 0;
   duplicates = 0;
 
-  constructor(log: PartitionLog, internal: boolean, host: StateHost) {
-    this.log = this.#log = log;
-    this.state = this.#state = new PartitionState(log, host);
+  constructor(log: PartitionLog, internal: boolean, host: StateHost, leader: LeaderLog = new SoleReplica(log)) {
+    this.#log = log;
+    this.#leader = leader;
+    this.log = leader.readable;
+    this.state = this.#state = new PartitionState(leader, host);
     this.topicId = log.topicId;
     this.partition = log.partition;
     this.key = partitionKey(log.topicId, log.partition);
@@ -113,22 +111,26 @@ export class Partition {
     log.onFull = () => this.#full();
     this.#problem = log.problem;
     log.isUrgent = internal;
-    log.onSynced = (syncedEnd) => this.#committed(syncedEnd);
+
     log.onWritten = (writtenEnd) => this.#writeWaiters.settle(writtenEnd);
-    log.onFailed = (error) => this.#failed(error.message);
+    leader.listen({
+      committed: (end) => this.#committed(end),
+      failed: (problem) => this.#failed(problem),
+      deposed: () => this.#end(deposed(this.#name)),
+    });
   }
 
   get term(): number {
-    return this.#log.term;
+    return this.#leader.term;
   }
 
-  /** See `TopicConfig.flush_interval_ms`. Always 0 for internal topics. */
+  /** See `TopicConfig.flush_interval_ms`. Always 0 for internal topics, and with several brokers. */
   get flushIntervalMs(): number {
     return this.#log.flushIntervalMs;
   }
 
   set flushIntervalMs(ms: number) {
-    this.#log.flushIntervalMs = this.internal ? 0 : ms;
+    this.#log.flushIntervalMs = this.internal || this.#leader.hasFollowers ? 0 : ms;
   }
 
   get logStart(): number {
@@ -141,7 +143,7 @@ export class Partition {
 
   /** One past the last committed record. Valid only if the partition is readable. */
   get highWatermark(): number {
-    return this.#log.syncedEnd;
+    return this.#leader.committedEnd;
   }
 
   /** One past the last committed record that is not a control record; `logStart` if there is none. */
@@ -195,6 +197,7 @@ export class Partition {
     if (this.#problem !== undefined) return;
     try {
       await this.#state.load();
+      if (this.#leader.hasFollowers) return this.#begin();
       await this.#log.raiseTerm();
       const noOp = this.#appendControl(ControlRecord.NO_OP).then(() => this.#begin());
       // On a full disk the no-op may take a long time. Don't wait for it: the existing records can be read meanwhile.
@@ -224,7 +227,7 @@ export class Partition {
   /** Appends a batch that this process has created. Its sequences are not checked. Returns its base offset. */
   appendOwn(batch: Uint8Array, recordCount: number): number {
     this.assertWritable();
-    const baseOffset = this.#log.append(batch);
+    const baseOffset = this.#leader.append(batch);
     this.#state.appended(baseOffset + recordCount);
     this.recordsAppended += recordCount;
     this.bytesAppended += batch.length;
@@ -241,7 +244,7 @@ export class Partition {
   whenCommitted(waiter: CommitWaiter): void {
     if (this.#failsOnFullDisk(waiter)) return;
     if (this.flushIntervalMs > 0) this.#log.flush();
-    this.#commitWaiters.add(waiter, this.#log.syncedEnd);
+    this.#commitWaiters.add(waiter, this.#leader.committedEnd);
   }
 
   /**
@@ -251,7 +254,7 @@ export class Partition {
    */
   whenWritten(waiter: CommitWaiter): void {
     if (this.#failsOnFullDisk(waiter)) return;
-    this.#writeWaiters.add(waiter, this.#log.syncedEnd);
+    this.#writeWaiters.add(waiter, this.#leader.committedEnd);
   }
 
   /**
@@ -302,11 +305,7 @@ export class Partition {
 
   /** Called when the topic is deleted. Fails all waiters and stops serving. */
   abandon(): void {
-    this.#isStopped = true;
-    const error = new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} has been deleted`);
-    this.#writeWaiters.fail(error);
-    this.#commitWaiters.fail(error);
-    this.onCommitted(this);
+    this.#end(new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} has been deleted`));
   }
 
   /** Stops serving. Batches that were already appended are still answered once they are on disk. */
@@ -316,10 +315,7 @@ export class Partition {
 
   /** Reads the completed segments again to find bit rot. Resolves with the newly found gaps. */
   async scrub(pace: (bytes: number) => Promise<void>): Promise<readonly Gap[]> {
-    if (this.#isStopped) return [];
-    const known = new Set(this.#log.gaps.map(({ from }) => from));
-    await this.#log.keeper.scrub(pace);
-    return this.#log.gaps.filter(({ from }) => !known.has(from));
+    return this.#isStopped ? [] : newGaps(this.#log, pace);
   }
 
   /** Describes the lost offset ranges for operators. Undefined if no loss is known. */
@@ -340,7 +336,7 @@ export class Partition {
 
   /** Throws DRAINING, STORAGE_FAILED or NOT_READY if the end offset of this partition is not known. */
   assertServing(): void {
-    if (this.#isStopped) throw new TaskdError(ErrorCode.DRAINING, 'this broker is stopping', { retry: Retry.OTHER });
+    if (this.#isStopped) throw stopped(this.#leader.hasFollowers);
     if (this.isReadable && this.#problem === undefined) return;
     if (this.#isActive) return;
     if (this.#problem !== undefined) throw storageFailed(this.#name, this.#problem);
@@ -379,7 +375,7 @@ export class Partition {
     }
     let baseOffset: number;
     try {
-      baseOffset = this.#log.append(bytes);
+      baseOffset = this.#leader.append(bytes);
     } catch (error) {
       if (isLater && error instanceof TaskdError) throw appendedInPart(error);
       throw error;
@@ -404,7 +400,7 @@ export class Partition {
     builder.append(value === undefined ? { type } : { type, value });
     const attributes = Attribute.CONTROL;
     const batch = builder.finish({ baseTimestamp: 0, batchClass: BatchClass.OWNER, attributes });
-    const endOffset = this.#log.append(batch, true) + 1;
+    const endOffset = this.#leader.append(batch, true) + 1;
     return new Promise<void>((resolve, reject) => {
       this.whenCommitted({ endOffset, committed: resolve, failed: reject });
     });
@@ -415,6 +411,13 @@ export class Partition {
     if (!this.#isFullAtStart) return;
     this.#isFullAtStart = false;
     for (const listener of this.#listeners) listener.committed();
+    this.onCommitted(this);
+  }
+
+  #end(error: TaskdError): void {
+    this.#isStopped = true;
+    this.#writeWaiters.fail(error);
+    this.#commitWaiters.fail(error);
     this.onCommitted(this);
   }
 
@@ -429,7 +432,7 @@ export class Partition {
 
   /** If the disk is full and the waiter has `failsWhenFull`, fails the waiter and returns true. */
   #failsOnFullDisk(waiter: CommitWaiter): boolean {
-    if (waiter.failsWhenFull !== true || waiter.endOffset <= this.#log.syncedEnd) return false;
+    if (waiter.failsWhenFull !== true || waiter.endOffset <= this.#leader.committedEnd) return false;
     const error = this.#fullDiskError;
     if (error === undefined) return false;
     waiter.failed(error);

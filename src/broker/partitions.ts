@@ -1,10 +1,11 @@
-import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { partitionKey } from '../base/partition-key.js';
 import { fullTopicConfig } from '../base/topic-config.js';
 import type { LogStore } from '../log/log-store.js';
-import type { PartitionLog } from '../log/partition-log.js';
+
 import type { TopicInfo } from './cluster-shard.js';
+import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
 
 /** Limit on the partitions that are opened or created concurrently. Each needs a few syncs. */
@@ -22,6 +23,18 @@ const unsavedBytesMax = 512 * 1024 * 1024;
 const worthSavingBytes = 64 * 1024;
 const snapshotBytesMin = 1024 * 1024;
 const snapshotBytesMax = 64 * 1024 * 1024;
+/** With several brokers, the unsaved bytes are replayed at each change of the leader, while clients wait. */
+const sharedSavingFactor = 8;
+
+/** The logs of a broker that is one of several, while it is their leader. See replicas/replica-set.ts. */
+export interface SharedLogs {
+  /** The number of brokers. Each has a replica of every partition. */
+  readonly count: number;
+  /** Creates the partition if necessary. Resolves when this broker leads it, and all its records are committed. */
+  lead(topicId: number, partition: number): Promise<LeaderLog>;
+  /** Removes the replicas of a deleted topic, on all brokers. Resolves when this broker has removed its own. */
+  remove(topicId: number): Promise<void>;
+}
 
 /** The partitions of this broker by topic id and number. */
 export class Partitions {
@@ -30,26 +43,41 @@ export class Partitions {
   /** Chosen at random each time the broker starts. Never 0. */
   readonly startId: number;
   readonly #store: LogStore;
+  readonly #shared: SharedLogs | undefined;
   readonly #host: { logger: Logger; snapshotBytes: number };
   readonly #byKey = new Map<number, Partition>();
   readonly #opening = new Map<number, Promise<void>>();
 
-  constructor(store: LogStore, logger: Logger, startId: number) {
+  constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
+    this.#shared = shared;
     this.startId = startId;
     this.#store = store;
     this.#host = { logger, snapshotBytes: snapshotBytesMax };
+  }
+
+  get replicas(): number {
+    return this.#shared?.count ?? 1;
   }
 
   find(topicId: number, partition: number): Partition | undefined {
     return this.#byKey.get(partitionKey(topicId, partition));
   }
 
-  /** Returns the partition or throws NOT_FOUND. */
+  /** Returns the partition, or throws the error of `absence`. */
   get(topicId: number, partition: number): Partition {
     const found = this.find(topicId, partition);
     if (found !== undefined) return found;
-    const message = `this broker has no partition ${partition} of the topic with id ${topicId}`;
-    throw new TaskdError(ErrorCode.NOT_FOUND, message);
+    throw this.absence(topicId, partition);
+  }
+
+  /** Says why `find` has no such partition: NOT_FOUND, or NOT_READY while it waits for its replicas. */
+  absence(topicId: number, partition: number): TaskdError {
+    const name = `partition ${partition} of the topic with id ${topicId}`;
+    if (this.#shared === undefined || !this.#opening.has(partitionKey(topicId, partition))) {
+      return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}`);
+    }
+    const message = `${name} is waiting for its replicas: see "taskctl cluster health"`;
+    return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
   }
 
   all(): Iterable<Partition> {
@@ -63,6 +91,7 @@ export class Partitions {
   async stop(): Promise<void> {
     const all = [...this.#byKey.values()];
     for (const partition of all) partition.stop();
+    if (this.#shared !== undefined) return;
     let next = 0;
     const worker = async (): Promise<void> => {
       for (let each = all[next++]; each !== undefined; each = all[next++]) {
@@ -88,7 +117,9 @@ export class Partitions {
         this.find(topicId, partition)?.configure(config);
       }
     };
-    await Promise.all(Array.from({ length: Math.min(openingMax, partitions) }, worker));
+    // A partition that waits for its replicas must not hold up the others.
+    const length = this.#shared === undefined ? Math.min(openingMax, partitions) : partitions;
+    await Promise.all(Array.from({ length }, worker));
   }
 
   /** Stops serving the partitions of the topic and moves its files to the trash. Durable when it resolves. */
@@ -99,7 +130,7 @@ export class Partitions {
       this.#opening.delete(partition.key);
       partition.abandon();
     }
-    await this.#store.remove(topicId);
+    await (this.#shared ?? this.#store).remove(topicId);
   }
 
   /** Ids of the topics that have files in the data folder. */
@@ -120,21 +151,24 @@ export class Partitions {
   }
 
   async #openOnce(topicId: number, partition: number, internal: boolean): Promise<void> {
-    const log = await this.#openOrCreate(topicId, partition);
-    const opened = new Partition(log, internal, this.#host);
+    const leader = await (this.#shared?.lead(topicId, partition) ?? this.#openOrCreate(topicId, partition));
+    const opened = new Partition(leader.log, internal, this.#host, leader);
     opened.onCommitted = (each) => this.onCommitted(each);
     this.#byKey.set(opened.key, opened);
     const share = Math.floor(unsavedBytesMax / this.#byKey.size);
-    this.#host.snapshotBytes = Math.min(snapshotBytesMax, Math.max(snapshotBytesMin, share));
+    this.#host.snapshotBytes = Math.max(
+      snapshotBytesMin,
+      Math.min(snapshotBytesMax, share) / (leader.hasFollowers ? sharedSavingFactor : 1),
+    );
     await opened.activate();
   }
 
-  async #openOrCreate(topicId: number, partition: number): Promise<PartitionLog> {
+  async #openOrCreate(topicId: number, partition: number): Promise<LeaderLog> {
     try {
-      return await this.#store.open(topicId, partition);
+      return new SoleReplica(await this.#store.open(topicId, partition));
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-      return this.#store.create(topicId, partition);
+      return new SoleReplica(await this.#store.create(topicId, partition));
     }
   }
 }

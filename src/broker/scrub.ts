@@ -1,6 +1,22 @@
 import type { Logger } from '../base/logger.js';
+import type { Gap } from '../log/gaps.js';
+import type { PartitionLog } from '../log/partition-log.js';
 import type { Clock } from '../runtime/clock.js';
-import type { Partition } from './partition.js';
+
+type Pace = (bytes: number) => Promise<void>;
+
+interface Scrubbed {
+  readonly topicId: number;
+  readonly partition: number;
+  scrub(pace: Pace): Promise<readonly Gap[]>;
+}
+
+/** Reads the full segments of a log again. Resolves with the gaps that were not known before. */
+export async function newGaps(log: PartitionLog, pace: Pace): Promise<readonly Gap[]> {
+  const known = new Set(log.gaps.map(({ from }) => from));
+  await log.keeper.scrub(pace);
+  return log.gaps.filter(({ from }) => !known.has(from));
+}
 
 /** Minimum time between the starts of two rounds over all partitions. */
 const roundMsMin = 3_600_000;
@@ -14,7 +30,7 @@ export class Scrub {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #bytesPerSecond: number;
-  readonly #partitions: () => Iterable<Partition>;
+  readonly #partitions: () => Iterable<Scrubbed>;
   #isStopped = false;
   #endPause: () => void = () => {};
   /** Counters for metrics. */
@@ -22,7 +38,7 @@ export class Scrub {
   rounds = 0;
   gapsFound = 0;
 
-  constructor(clock: Clock, logger: Logger, bytesPerSecond: number, partitions: () => Iterable<Partition>) {
+  constructor(clock: Clock, logger: Logger, bytesPerSecond: number, partitions: () => Iterable<Scrubbed>) {
     this.#clock = clock;
     this.#logger = logger;
     this.#bytesPerSecond = bytesPerSecond;

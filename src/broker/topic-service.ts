@@ -41,6 +41,7 @@ export class TopicService {
 
   /** Creates the topic and its partitions. Resolves when the partitions are open. */
   async create(wanted: NewTopic): Promise<TopicInfo> {
+    this.#checkReplicas(wanted);
     const topic = await this.#cluster.createTopic(wanted);
     this.#deletedNames.created(topic.name);
     await this.#after(topic, () => this.#partitions.openTopic(topic));
@@ -81,6 +82,7 @@ export class TopicService {
         throw new TaskdError(ErrorCode.INVALID, `a topic has no setting "${strange}"; its settings are ${known}`);
       }
       const config = readTopicConfig(request.config);
+      this.#checkReplicas({ name: request.name, replicas: 1, config });
       const partitions = request.partitions || undefined;
       const topic = await this.#cluster.alterTopic({ name: request.name, config, unset, partitions });
       await this.#after(topic, () => this.#partitions.openTopic(topic));
@@ -185,6 +187,19 @@ export class TopicService {
     return topics;
   }
 
+  /** Each broker has a replica of every topic, even if fewer are asked for. */
+  #checkReplicas({ name, replicas, config }: Pick<NewTopic, 'name' | 'replicas' | 'config'>): void {
+    const brokers = this.#partitions.replicas;
+    if (replicas > brokers) {
+      const message = `"${name}" asks for ${replicas} replicas, but the cluster has only ${brokers}, one on each broker`;
+      throw new TaskdError(ErrorCode.INVALID, message);
+    }
+    if (brokers > 1 && config?.flushIntervalMs) {
+      const message = `topic "${name}" can't have a flush interval, because several brokers sync each record: leave it out`;
+      throw new TaskdError(ErrorCode.INVALID, message);
+    }
+  }
+
   /** Runs `effect` once the previous operation on this topic has ended, whether or not that succeeded. */
   async #after({ topicId }: TopicInfo, effect: () => Promise<void>): Promise<void> {
     const before = this.#effects.get(topicId) ?? Promise.resolve();
@@ -213,14 +228,18 @@ export class TopicService {
       // Without a leader, the client would search for one until it times out.
       return partition?.isServing || partition?.problem !== undefined ? this.#address() : {};
     });
-    return { ...topic, config: writeTopicConfig(topic.config), leaders };
+    return { ...topic, replicas: this.#partitions.replicas, config: writeTopicConfig(topic.config), leaders };
   }
 
   #states(topic: TopicInfo): taskd.IPartitionState[] {
     return numbers(topic.partitions).map((partition) => {
       const { topicId } = topic;
       const state = this.#partitions.find(topicId, partition);
-      if (state === undefined) return { topicId, partition, problem: 'the partition could not be opened' };
+      if (state === undefined) {
+        const problem =
+          this.#partitions.replicas > 1 ? 'it is waiting for its replicas' : 'the partition could not be opened';
+        return { topicId, partition, problem };
+      }
       const { term, logStart, logEnd, highWatermark, bytes } = state;
       const problem =
         state.problem ??

@@ -17,7 +17,8 @@ import {
   parseConnectionString,
 } from '../discovery/connection-string.js';
 import type { SpaceOptions } from '../log/disk-space.js';
-import { type Address, formatAddress, isLoopback, parseAddress } from '../runtime/net.js';
+import { type Address, isLoopback, parseAddress } from '../runtime/net.js';
+import { brokerListFaults, plainAddress } from './broker-list.js';
 import { kafkaFaults } from './kafka/kafka-rules.js';
 import { type KafkaUrl, parseKafkaUrl, withoutPassword } from './kafka/kafka-url.js';
 import { parsePath } from './paths.js';
@@ -60,6 +61,8 @@ export interface DaemonConfig {
    * All name servers of the cluster. A name server need not list its own address, and runs alone if the list is empty.
    */
   readonly nameServers: readonly Address[];
+  /** All brokers, if there are several. */
+  readonly brokers?: readonly Address[];
   readonly shards: number;
   /** If undefined, the id is made from the host name and the port. */
   readonly nodeId: string | undefined;
@@ -193,6 +196,7 @@ const schema = z.object({
   log: by(parseKafkaUrl),
   keys: by(parsePath),
   nameServers: list('host:port, such as 127.0.0.1:7400', parseAddress),
+  brokers: list('host:port, such as 10.0.0.1:7400', parseAddress),
   shards: by(parseCount(1, 1_024), 'the default, 16, suits most clusters'),
   nodeId: z
     .string()
@@ -354,7 +358,11 @@ export function readConfig(
         'add --listen 0.0.0.0:7400, or leave it out',
     );
   }
-  const nameServers = values.nameServers ?? values.join?.servers ?? [];
+  const { brokers } = values;
+  if (brokers !== undefined) faults.push(...brokerListFaults(origin.get('brokers')!, brokers, roles));
+  // If a broker also runs a name server, the others are expected to do the same.
+  const withBrokers = roles.includes('nameserver') ? brokers : undefined;
+  const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? [];
   const cluster = roles.includes('nameserver') ? 1 + otherNameServers(nameServers, listen).length : 0;
   if (values.onPeerLoss !== undefined && cluster !== 2 && areValid('role', 'nameServers', 'join', 'listen', 'port')) {
     faults.push(
@@ -409,6 +417,7 @@ export function readConfig(
     ...(values.keys === undefined ? {} : { keysFolder: resolve(workingDirectory, values.keys) }),
     hasFolder,
     nameServers,
+    ...(brokers === undefined ? {} : { brokers }),
     shards: values.shards ?? 16,
     nodeId: values.nodeId,
     zone: values.zone ?? '',
@@ -444,8 +453,6 @@ export function readConfig(
 
 /** Returns `nameServers` without duplicates and without `self`. */
 export function otherNameServers(nameServers: readonly Address[], self: Address): Address[] {
-  const plain = ({ host, port }: Address): string =>
-    formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host, port });
-  const seen = new Set([plain(self)]);
-  return nameServers.filter((each) => !seen.has(plain(each)) && seen.add(plain(each)));
+  const seen = new Set([plainAddress(self)]);
+  return nameServers.filter((each) => !seen.has(plainAddress(each)) && seen.add(plainAddress(each)));
 }

@@ -13,6 +13,7 @@ import type { AlarmOptions } from '../scheduler/alarms/alarms.js';
 import { StallAlarm } from '../scheduler/alarms/stall-alarm.js';
 import { AdminServer, type Health } from './admin.js';
 import type { FileOutlet } from './alarms/file-outlet.js';
+import { brokerList } from './broker-list.js';
 import { logClockJumps } from './clock-jumps.js';
 import type { DaemonConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
@@ -127,8 +128,13 @@ export class Daemon {
         staticInstances,
         alarms,
       };
+      // Several brokers wait for each other, and the others need the line with which they join.
+      const keeper = cluster instanceof ClusterKeeper ? cluster : undefined;
+      const early =
+        config.brokers === undefined ? undefined : brokerList(config.brokers, options.advertise ?? config.listen);
+      if (keeper !== undefined && early !== undefined) await this.#invite(keeper, early.addresses[early.id - 1]!);
       this.#roles = await startRoles(runtime, options, this.#metrics);
-      if (cluster instanceof ClusterKeeper) await this.#invite(cluster, this.#roles.address);
+      if (keeper !== undefined && early === undefined) await this.#invite(keeper, this.#roles.address);
     } catch (error) {
       const { line, exitCode } = explainStart(error, config);
       process.stderr.write(`taskd: ${line}\n`);
@@ -234,7 +240,8 @@ export class Daemon {
       'taskd: clients and workers on other machines connect with this line. Keep it secret.',
       `  export TASKD_SERVER='${await keeper.invite(address, 'clients and workers', rights)}'`,
     ];
-    if (this.#config.roles.length < roleNames.length && this.#kafka === undefined) {
+    const { roles, brokers } = this.#config;
+    if ((roles.length < roleNames.length || brokers !== undefined) && this.#kafka === undefined) {
       lines.push(
         'taskd: brokers, schedulers and name servers on other machines join with this line. Keep it secret.',
         `  export TASKD_JOIN='${await keeper.invite(address, 'nodes', ['node'])}'`,

@@ -3,7 +3,7 @@
  *
  * - Another server with the same node id, as on cloned machines. Name servers would replace one of the two with the
  *   other. So clients would suddenly use, for example, a broker with an empty data folder.
- * - Another broker. If there were two, clients would send some records to one and some to the other, and consumers would
+ * - Another broker, unless `--brokers` names it. If there were two, clients would send some records to one and some to the other, and consumers would
  *   not find all of them. The same goes for a second server with the role `artifacts`.
  *
  * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
@@ -21,6 +21,7 @@ import { type ClientIdentity, dial, type ServerInfo } from '../rpc/connection.js
 import type { NodeIdentity } from '../rpc/server.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { plainAddress } from './broker-list.js';
 import { givesWay, isEntryOf, isOlder, type Stage, stageMetadata, stageOf } from './precedence.js';
 
 const dialMs = 2_000;
@@ -43,11 +44,13 @@ export class Rivals {
   readonly #runtime: Runtime;
   readonly #client: ClientIdentity;
   readonly #self: NodeIdentity;
+  readonly #brokers: readonly string[];
   /** The rivals that were logged because they must stop. */
   readonly #logged = new LoggedReasons();
 
   /** `client` is used to connect to the other servers. `self` is how this server identifies itself. */
-  constructor(runtime: Runtime, client: ClientIdentity, self: NodeIdentity) {
+  constructor(runtime: Runtime, client: ClientIdentity, self: NodeIdentity, brokers: readonly Address[] = []) {
+    this.#brokers = brokers.map(plainAddress);
     this.#runtime = runtime;
     this.#client = client;
     this.#self = self;
@@ -145,6 +148,7 @@ export class Rivals {
       const [address] = each.addresses;
       const hasSameId = each.instanceId === nodeId;
       if (address === undefined || (!hasSameId && service !== brokerService && service !== artifactsService)) continue;
+      if (!hasSameId && this.#brokers.includes(plainAddress(address))) continue;
       const server = await this.#answering(address, dialMs);
       if (server === undefined && service === brokerService && (await this.#isOpen(address))) paused = each;
       if (server?.nodeId !== each.instanceId || this.#isSelf(server) || !isRival(server, each)) continue;
@@ -225,8 +229,8 @@ function replaced(service: string, { instanceId }: Instance, address: Address): 
 function secondBroker(nodeId: string, address: Address, hasSameId: boolean): TaskdError {
   return new TaskdError(
     ErrorCode.CONFLICT,
-    `${nodeId} at ${formatAddress(address)} is already the broker of this cluster, and a cluster has only one: stop it ` +
-      `first, or give this one the name servers of another cluster${
+    `${nodeId} at ${formatAddress(address)} is already the broker of this cluster: stop it ` +
+      `first, or name all in --brokers, or give this one the name servers of another cluster${
         hasSameId ? '. Both have the same node id: if they are different servers, give this one another --node-id' : ''
       }`,
   );

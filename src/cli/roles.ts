@@ -5,11 +5,12 @@
  * To start:
  * 1. Bind the port, before anything on disk changes.
  * 2. Start the broker and the name server, then accept connections.
+ *    One of several brokers starts only now, because it must reach the others.
  * 3. Check that no other server has the same node id.
  * 4. Wait until the scheduler has started, and register with the name servers.
  *
  * To stop:
- * 1. Deregister from the name servers, and release the shards.
+ * 1. Deregister from the name servers, and release the shards. A leading broker then hands over to another one.
  * 2. Ask connected clients and servers to disconnect.
  * 3. Close the logs.
  */
@@ -20,6 +21,7 @@ import type { ArtifactOptions } from '../broker/artifacts/artifact-store.js';
 import { Broker } from '../broker/broker.js';
 import { noQuota, type QuotaRates } from '../broker/client-quota.js';
 import { type HistoryOptions, historyDefaults } from '../broker/history/history-store.js';
+import { ReplicatedBroker } from '../broker/replicas/replicated-broker.js';
 import { Schedulers } from '../client/schedulers.js';
 import {
   artifactsService,
@@ -49,7 +51,9 @@ import { Scheduler, type SchedulerOptions } from '../scheduler/scheduler.js';
 import type { SchedulerDeps } from '../scheduler/scheduler-deps.js';
 import type { ShardAssignment } from '../scheduler/shard-assignment.js';
 import { listConnections } from '../wire/methods.js';
+import { brokerList } from './broker-list.js';
 import { otherNameServers } from './config.js';
+import { ExitCode } from './exit-codes.js';
 import { Membership } from './membership.js';
 import { type ReservedPort, reservePort } from './reserved-port.js';
 import { Rivals } from './rivals.js';
@@ -70,6 +74,8 @@ export interface RolesOptions {
   readonly dataFolder: string;
   /** All name servers of the cluster. A name server may omit itself. */
   readonly nameServers: readonly Address[];
+  /** All brokers, including this process, if there are several. */
+  readonly brokers?: readonly Address[] | undefined;
   readonly shards: number;
   readonly nodeId: string | undefined;
   /** Default: none. */
@@ -167,6 +173,8 @@ class RolesProcess implements RunningRoles {
   #membership: Membership | undefined;
   #nameServer: NameServer | undefined;
   #broker: Broker | undefined;
+  /** Used instead of `#broker` if there are several. */
+  #replicated: ReplicatedBroker | undefined;
   #scheduler: Scheduler | undefined;
   #logs: SchedulerLogs | undefined;
   #isUp = false;
@@ -192,7 +200,7 @@ class RolesProcess implements RunningRoles {
     const { credentials } = protection ?? {};
     this.#self = { clientId: this.nodeId, kind: options.roles.join('+'), credentials };
     this.#connections = new Connections(runtime, this.#self);
-    this.#rivals = new Rivals(runtime, this.#self, this.#identity);
+    this.#rivals = new Rivals(runtime, this.#self, this.#identity, options.brokers);
     const own = formatAddress(this.address);
     this.#schedulers = new Schedulers({
       clock: runtime.clock,
@@ -218,20 +226,34 @@ class RolesProcess implements RunningRoles {
     addRegionMetrics(metrics, runtime.net.regions);
     addBackgroundReadMetrics(metrics, runtime.files.backgroundReads);
 
-    if (this.#has('broker') || this.#has('artifacts')) {
-      this.#broker = await Broker.start(runtime, server, identity, address, {
-        dataFolder,
-        autoCreateTopics,
-        produceQuota,
-        fetchQuota,
-        ...(segmentBytes === undefined ? {} : { segmentBytes }),
-        ...(space === undefined ? {} : { space }),
-        ...(scrubBytesPerSecond === undefined ? {} : { scrubBytesPerSecond }),
-        ...(history === undefined ? {} : { history }),
-        ...(artifacts === undefined ? {} : { artifacts }),
-        schedulers: this.#schedulers,
-        isArtifactsOnly: this.#has('artifacts'),
+    const { brokers } = this.#options;
+    const brokerOptions = {
+      dataFolder,
+      autoCreateTopics,
+      produceQuota,
+      fetchQuota,
+      ...(segmentBytes === undefined ? {} : { segmentBytes }),
+      ...(space === undefined ? {} : { space }),
+      ...(scrubBytesPerSecond === undefined ? {} : { scrubBytesPerSecond }),
+      ...(history === undefined ? {} : { history }),
+      ...(artifacts === undefined ? {} : { artifacts }),
+      schedulers: this.#schedulers,
+      isArtifactsOnly: this.#has('artifacts'),
+    };
+    if (brokers !== undefined) {
+      this.#replicated = new ReplicatedBroker(runtime, server, identity, address, {
+        ...brokerOptions,
+        brokers: brokerList(brokers, this.address),
+        client: this.#self,
+        connections: this.#connections,
+        onOutdated: ({ message }) => {
+          runtime.logger.error({ reason: message }, 'this server must stop');
+          runtime.process.exit(ExitCode.DATA);
+        },
       });
+      await this.#replicated.checkFolder();
+    } else if (this.#has('broker') || this.#has('artifacts')) {
+      this.#broker = await Broker.start(runtime, server, identity, address, brokerOptions);
       identity.clusterId = this.#broker.clusterId;
       this.#broker.registerMetrics(metrics);
     }
@@ -271,6 +293,11 @@ class RolesProcess implements RunningRoles {
     await protection?.inviteLocalAdmin(this.#listen);
     await server.listen(this.#listen, this.#options.isProtected === false);
     protection?.start(this.#renew);
+    if (this.#replicated !== undefined) {
+      await this.#replicated.open();
+      identity.clusterId = this.#replicated.clusterId;
+      this.#replicated.registerMetrics(metrics);
+    }
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
@@ -285,11 +312,14 @@ class RolesProcess implements RunningRoles {
     // Let the scheduler discover brokers only after these checks, so that a scheduler with a duplicate node id never
     // takes shards from the running scheduler.
     found(registry);
-    if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
+    if (brokers !== undefined) {
+      // Don't wait: the name servers may be away. A rejection means that this server is stopping.
+      membership.register(this.#instance(brokerService)).catch(() => {});
+    } else if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
     if (this.#has('artifacts')) known.push(membership.enter(this.#instance(artifactsService)));
     if (starting !== undefined) {
       this.#scheduler = await starting;
-      if (!this.#has('broker')) this.#logOutages(this.#scheduler, undefined);
+      if (this.#broker === undefined || this.#has('artifacts')) this.#logOutages(this.#scheduler, undefined);
       this.#scheduler.addMetrics(metrics);
       const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
       known.push(membership.enter(this.#instance(schedulerService, metadata)));
@@ -316,18 +346,21 @@ class RolesProcess implements RunningRoles {
     const released = this.#scheduler?.stop() ?? Promise.resolve();
     await Promise.all([this.#registry?.close(), this.#within(releaseMsMax, released)]);
     await this.#within(releaseMsMax, this.#logs?.close() ?? Promise.resolve());
+    await this.#replicated?.leave();
     await this.#connections.close();
     // `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those open calls.
     await this.#nameServer?.leave();
     await this.#server.drain();
     await this.#nameServer?.stop();
     await this.#broker?.stop();
+    await this.#replicated?.stop();
     this.#server.close();
   }
 
   #openLogs(discovery: Promise<Registry>): SchedulerLogs | Promise<SchedulerLogs> {
     const { kafka, dataFolder, shards, history = historyDefaults } = this.#options;
-    if (this.#has('broker')) return localLogs(this.#runtime, this.#connections, this.#broker!, this.#listen);
+    if (this.#has('broker') && this.#replicated === undefined)
+      return localLogs(this.#runtime, this.#connections, this.#broker!, this.#listen);
     if (kafka === undefined) return remoteLogs(this.#runtime, this.#connections, discovery);
     const { nodeId, address } = this;
     const options = { nodeId, address, dataFolder, shards, history, services: this.#server, discovery };
@@ -338,6 +371,7 @@ class RolesProcess implements RunningRoles {
     if (this.#isStopping) return 'draining';
     if (!this.#isUp || this.#membership?.isDisplaced(services[role]) === true) return 'starting';
     if (this.#options.protection?.isOutOfService) return 'starting';
+    if (role === 'broker' && this.#replicated?.isReady === false) return 'starting';
     if (role === 'scheduler' && (!this.#scheduler?.isReady || this.#assignment?.isUnreachable)) return 'starting';
     return role === 'nameserver' && this.#nameServer?.isReady !== true ? 'starting' : 'ready';
   }

@@ -32,6 +32,7 @@ export type SettingName =
   | 'log'
   | 'keys'
   | 'nameServers'
+  | 'brokers'
   | 'shards'
   | 'nodeId'
   | 'zone'
@@ -129,6 +130,12 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
     flag: '--name-servers <list>',
     env: 'TASKD_NAME_SERVERS',
     help: 'comma-separated host:port of all name servers; if omitted, a name server runs alone',
+    commands: ['roles'],
+  },
+  brokers: {
+    flag: '--brokers <list>',
+    env: 'TASKD_BROKERS',
+    help: 'comma-separated host:port of 3 or 5 brokers that keep replicas of all data, in the same order on each',
     commands: ['roles'],
   },
   shards: {
@@ -276,7 +283,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
  * Settings that only apply to members of a cluster. `taskd standalone` rejects them. If it ignored them, a user who
  * meant to join a cluster would silently start a new one.
  */
-export const clusterOnlySettings: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers']);
+export const clusterOnlySettings: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers', 'brokers']);
 
 /** The flag of a setting without its argument, such as `--name-servers`. */
 export function flagOf(name: SettingName): string {

@@ -150,7 +150,7 @@ function check(config: TopicConfig, partitions: number | undefined): void {
       `partitions is ${shown(partitions)}: give a whole number below 2^32; a topic needs at least 1 partition`,
     );
   }
-  const problem = topicConfigProblem(config, 1);
+  const problem = topicConfigProblem(config);
   if (problem !== undefined) throw new TaskdError(ErrorCode.INVALID, problem);
 }
 

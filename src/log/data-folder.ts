@@ -27,6 +27,9 @@ export const onKafkaName = 'on-kafka';
 /** The folder in which a scheduler on Kafka indexes the history. */
 export const kafkaHistoryName = 'kafka-history';
 
+/** A file that says that the folder belongs to one of several brokers. See broker/replicas/brokers-file.ts. */
+export const brokersName = 'brokers';
+
 /**
  * A folder without `meta` may contain only these names: remains of an interrupted initialization, files of other roles,
  * and `lost+found` of the file system. Anything else suggests that the user chose the wrong folder.
@@ -38,6 +41,8 @@ const allowedNames: ReadonlySet<string> = new Set([
   ...journalNames,
   ...otherRoles,
   ...kafkaNames,
+  brokersName,
+  `${brokersName}.new`,
   'lost+found',
 ]);
 
@@ -155,17 +160,22 @@ async function readMeta(
   return meta;
 }
 
+/** For a folder without `meta`. Rejects with INVALID if it contains something that taskd did not put there. */
+export async function assertNew(files: Files, folder: string): Promise<void> {
+  for (const { name } of await files.list(folder)) {
+    if (allowedNames.has(name)) continue;
+    const what = `${folder} is not empty and not a taskd data folder (it contains "${name}" but no "meta")`;
+    throw new TaskdError(ErrorCode.INVALID, `${what}; choose an empty or a new folder`);
+  }
+}
+
 async function initialize(
   runtime: Runtime,
   folder: string,
   wanted: string | undefined,
 ): Promise<{ journal: StateJournal; clusterId: string; diskId: Uint8Array }> {
   const { files, random, clock } = runtime;
-  for (const { name } of await files.list(folder)) {
-    if (allowedNames.has(name)) continue;
-    const what = `${folder} is not empty and not a taskd data folder (it contains "${name}" but no "meta")`;
-    throw new TaskdError(ErrorCode.INVALID, `${what}; choose an empty or a new folder`);
-  }
+  await assertNew(files, folder);
   await syncParents(files, folder);
   const diskId = random.bytes(diskIdBytes);
   const clusterId = wanted ?? Buffer.from(random.bytes(12)).toString('hex');

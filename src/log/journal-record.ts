@@ -23,7 +23,8 @@
  *                                         52 u32 term
  *                                         56 u64 logStart
  *                                         64 u64 recoveryPoint
- *                                         72 u32 flags of set fields: 0 clean, 1 snapshotEnd, 2 point, 3 truncationEnd
+ *                                         72 u32 flags of set fields: 0 clean, 1 snapshotEnd, 2 point, 3 truncationEnd,
+ *                                                4 raft
  *                                         76 u32 clean: lastPosition
  *                                         80 u64 clean: end
  *                                         88 u64 clean: segmentBase
@@ -34,12 +35,18 @@
  *                                        120 u32 point: position
  *                                        124 u32 0
  *                                        128 u64 truncationEnd
- *                                        136 to 192: 0
+ *                                        136 u64 raft: startOffset
+ *                                        144 u32 raft: startTerm
+ *                                        148 u32 raft: founding
+ *                                        152 u16 raft: vote
+ *                                        154 u16 raft: voters
+ *                                        156 u16 raft: isDamaged
+ *                                        158 to 192: 0
  * ```
  */
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
-import type { CleanEnd, ReplicaState, SegmentPosition } from './replica-state.js';
+import type { CleanEnd, RaftState, ReplicaState, SegmentPosition } from './replica-state.js';
 
 const magic = 0x544b_4a31;
 /** Records are aligned to this many bytes, which speeds up the search for the next record after a damaged one. */
@@ -51,7 +58,7 @@ export const diskIdBytes = 16;
 const firstReplicaRecordBytes = 128;
 
 const Kind = { START: 1, REPLICA: 2, REMOVED: 3 } as const;
-const Flag = { CLEAN: 1, SNAPSHOT: 2, POINT: 4, TRUNCATION: 8 } as const;
+const Flag = { CLEAN: 1, SNAPSHOT: 2, POINT: 4, TRUNCATION: 8, RAFT: 16 } as const;
 
 /** Fields that every record has. */
 export interface JournalHeader {
@@ -108,8 +115,17 @@ export function writeReplicaRecord(into: Uint8Array, at: number, header: Journal
   writeU32(into, at + 52, state.term);
   writeU64(into, at + 56, state.logStart);
   writeU64(into, at + 64, state.recoveryPoint);
-  const { clean, snapshotEnd, point, truncationEnd } = state;
+  const { clean, snapshotEnd, point, truncationEnd, raft } = state;
   let flags = 0;
+  if (raft !== undefined) {
+    flags |= Flag.RAFT;
+    writeU64(into, at + 136, raft.startOffset);
+    writeU32(into, at + 144, raft.startTerm);
+    writeU32(into, at + 148, raft.founding);
+    writeU16(into, at + 152, raft.vote);
+    writeU16(into, at + 154, raft.voters);
+    writeU16(into, at + 156, Number(raft.isDamaged));
+  }
   if (truncationEnd !== undefined) {
     flags |= Flag.TRUNCATION;
     writeU64(into, at + 128, truncationEnd);
@@ -207,6 +223,18 @@ function readState(bytes: Uint8Array, at: number): ReplicaState | undefined {
     point,
     snapshotEnd,
     truncationEnd,
+    ...((flags & Flag.RAFT) !== 0 && { raft: readRaft(bytes, at) }),
+  };
+}
+
+function readRaft(bytes: Uint8Array, at: number): RaftState {
+  return {
+    startOffset: readU64(bytes, at + 136) ?? 0,
+    startTerm: readU32(bytes, at + 144),
+    founding: readU32(bytes, at + 148),
+    vote: readU16(bytes, at + 152),
+    voters: readU16(bytes, at + 154),
+    isDamaged: readU16(bytes, at + 156) !== 0,
   };
 }
 

@@ -30,6 +30,8 @@ export interface LogStats {
   readonly bytesRemoved: number;
 }
 
+type StateChange = Partial<Pick<ReplicaState, 'term' | 'truncationEnd' | 'raft'>>;
+
 /** How long a log keeps its records. 0: no limit. */
 export interface Retention {
   readonly retentionMs: number;
@@ -85,6 +87,22 @@ export class LogKeeper {
   /** Offset of the first record that can be read. */
   get logStart(): number {
     return this.#logStart;
+  }
+
+  /** What the state journal stores about the log. */
+  get state(): Readonly<ReplicaState> {
+    return this.#state;
+  }
+
+  /** Changes the log's state. The change is durable after the next flush of the journal. */
+  change(change: StateChange): void {
+    this.#host.journal.put(Object.assign(this.#state, change));
+  }
+
+  /** Like `change`, but resolves when the change is durable. */
+  store(change: StateChange): Promise<void> {
+    this.change(change);
+    return this.#host.journal.flush();
   }
 
   /** Sets how long records are kept. */

@@ -14,6 +14,7 @@ import { ReadHandles } from './read-handles.js';
 import { recover } from './recovery.js';
 import { type ReplicaState, replicaFolder } from './replica-state.js';
 import { segmentName } from './segment.js';
+import { encodeSnapshot, type LogSnapshot, writeSnapshot } from './snapshot-file.js';
 import type { StateJournal } from './state-journal.js';
 import { shortageOf, storageFailed } from './storage-error.js';
 import { TailCacheBudget } from './tail-cache.js';
@@ -49,6 +50,11 @@ export interface ReplicaInfo {
   readonly topicId: number;
   readonly partition: number;
   readonly replicaId: number;
+}
+
+/** What a new log begins with, in a cluster of several brokers. */
+export interface LogSeed extends Partial<Pick<ReplicaState, 'term' | 'raft'>> {
+  readonly snapshot?: Pick<LogSnapshot, 'end' | 'bytes'> | undefined;
 }
 
 /** The logs of one data folder. */
@@ -128,7 +134,12 @@ export class LogStore {
     journal.makeRoom = () => space.makeJournalRoom();
     journal.onRoomUsed = () => space.journalWritten();
     journal.waitsForSpace = true;
-    for (const state of journal.states()) this.#replicas.set(`${state.topicId}/${state.partition}`, state);
+    for (const state of [...journal.states()].sort((a, b) => a.replicaId - b.replicaId)) {
+      // A crash during `replace` may leave both replicas in the journal.
+      const replaced = this.#find(state.topicId, state.partition);
+      if (replaced !== undefined) journal.remove(replaced);
+      this.#replicas.set(`${state.topicId}/${state.partition}`, state);
+    }
   }
 
   /**
@@ -168,13 +179,33 @@ export class LogStore {
    * Creates an empty log that begins at `logStart`. It is durable when the promise resolves. Rejects with ALREADY_EXISTS if the store already has
    * a replica of this partition.
    */
-  create(topicId: number, partition: number, logStart = 0): Promise<PartitionLog> {
+  create(topicId: number, partition: number, logStart = 0, seed: LogSeed = {}): Promise<PartitionLog> {
     const name = `${topicId}/${partition}`;
     if (this.#logs.has(name) || this.#find(topicId, partition) !== undefined) {
       const message = `partition ${partition} of topic ${topicId} already has a replica in ${this.#folder}`;
       return Promise.reject(new TaskdError(ErrorCode.ALREADY_EXISTS, message));
     }
-    return this.#remember(name, () => this.#create(topicId, partition, logStart));
+    return this.#remember(name, () => this.#create(topicId, partition, logStart, seed));
+  }
+
+  /**
+   * Closes a log, and replaces it by an empty one that begins at `logStart`. After a crash, the store has one of the
+   * two. The old files go to the trash.
+   */
+  replace(log: PartitionLog, logStart: number, seed: LogSeed): Promise<PartitionLog> {
+    const { topicId, partition } = log;
+    return this.#remember(`${topicId}/${partition}`, async () => {
+      await log.close();
+      this.#open.delete(log);
+      const made = await this.#create(topicId, partition, logStart, seed);
+      await this.#trash.take(topicId, replicaFolder(log)).catch((error: unknown) => {
+        this.#runtime.logger.warn(
+          { folder: replicaFolder(log), error },
+          'a replaced log could not be moved to the trash',
+        );
+      });
+      return made;
+    });
   }
 
   /**
@@ -289,9 +320,10 @@ export class LogStore {
    * Creates and syncs the files and folders before adding the replica to the journal, so that the journal never refers
    * to missing files.
    */
-  async #create(topicId: number, partition: number, logStart: number): Promise<PartitionLog> {
+  async #create(topicId: number, partition: number, logStart: number, seed: LogSeed): Promise<PartitionLog> {
     const { files, random } = this.#runtime;
-    const state = await this.#newState(topicId, partition, random.u32(), logStart);
+    const { snapshot, ...fields } = seed;
+    const state = { ...(await this.#newState(topicId, partition, random.u32(), logStart)), ...fields };
     const path = `${this.#folder}/${replicaFolder(state)}`;
     if (!(await files.exists(`${this.#folder}/meta`))) {
       // Fail instead of recreating the folder. Records written to a new folder would be missing once taskd is restarted
@@ -303,6 +335,15 @@ export class LogStore {
       const handle = await files.open(`${path}/${segmentName(logStart)}`, 'create');
       await handle.dataSync();
       await handle.close();
+      if (snapshot !== undefined) {
+        await writeSnapshot(
+          files,
+          path,
+          snapshot.end,
+          encodeSnapshot(state.salt, { ...snapshot, endPosition: undefined }),
+        );
+        state.snapshotEnd = snapshot.end;
+      }
       await files.syncFolder(path);
       await files.syncFolder(`${this.#folder}/data/${topicId}`);
       await files.syncFolder(`${this.#folder}/data`);
@@ -310,6 +351,8 @@ export class LogStore {
     } catch (error) {
       throw storageFailed(`${path} could not be created`, 'repair the disk or its permissions and try again', error);
     }
+    const replaced = this.#find(topicId, partition);
+    if (replaced !== undefined) this.#journal.remove(replaced);
     this.#journal.put(state);
     this.#replicas.set(`${topicId}/${partition}`, state);
     await this.#journal.flush();
@@ -350,6 +393,7 @@ export class LogStore {
       await this.#journal.flush();
     }
     const log = new PartitionLog(this.#runtime, this.#host, path, state, recovered);
+    if (state.raft !== undefined) log.committedEnd = state.recoveryPoint;
     if (log.problem === undefined) await log.keeper.tidy();
     return log;
   }

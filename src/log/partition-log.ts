@@ -34,7 +34,7 @@ const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
  * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. Both end offsets are exclusive and lie at batch boundaries. With
- * one replica, everything below `syncedEnd` is committed.
+ * one replica, everything below `syncedEnd` is committed. With several, see `committedEnd`.
  */
 export class PartitionLog {
   readonly topicId: number;
@@ -52,6 +52,8 @@ export class PartitionLog {
   onFull: () => void = () => {};
   /** Called once, when the log fails. Batches above `syncedEnd` will never be acknowledged. */
   onFailed: (error: TaskdError) => void = () => {};
+  /** The recovery point stays at or below this offset, because the batches above it may still be truncated. */
+  committedEnd: number = Number.POSITIVE_INFINITY;
   /** Manages the log's start, retention and snapshot. */
   readonly keeper: LogKeeper;
   readonly runtime: Runtime;
@@ -186,9 +188,8 @@ export class PartitionLog {
   /** Raises the term by one and resolves with the new term, which is then durable in the state journal. */
   async raiseTerm(): Promise<number> {
     this.#refuse();
-    const term = ++this.#state.term;
-    this.#host.journal.put(this.#state);
-    await this.#host.journal.flush();
+    const term = this.#state.term + 1;
+    await this.keeper.store({ term });
     this.#term = Math.max(this.#term, term);
     return term;
   }
@@ -196,14 +197,14 @@ export class PartitionLog {
   /**
    * Appends a copy of one batch that the caller has checked with `readBatch`, and returns its base offset. The batch is
    * durable when `onSynced` reports an end at or above the batch's end. The copy gets its offset, term and append
-   * timestamp. `keptTimeMs` is the timestamp of a batch that comes from another log.
+   * timestamp. `keptTimeMs` and `term` are those of a batch that comes from another log.
    *
    * If it throws, nothing was appended:
    * - STORAGE_FAILED, final: a write or sync has failed, or the log has a `problem`.
    * - STORAGE_FULL, retry AFTER: the disk is full. Also thrown while space is low, unless `isOwn` is true.
    * - BUSY, retry AFTER: too many bytes wait for the disk.
    */
-  append(batch: Uint8Array, isOwn: boolean = this.isInternal, keptTimeMs?: number): number {
+  append(batch: Uint8Array, isOwn: boolean = this.isInternal, keptTimeMs?: number, term: number = this.#term): number {
     this.#refuse();
     const { length } = batch;
     const { space } = this.#host;
@@ -220,7 +221,7 @@ export class PartitionLog {
     const slab = this.#tailCache.slabFor(length);
     const at = slab.length;
     slab.bytes.set(batch, at);
-    stampBatch(slab.bytes, at, { baseOffset, appendTimestamp, term: this.#term });
+    stampBatch(slab.bytes, at, { baseOffset, appendTimestamp, term });
     writeLocalCheck(slab.bytes, at, {
       salt: this.#state.salt,
       segmentBase: segment.base,
@@ -365,17 +366,11 @@ export class PartitionLog {
     if (this.#problem !== undefined) throw this.#refusal;
     const point = await findTruncationPoint(files, this.#segments, end);
     if (point === undefined) throw cannotTruncate(this, end);
-    await this.#storeTruncation(end);
+    await this.keeper.store({ truncationEnd: end });
     const removed = await truncateFiles(files, this.#folder, this.#segments, point);
     for (const segment of removed) segment.retire(() => this.#host.handles.drop(segment));
     this.#truncated(end, point);
-    await this.#storeTruncation(undefined);
-  }
-
-  async #storeTruncation(truncationEnd: number | undefined): Promise<void> {
-    this.#state.truncationEnd = truncationEnd;
-    this.#host.journal.put(this.#state);
-    await this.#host.journal.flush();
+    await this.keeper.store({ truncationEnd: undefined });
   }
 
   #truncated(end: number, point: TruncationPoint): void {
@@ -412,7 +407,7 @@ export class PartitionLog {
     await this.#reader.idle();
     await this.keeper.close();
     const last = this.#segments.at(-1);
-    const isAllWritten = this.#syncedEnd === this.#logEnd;
+    const isAllWritten = this.#syncedEnd === this.#logEnd && this.#logEnd <= this.committedEnd;
     if (wasHealthy && isAllWritten && this.#problem === undefined && last?.handle !== undefined)
       await this.#closeCleanly(last);
     for (const segment of this.#segments) {
@@ -435,7 +430,7 @@ export class PartitionLog {
   /** Called by `LogStore`. Moves the recovery point up to `syncedEnd`. Returns true if the journal must be flushed. */
   moveRecoveryPoint(): boolean {
     this.#bytesSincePoint = 0;
-    const point = Math.min(this.#syncedEnd, this.#truncationEnd);
+    const point = Math.min(this.#syncedEnd, this.#truncationEnd, this.committedEnd);
     if (this.#state.recoveryPoint >= point || this.#problem !== undefined) return false;
     this.#state.recoveryPoint = point;
     this.#state.point = point === this.#syncedEnd ? this.#lastSynced : undefined;

@@ -30,6 +30,23 @@ export interface ReplicaState {
    * finish an interrupted truncation. It is cleared before the next append.
    */
   truncationEnd: number | undefined;
+  /** Only in a cluster of several brokers. */
+  raft?: RaftState;
+}
+
+/** What Raft stores besides `ReplicaState.term`. A replica's id in Raft is the id of its broker. */
+export interface RaftState {
+  /** Identifies the cluster of brokers in which this state is valid. See `BrokersFile.founding`. */
+  readonly founding: number;
+  /** The broker that got the vote in this term, or 0. */
+  readonly vote: number;
+  /** See `HardState.isDamaged`. */
+  readonly isDamaged: boolean;
+  /** The voters as of the recovery point or later. Bit 1 is broker 1. All other brokers are learners. */
+  readonly voters: number;
+  /** The base offset of the batch that holds the log's start, and the term of the batch before it. */
+  readonly startOffset: number;
+  readonly startTerm: number;
 }
 
 export interface SegmentPosition {

@@ -6,6 +6,7 @@
 import { setBackMsMax } from '../batch/append-time.js';
 import type { AgeClock } from '../runtime/age-clock.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { parentOf } from '../runtime/whole-file.js';
 import { describe } from './storage-error.js';
 
 const keptMs = 24 * 3_600_000;
@@ -25,15 +26,18 @@ export class Trash {
     this.#ages = ages;
   }
 
-  /** Moves a topic's folder to the trash. Durable when it resolves. Does nothing when the folder doesn't exist. */
-  async take(topicId: number): Promise<void> {
+  /**
+   * Moves a topic's folder to the trash, or only the folder `inner` of one of its replicas. Durable when it resolves.
+   * Does nothing when the folder doesn't exist.
+   */
+  async take(topicId: number, inner = `data/${topicId}`): Promise<void> {
     const { files } = this.#runtime;
-    const from = `${this.#folder}/data/${topicId}`;
+    const from = `${this.#folder}/${inner}`;
     if (!(await files.exists(from))) return;
     await files.makeFolder(`${this.#folder}/trash`);
     await this.#name(from, topicId);
     await files.syncFolder(`${this.#folder}/trash`);
-    await files.syncFolder(`${this.#folder}/data`);
+    await files.syncFolder(parentOf(from));
     await files.syncFolder(this.#folder);
   }
 

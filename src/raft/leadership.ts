@@ -121,6 +121,11 @@ export class Leadership<T> {
     this.#commit();
   }
 
+  heard(replica: number): void {
+    const follower = this.#followers.get(replica);
+    if (follower !== undefined) follower.hasReplied = true;
+  }
+
   /** True if a majority of the voters has replied since the last call. */
   checkQuorum(): boolean {
     const { voters } = this.#log.membership;

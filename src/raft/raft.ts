@@ -115,7 +115,12 @@ export class Raft<T> {
     return this.#leader;
   }
 
-  get log(): Pick<RaftLog, 'start' | 'end' | 'committedEnd' | 'membership'> {
+  /** The replica that got this one's vote in the present term. */
+  get vote(): number | undefined {
+    return this.#state.vote;
+  }
+
+  get log(): Pick<RaftLog, 'start' | 'end' | 'committedEnd' | 'membership' | 'membershipAt'> {
     return this.#log;
   }
 
@@ -183,7 +188,27 @@ export class Raft<T> {
     }
   }
 
+  /** Campaigns at once, even if a leader is alive. */
+  campaign(): void {
+    if (this.#role !== 'leader' && this.#role !== 'stopped') this.#campaign('vote', true);
+  }
+
   // Commands of a leader.
+
+  /** The end up to which a replica is known to have this leader's log on disk. */
+  matchedEnd(replica: number): number {
+    return this.#leadership?.matchedEnd(replica) ?? 0;
+  }
+
+  /** Counts a replica as alive for the next check of the quorum, because a shared heartbeat came from its broker. */
+  heard(replica: number): void {
+    this.#leadership?.heard(replica);
+  }
+
+  /** True if `propose` would succeed. */
+  get mayPropose(): boolean {
+    return this.#refusal() === undefined;
+  }
 
   /** Appends a batch of `count` records. */
   propose(data: T, count: number): Entry<T> | Refusal {

@@ -10,6 +10,7 @@ export * from './artifact-methods.js';
 export type { AuthRole, Codec, Method, MethodShape } from './method.js';
 export type { MethodOf } from './method-rows.js';
 export * from './policy-methods.js';
+export * from './replica-methods.js';
 export * from './split-methods.js';
 
 // 0: the connection itself

@@ -6,6 +6,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { BatchBuilder } from '../../src/batch/builder.js';
 import { BatchClass, readBatch, sequenceBatch } from '../../src/batch/header.js';
 import { Partition } from '../../src/broker/partition.js';
+import type { LogRegion } from '../../src/log/log-region.js';
 import { LogStore } from '../../src/log/log-store.js';
 import { FixedRuntime } from '../log/fixed-runtime.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -105,7 +106,7 @@ t.test('trimBefore moves the log start, removes files and keeps the producers', 
 
 t.test('the file of a trimmed segment stays until it has been read', async (t) => {
   const { folder, store, partition } = await filled(t);
-  const [region] = await partition.log.regions(0, 10);
+  const [region] = (await partition.log.regions(0, 10)) as LogRegion[];
   const first = join(folder, 'data/1/0-1', filesOf(folder, '.log')[0]!);
   await partition.trimBefore(45);
   t.ok(existsSync(first));

@@ -1,0 +1,71 @@
+import type { PartitionLog } from '../log/partition-log.js';
+import type { Piece } from '../runtime/file-region.js';
+
+/** The committed part of a partition's log. Appends must go through `Partition`. */
+export interface ReadableLog
+  extends Pick<PartitionLog, 'hotBytes' | 'lastTimestampMs' | 'offsetForTime' | 'read' | 'readHot'> {
+  readonly keeper: Pick<PartitionLog['keeper'], 'stats' | 'rollNext'>;
+  regions(offset: number, bytesMax: number): Promise<readonly Piece[]>;
+  regionsNow(offset: number, bytesMax: number): readonly Piece[] | undefined;
+}
+
+export interface LeaderEvents {
+  /** Everything below `end` is committed. */
+  committed(end: number): void;
+  /** The disk has failed. Nothing more is committed. */
+  failed(problem: string): void;
+  /** This broker no longer leads the partition. A later leader may still commit the appended records. */
+  deposed(): void;
+}
+
+/**
+ * A log as its partition's leader uses it, during one term. It decides when records are committed. There are two
+ * implementations: `SoleReplica`, and `Leading` in replicas/leading.ts.
+ */
+export interface LeaderLog extends Pick<PartitionLog, 'append' | 'saveSnapshot' | 'trimTo'> {
+  readonly log: PartitionLog;
+  readonly readable: ReadableLog;
+  /** If true, the term has already begun, and each batch is synced at once. */
+  readonly hasFollowers: boolean;
+  readonly term: number;
+  readonly committedEnd: number;
+  listen(events: LeaderEvents): void;
+}
+
+/** The log of a cluster's only broker. A record is committed as soon as it is synced. */
+export class SoleReplica implements LeaderLog {
+  readonly log: PartitionLog;
+  readonly readable: ReadableLog;
+  readonly hasFollowers = false;
+
+  constructor(log: PartitionLog) {
+    this.log = this.readable = log;
+    // The folder may have belonged to one of several brokers.
+    log.committedEnd = Number.POSITIVE_INFINITY;
+  }
+
+  get term(): number {
+    return this.log.term;
+  }
+
+  get committedEnd(): number {
+    return this.log.syncedEnd;
+  }
+
+  listen(events: LeaderEvents): void {
+    this.log.onSynced = events.committed;
+    this.log.onFailed = ({ message }) => events.failed(message);
+  }
+
+  append(batch: Uint8Array, isOwn?: boolean): number {
+    return this.log.append(batch, isOwn);
+  }
+
+  saveSnapshot(end: number, bytes: Uint8Array): Promise<void> {
+    return this.log.saveSnapshot(end, bytes);
+  }
+
+  trimTo(offset: number): Promise<void> {
+    return this.log.trimTo(offset);
+  }
+}

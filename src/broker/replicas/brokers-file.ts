@@ -1,0 +1,96 @@
+/**
+ * The file `brokers` in the data folder of a broker that is one of several. It is JSON.
+ *
+ * It lets the brokers recognize an older copy of a folder. Such a folder lacks records that its broker has acknowledged, and
+ * votes that it has given. Each broker raises its *stamp* every few seconds while its logs change, and tells the others.
+ * A broker whose stamp is lower than one that the others have seen is refused.
+ */
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { brokersName } from '../../log/data-folder.js';
+import type { Files } from '../../runtime/files.js';
+import { readFile, replaceFile } from '../../runtime/whole-file.js';
+
+const fileBytesMax = 4_096;
+
+export interface BrokersFile {
+  /** This broker's position in the list of brokers, from 1, and the length of that list. */
+  readonly id: number;
+  readonly count: number;
+  readonly clusterId: string;
+  /** Random. Chosen when the brokers first formed a cluster, and again when a cluster is restored from one folder. */
+  readonly founding: number;
+  /** 0 while the broker creates its replicas. Until then, it has not taken part in anything. */
+  readonly stamp: number;
+  /** The highest stamp that was seen of each broker, by id minus 1. */
+  readonly seen: readonly number[];
+}
+
+/** Resolves with undefined if there is no such file. */
+export async function readBrokersFile(files: Files, folder: string): Promise<BrokersFile | undefined> {
+  const path = `${folder}/${brokersName}`;
+  const bytes = await readFile(files, path, fileBytesMax);
+  if (bytes === undefined) return undefined;
+  try {
+    const file = JSON.parse(Buffer.from(bytes).toString()) as BrokersFile;
+    const numbers = [file.id, file.count, file.founding, file.stamp, ...file.seen];
+    if (numbers.every(Number.isSafeInteger) && typeof file.clusterId === 'string') return file;
+  } catch {
+    // Reported below.
+  }
+  throw new TaskdError(ErrorCode.STORAGE_FAILED, `${path} is damaged: ${emptyFolder}`);
+}
+
+export const emptyFolder = 'start this broker with an empty folder, and it copies everything from the others';
+
+/** Keeps the file up to date. */
+export class Stamps {
+  readonly #files: Files;
+  readonly #path: string;
+  #stored: BrokersFile;
+  readonly #seen: number[];
+  #hasChanged = false;
+  #saving: Promise<unknown> = Promise.resolve();
+
+  constructor(files: Files, folder: string, file: BrokersFile) {
+    this.#files = files;
+    this.#path = `${folder}/${brokersName}`;
+    this.#stored = file;
+    this.#seen = [...file.seen];
+  }
+
+  /** What is on disk. */
+  get file(): BrokersFile {
+    return this.#stored;
+  }
+
+  seenOf(id: number): number {
+    return this.#seen[id - 1] ?? 0;
+  }
+
+  saw(id: number, stamp: number): void {
+    if (stamp <= this.seenOf(id)) return;
+    this.#seen[id - 1] = stamp;
+    this.#hasChanged = true;
+  }
+
+  /** True if `save` has something to store besides a higher stamp. */
+  get hasChanged(): boolean {
+    return this.#hasChanged;
+  }
+
+  /** Raises this broker's stamp by `step`, and stores the stamps of the others. */
+  save(step: number): Promise<void> {
+    const saved = this.#saving.then(async () => {
+      const file = { ...this.#stored, stamp: this.#stored.stamp + step, seen: [...this.#seen] };
+      await replaceFile(this.#files, this.#path, Buffer.from(`${JSON.stringify(file)}\n`));
+      this.#stored = file;
+      this.#hasChanged = this.#seen.some((stamp, i) => stamp !== file.seen[i]);
+    });
+    this.#saving = saved.catch(() => {});
+    return saved;
+  }
+
+  async idle(): Promise<void> {
+    await this.#saving;
+  }
+}

@@ -1,0 +1,88 @@
+/** Converts between Raft's entries and the batches of a log. */
+import { readU16, readU32, writeU16, writeU32 } from '../../base/bytes.js';
+import { BatchBuilder } from '../../batch/builder.js';
+import {
+  Attribute,
+  BatchClass,
+  type BatchHeader,
+  headerBytes,
+  isControl,
+  readBatch,
+  readHeader,
+  stampBatch,
+} from '../../batch/header.js';
+import { readRecords } from '../../batch/record.js';
+import type { Entry, Membership } from '../../raft/messages.js';
+import { ControlRecord } from '../partition-state.js';
+
+export type BatchEntry = Entry<Uint8Array>;
+
+/** The brokers of a cluster. Each has a replica of every partition, whose id in Raft is the broker's. */
+export interface Members {
+  readonly self: number;
+  /** From 1 up. Includes `self`. */
+  readonly ids: readonly number[];
+  /** See `BrokersFile.founding`. */
+  readonly founding: number;
+}
+
+/** Packs ids into a number. Bit 1 is broker 1. */
+export const maskOf = (ids: readonly number[]): number => ids.reduce((mask, id) => mask | (1 << id), 0);
+
+export function membershipOf({ ids }: Members, voters: number): Membership {
+  const isVoter = (id: number): boolean => (voters & (1 << id)) !== 0;
+  return { voters: ids.filter(isVoter), learners: ids.filter((id) => !isVoter(id)) };
+}
+
+/** Returns the batch of an entry that Raft itself has appended. A VOTERS record has u32 founding and u16 voters. */
+export function controlBatch(members: Members, entry: BatchEntry, appendTimestamp: number): Uint8Array {
+  const builder = new BatchBuilder();
+  if (entry.membership === undefined) builder.append({ type: ControlRecord.NO_OP });
+  else {
+    const value = new Uint8Array(6);
+    writeU32(value, 0, members.founding);
+    writeU16(value, 4, maskOf(entry.membership.voters));
+    builder.append({ type: ControlRecord.VOTERS, value });
+  }
+  const batch = builder.finish({ baseTimestamp: 0, batchClass: BatchClass.OWNER, attributes: Attribute.CONTROL });
+  stampBatch(batch, 0, { baseOffset: entry.offset, appendTimestamp, term: entry.term });
+  return batch;
+}
+
+/** `batch` may be undefined, unless it is a control batch. */
+export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array | undefined): BatchEntry {
+  const { baseOffset: offset, recordCount, term } = header;
+  const end = offset + recordCount;
+  if (batch === undefined) return { offset, end, term };
+  let membership: Membership | undefined;
+  if (isControl(header)) {
+    readRecords(batch.subarray(headerBytes), offset, recordCount, ({ type, value }) => {
+      // A log that was restored from a backup has the voters of an earlier cluster.
+      if (type === ControlRecord.VOTERS && value?.length === 6 && readU32(value, 0) === members.founding) {
+        membership = membershipOf(members, readU16(value, 4));
+      }
+    });
+  }
+  return membership === undefined ? { offset, end, term, data: batch } : { offset, end, term, data: batch, membership };
+}
+
+/** Splits batches that a log has returned. The entries are views of the chunks. */
+export function entriesIn(members: Members, chunks: readonly Uint8Array[]): BatchEntry[] {
+  return chunks.flatMap((chunk) => split(members, chunk, readHeader) ?? []);
+}
+
+/** Like `entriesIn`, for bytes from another broker. Returns undefined if a batch is damaged. */
+export function checkedEntries(members: Members, bytes: Uint8Array): BatchEntry[] | undefined {
+  return split(members, bytes, readBatch);
+}
+
+function split(members: Members, bytes: Uint8Array, read: typeof readHeader): BatchEntry[] | undefined {
+  const entries: BatchEntry[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    const header = read(bytes, at);
+    if (typeof header === 'string') return undefined;
+    entries.push(entryOf(members, header, bytes.subarray(at, at + header.length)));
+    at += header.length;
+  }
+  return entries;
+}

@@ -1,0 +1,63 @@
+/** What a broker knows about the cluster, for `taskctl cluster health` and for metrics. */
+import type { MetricSet } from '../../base/counters.js';
+import type { LogStore } from '../../log/log-store.js';
+import type { taskd } from '../../wire/generated/messages.js';
+import type { Link } from './link.js';
+import type { BrokerList } from './peers.js';
+import type { Replica } from './replica.js';
+import type { ReplicaSet } from './replica-set.js';
+import type { Terms } from './terms.js';
+
+type Health = taskd.ClusterHealthResponse.$Properties;
+
+/** `set` is undefined while this broker has not joined. */
+export function healthOf(
+  { id, addresses }: BrokerList,
+  links: readonly Link[],
+  set: ReplicaSet | undefined,
+  isServing: boolean,
+  missingFiles: number,
+): Health {
+  const brokers = addresses.map((address, i) => {
+    const link = links.find((each) => each.id === i + 1);
+    const { isUp, problem } = link ?? { isUp: true, problem: set?.problem ?? 'it has not joined yet' };
+    return { id: i + 1, address, isUp, problem: isUp ? problem : '' };
+  });
+  const replicas = [...(set?.all() ?? [])];
+  const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
+  if (set?.isLeading !== true) return health;
+  // Under load, one follower is always a little behind. So only a follower that reports a problem is compared.
+  const isUnderReplicated = ({ raft }: Replica): boolean =>
+    links.some(
+      ({ id, isUp, problem }) => !isUp || (problem !== '' && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),
+    );
+  return {
+    ...{ ...health, isServing, missingFiles },
+    underReplicated: replicas.filter(isUnderReplicated).length,
+    unavailable: replicas.filter(({ isLeading }) => !isLeading).length,
+  };
+}
+
+export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms: Terms, store: LogStore): void {
+  const gauge = (name: string, help: string, value: (health: Health) => number | boolean | null | undefined): void =>
+    metrics.gauge(`replicas_${name}`, help, () => Number(value(read()) ?? 0));
+  gauge('is_leader', '1 on the broker that serves clients', ({ isServing }) => isServing);
+  gauge('has_leader', '1 while this broker knows a leader', ({ leader }) => leader !== 0);
+  gauge(
+    'brokers_down',
+    'Brokers from which no heartbeat arrives',
+    ({ brokers }) => brokers!.filter(({ isUp }) => !isUp).length,
+  );
+  gauge('has_problem', '1 while this broker could not lead', ({ id, brokers }) => brokers![id! - 1]!.problem !== '');
+  gauge('under_replicated', 'On the leader: partitions that some broker lacks', (health) => health.underReplicated);
+  gauge('unavailable', 'On the leader: partitions that cannot be used', (health) => health.unavailable);
+  gauge(
+    'missing_files',
+    'On the leader: artifacts and history files that some broker lacks',
+    (health) => health.missingFiles,
+  );
+  metrics.counter('replicas_terms_total', 'Times that this broker has become the leader', () => terms.count);
+  metrics.gauge('replicas_disk_left_bytes', 'Free bytes on the disk of the data folder, also on followers', () =>
+    Math.max(0, store.space.leftBytes),
+  );
+}

@@ -1,0 +1,111 @@
+/**
+ * Prepares the data folder of a broker that is not a member of its cluster yet. It first needs an answer from every other
+ * broker.
+ *
+ * - If no broker is a member, one *founds* the cluster: the one with the folder of a single broker, or else broker 1. It is
+ *   the only voter of the partitions that it already has. The others become voters once they have caught up.
+ * - Otherwise the broker *joins*, and creates an empty replica of each partition. If the others have seen its id before,
+ *   it has lost its disk, and with it its votes. It then takes the highest term that any of them has, and votes neither in
+ *   that term nor before it has caught up.
+ */
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { partitionKey } from '../../base/partition-key.js';
+import type { LogStore } from '../../log/log-store.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { maskOf } from './entries.js';
+import { batchStart } from './stored-log.js';
+
+const { Folder } = taskd.BrokerIdentity;
+
+/** Stands for a vote whose receiver is unknown. No broker has this id. */
+const unknownVote = 0xffff;
+const creatingMax = 16;
+
+export type Plan =
+  | { readonly kind: 'found' | 'wait' }
+  | {
+      readonly kind: 'join';
+      readonly clusterId: string;
+      readonly founding: number;
+      /** The highest stamp of this broker's id that another broker has seen, or 0. */
+      readonly seenStamp: number;
+      readonly replicas: readonly taskd.KnownReplica[];
+    };
+
+/** `answers` are those of all other brokers. Throws CONFLICT if the folders don't fit together. */
+export function planJoining(id: number, hasData: boolean, answers: readonly taskd.MeetResponse[]): Plan {
+  const others = answers.map(({ receiver }) => receiver as taskd.BrokerIdentity);
+  const members = others.filter(({ folder }) => folder === Folder.MEMBER);
+  const rival = members[0] ?? others.find(({ folder }) => folder === Folder.SINGLE);
+  if (hasData && rival !== undefined) {
+    const text = `this broker's folder has data, but so has that of broker ${rival.id}, and they can't be merged`;
+    throw new TaskdError(
+      ErrorCode.CONFLICT,
+      `${text}: keep the folder with the right data, and start the others with empty ones`,
+    );
+  }
+  const [member] = members;
+  if (member === undefined) return { kind: hasData || (id === 1 && rival === undefined) ? 'found' : 'wait' };
+  if (members.some(({ founding }) => founding !== member.founding)) {
+    const text = 'the other brokers belong to different clusters';
+    throw new TaskdError(ErrorCode.CONFLICT, `${text}: check --brokers and --data on each of them`);
+  }
+  const replicas = new Map<number, taskd.KnownReplica>();
+  for (const next of answers.flatMap((answer) => answer.replicas as taskd.KnownReplica[])) {
+    const key = partitionKey(next.topicId, next.partition);
+    const { term, voters } = replicas.get(key) ?? next;
+    // Voters are only ever added. The log has the record of each later one.
+    replicas.set(key, Object.assign(next, { term: Math.max(term, next.term), voters: voters & next.voters }));
+  }
+  const seenStamp = Math.max(...answers.map((answer) => answer.seenStamp));
+  return {
+    kind: 'join',
+    clusterId: member.clusterId,
+    founding: member.founding,
+    seenStamp,
+    replicas: [...replicas.values()],
+  };
+}
+
+/** Can be repeated after a crash. */
+export async function createReplicas(store: LogStore, plan: Plan & { kind: 'join' }): Promise<void> {
+  const { founding, seenStamp } = plan;
+  const isDamaged = seenStamp > 0;
+  const stored = new Set(store.replicas().map(({ topicId, partition }) => partitionKey(topicId, partition)));
+  const left = [...plan.replicas];
+  const worker = async (): Promise<void> => {
+    for (let next = left.pop(); next !== undefined; next = left.pop()) {
+      const { topicId, partition, term, voters } = next;
+      const raft = { founding, vote: isDamaged ? unknownVote : 0, isDamaged, voters, startOffset: 0, startTerm: 0 };
+      if (!stored.has(partitionKey(topicId, partition))) await store.create(topicId, partition, 0, { term, raft });
+      else await (await store.open(topicId, partition)).keeper.store({ term, raft });
+    }
+  };
+  await Promise.all(Array.from({ length: creatingMax }, worker));
+}
+
+/** Throws unless the other brokers can copy each log from its start to its end. */
+export async function assertCopyable(store: LogStore): Promise<void> {
+  for (const { topicId, partition } of store.replicas()) {
+    const { problem, gaps } = await store.open(topicId, partition);
+    if (problem === undefined && gaps.length === 0) continue;
+    const text = `partition ${partition} of topic ${topicId} has lost records, so it can't be copied to other brokers`;
+    const remedy = 'start without --brokers, and delete the topic or wait until its retention has removed the gap';
+    throw new TaskdError(ErrorCode.DATA_LOSS, `${text}: ${remedy}`);
+  }
+}
+
+/** Makes this broker the only voter of the logs that it had before the founding. Can be repeated after a crash. */
+export async function adoptLogs(store: LogStore, id: number, founding: number): Promise<void> {
+  const logs = store.replicas().map(({ topicId, partition }) => ({ topicId, partition }));
+  const stored: Promise<void>[] = [];
+  for (const { topicId, partition } of logs) {
+    const log = await store.open(topicId, partition);
+    if (log.keeper.state.raft?.founding === founding) continue;
+    const startOffset = await batchStart(log, log.logStart);
+    const raft = { founding, vote: 0, isDamaged: false, voters: maskOf([id]), startOffset, startTerm: 0 };
+    log.committedEnd = log.syncedEnd;
+    stored.push(log.keeper.store({ raft }));
+  }
+  await Promise.all(stored);
+}

@@ -1,0 +1,188 @@
+/**
+ * The connection to another broker. It carries the messages of all partitions, in frames. It is opened again until it is
+ * closed. Messages are dropped while it is down or congested; Raft sends them again.
+ */
+import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import { type ClientIdentity, dial, type RpcConnection } from '../../rpc/connection.js';
+import type { Timer } from '../../runtime/clock.js';
+import { bytesOf } from '../../runtime/file-region.js';
+import type { Address } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import type { taskd } from '../../wire/generated/messages.js';
+import { meetBroker, replicaFrame } from '../../wire/methods.js';
+import type { Outgoing } from './raft-wire.js';
+
+const dialMs = 1_000;
+const retryMs = 200;
+/** A broker counts as down after this long without a frame. */
+const silentMs = 1_000;
+/** The connection is then replaced. After a network cut, TCP may take much longer to resume than a new connection. */
+const redialMs = 3_000;
+const queuedBytesMax = 64 * 1024 * 1024;
+/** A frame ends after this many bytes of payload, or messages. One batch may be added beyond that. */
+const framePayloadBytes = 4 * 1024 * 1024;
+const frameMessagesMax = 4_096;
+
+export interface LinkHost {
+  identity(): taskd.BrokerIdentity.$Properties;
+  /** The fields of a frame besides its messages. */
+  header(link: Link): taskd.ReplicaFrame.$Properties;
+  /** The other broker has answered `meet`, or has refused it. */
+  met(link: Link, refusal: TaskdError | undefined): void;
+}
+
+export class Link {
+  readonly id: number;
+  readonly address: Address;
+  /** The other broker's answer to `meet`. Undefined while there is no connection. */
+  answer: taskd.MeetResponse | undefined;
+  /** The connection from that broker whose frames count, as `Peer.id`, and its client. */
+  peerId: number | undefined;
+  clientId: string | undefined;
+  /** `ReplicaFrame.followed_ms`: for the next frame to that broker, and the latest one from it. */
+  followingMs = 0;
+  followedMs = 0;
+  /** See `ReplicaFrame.problem`. */
+  problem = '';
+  /** True once the first attempt to connect has ended. */
+  wasTried = false;
+  readonly #runtime: Runtime;
+  readonly #client: ClientIdentity;
+  readonly #host: LinkHost;
+  #connection: RpcConnection | undefined;
+  #retry: Timer | undefined;
+  #isDialing = false;
+  #heardMs: number = Number.NEGATIVE_INFINITY;
+  #openedMs = 0;
+  #messages: taskd.ReplicaMessage.$Properties[] = [];
+  #payload: Uint8Array[] = [];
+  #payloadBytes = 0;
+  #isClosed = false;
+
+  constructor(runtime: Runtime, client: ClientIdentity, host: LinkHost, id: number, address: Address) {
+    this.#runtime = runtime;
+    this.#client = client;
+    this.#host = host;
+    this.id = id;
+    this.address = address;
+  }
+
+  get isUp(): boolean {
+    return this.#connection !== undefined && this.#runtime.clock.monotonicMs() - this.#heardMs < silentMs;
+  }
+
+  get queuedBytes(): number {
+    return this.#connection?.queuedBytes ?? 0;
+  }
+
+  heard(): void {
+    this.#heardMs = this.#runtime.clock.monotonicMs();
+  }
+
+  /** Opens a new connection, and introduces this broker again. */
+  reconnect(): void {
+    this.#drop();
+    if (!this.#isDialing && !this.#isClosed) void this.#connect();
+  }
+
+  /** True if the process that answered `meet` still answers. */
+  async isAlive(): Promise<boolean> {
+    const request = { sender: this.#host.identity(), to: this.id };
+    const call = this.#connection?.call(meetBroker, request, { deadlineMs: dialMs / 2 });
+    return call !== undefined && (await call.catch(() => undefined)) !== undefined;
+  }
+
+  /** Adds a message to the next frame. */
+  add({ fields, payload }: Outgoing): void {
+    if (this.#connection === undefined || this.queuedBytes > queuedBytesMax) return;
+    if (payload !== undefined) {
+      fields.payloadBytes = bytesOf(payload);
+      this.#payloadBytes += fields.payloadBytes;
+      for (const chunk of payload) this.#payload.push(chunk);
+    }
+    this.#messages.push(fields);
+    if (this.#payloadBytes >= framePayloadBytes || this.#messages.length >= frameMessagesMax) this.flush();
+  }
+
+  /** Sends the messages. With `more`, sends a frame even if there are none. */
+  flush(more?: taskd.ReplicaFrame.$Properties): void {
+    if (more === undefined && this.#messages.length === 0) return;
+    const frame = Object.assign(this.#host.header(this), more);
+    frame.messages = this.#messages;
+    this.#connection?.send(replicaFrame, frame, this.#payload);
+    this.#connection?.flush();
+    this.#messages = [];
+    this.#payload = [];
+    this.#payloadBytes = 0;
+  }
+
+  /** Call this periodically, once both brokers are expected to send frames. */
+  check(): void {
+    const sinceMs = Math.max(this.#heardMs, this.#openedMs);
+    if (this.#connection !== undefined && this.#runtime.clock.monotonicMs() - sinceMs > redialMs) this.reconnect();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#connection?.close();
+    this.#connection = undefined;
+    this.#drop();
+  }
+
+  #drop(): void {
+    const connection = this.#connection;
+    this.#retry?.cancel();
+    this.#connection = this.answer = undefined;
+    connection?.abort('the connection between two brokers is opened again');
+  }
+
+  async #connect(): Promise<void> {
+    this.#isDialing = true;
+    let connection: RpcConnection | undefined;
+    let refusal: TaskdError | undefined;
+    try {
+      connection = await dial(this.#runtime, this.address, this.#client, dialMs);
+      const sender = this.#host.identity();
+      const { message } = await connection.call(meetBroker, { sender, to: this.id }, { deadlineMs: 2 * dialMs });
+      // The other broker ignores frames if this one had not joined when it introduced itself.
+      if (!this.#isClosed && sender.folder === this.#host.identity().folder) this.#opened(connection, message);
+    } catch (error) {
+      if (isTaskdError(error, ...refusals)) refusal = error;
+    }
+    this.#isDialing = false;
+    this.wasTried = true;
+    if (this.#connection === undefined) {
+      connection?.close();
+      this.#retryLater();
+    }
+    if (!this.#isClosed) this.#host.met(this, refusal);
+  }
+
+  #opened(connection: RpcConnection, answer: taskd.MeetResponse): void {
+    this.#connection = connection;
+    this.answer = answer;
+    this.#openedMs = this.#runtime.clock.monotonicMs();
+    const lost = (): void => {
+      if (this.#connection !== connection) return;
+      this.#drop();
+      this.#retryLater();
+    };
+    connection.onDrain(lost);
+    connection.onClose(lost);
+  }
+
+  #retryLater(): void {
+    this.#retry?.cancel();
+    if (!this.#isClosed) this.#retry = this.#runtime.clock.timer(retryMs, () => this.reconnect());
+  }
+}
+
+/** Errors that an operator must see. All others mean that the broker is away. */
+const refusals = [
+  ErrorCode.CONFLICT,
+  ErrorCode.DUPLICATE_ID,
+  ErrorCode.DATA_REPLACED,
+  ErrorCode.UNKNOWN_METHOD,
+  ErrorCode.UNAUTHENTICATED,
+  ErrorCode.FORBIDDEN,
+] as const;

@@ -1,0 +1,179 @@
+/**
+ * The other brokers of the cluster. Checks that each belongs to this cluster, before any of its frames counts. A broker
+ * that is refused while it starts, exits. A running one logs the refusal and goes on, unless its own folder is outdated.
+ */
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { LoggedReasons } from '../../base/logged-reasons.js';
+import type { ClientIdentity } from '../../rpc/connection.js';
+import type { Peer, ServiceRegistry } from '../../rpc/service.js';
+import { type Address, formatAddress } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { meetBroker, replicaFrame } from '../../wire/methods.js';
+import { emptyFolder, type Stamps } from './brokers-file.js';
+import { Link, type LinkHost } from './link.js';
+import type { ReplicaSet } from './replica-set.js';
+
+const { Folder } = taskd.BrokerIdentity;
+
+/** The brokers of a cluster. */
+export interface BrokerList {
+  readonly addresses: readonly Address[];
+  /** This broker's position in `addresses`, from 1. */
+  readonly id: number;
+}
+
+export class Peers implements LinkHost {
+  readonly links: readonly Link[];
+  /** Undefined until the data folder has been looked at. A MEMBER's is set by `attach`. */
+  folder: taskd.BrokerIdentity.Folder | undefined;
+  /** Called after each attempt to connect. */
+  onMet: () => void = () => {};
+  /** Called if another broker has seen a newer state of this broker's folder. */
+  onOutdated: (error: TaskdError) => void = () => {};
+  readonly #runtime: Runtime;
+  readonly #list: BrokerList;
+  readonly #process: number;
+  readonly #refusals = new Map<Link, TaskdError>();
+  readonly #logged = new LoggedReasons();
+  #member: { readonly stamps: Stamps; readonly set: ReplicaSet } | undefined;
+
+  constructor(runtime: Runtime, services: ServiceRegistry, client: ClientIdentity, list: BrokerList) {
+    this.#runtime = runtime;
+    this.#list = list;
+    this.#process = runtime.random.u32();
+    this.links = list.addresses.flatMap((address, i) =>
+      i + 1 === list.id ? [] : [new Link(runtime, client, this, i + 1, address)],
+    );
+    services.onCall(meetBroker, (request, call) => {
+      this.#meet(request, call.peer).then(
+        (answer) => call.reply(answer),
+        (error: unknown) => call.fail(error),
+      );
+    });
+    services.onSend(replicaFrame, (frame, { id }, payload) => {
+      const link = this.links.find(({ peerId }) => peerId === id);
+      if (link === undefined || this.#member === undefined) return;
+      this.#member.stamps.saw(link.id, frame.stamp);
+      this.#member.set.receive(link, frame, payload);
+    });
+  }
+
+  /** The refusals in the latest attempts to connect. */
+  get refusals(): TaskdError[] {
+    return [...this.#refusals.values()];
+  }
+
+  /** Makes this broker a MEMBER. */
+  attach(stamps: Stamps, set: ReplicaSet): void {
+    this.folder = Folder.MEMBER;
+    this.#member = { stamps, set };
+    this.connect();
+  }
+
+  connect(): void {
+    for (const link of this.links) {
+      link.wasTried = false;
+      link.reconnect();
+    }
+  }
+
+  close(): void {
+    for (const link of this.links) link.close();
+  }
+
+  /** True if the client of a connection is the process of one of the other brokers. */
+  isMember({ clientId }: Peer): boolean {
+    return this.links.some((link) => link.clientId === clientId && link.peerId !== undefined);
+  }
+
+  identity(): taskd.BrokerIdentity.$Properties {
+    const { id, addresses } = this.#list;
+    const { clusterId = '', founding = 0, stamp = 0 } = this.#member?.stamps.file ?? {};
+    const folder = this.folder ?? Folder.EMPTY;
+    return { id, count: addresses.length, process: this.#process, folder, clusterId, founding, stamp };
+  }
+
+  header(link: Link): taskd.ReplicaFrame.$Properties {
+    const { stamps, set } = this.#member!;
+    const sentMs = this.#runtime.clock.monotonicMs();
+    return { stamp: stamps.file.stamp, sentMs, followedMs: link.followingMs, problem: set.problem };
+  }
+
+  met(link: Link, refusal: TaskdError | undefined): void {
+    if (refusal === undefined) this.#refusals.delete(link);
+    else {
+      const error = refusedBy(link, refusal);
+      this.#refusals.set(link, error);
+      if (refusal.code === ErrorCode.DATA_REPLACED) this.onOutdated(error);
+      else if (this.#logged.add(error.message))
+        this.#runtime.logger.error({ reason: error.message }, 'two brokers do not fit together');
+    }
+    if (link.answer !== undefined) this.#member?.set.connected();
+    this.onMet();
+  }
+
+  async #meet(request: taskd.MeetRequest, peer: Peer): Promise<taskd.MeetResponse.$Properties> {
+    if (this.folder === undefined) {
+      throw new TaskdError(ErrorCode.NOT_READY, 'this broker is opening its folder', { retry: Retry.SAME });
+    }
+    const sender = request.sender as taskd.BrokerIdentity;
+    const link = this.#linkOf(sender, request.to);
+    const known = link.answer?.receiver;
+    if (known != null && known.process !== sender.process && (await link.isAlive())) {
+      const text = `broker ${link.id} is already running at ${formatAddress(link.address)}`;
+      throw new TaskdError(ErrorCode.DUPLICATE_ID, `${text}: stop it first, or correct --brokers`);
+    }
+    const member = this.#member;
+    const seenStamp = member?.stamps.seenOf(link.id) ?? 0;
+    const isMember = sender.folder === Folder.MEMBER;
+    if (member !== undefined && isMember) await this.#admit(member.stamps, link, sender, peer);
+    // Learn at once that the other broker has restarted or joined.
+    if (known?.process !== sender.process || known.folder !== sender.folder) link.reconnect();
+    const replicas = Array.from(isMember ? [] : (member?.set.all() ?? []), ({ topicId, partition, log, raft }) => {
+      const { state } = log.keeper;
+      return { topicId, partition, term: raft?.term ?? state.term, voters: state.raft!.voters };
+    });
+    return { receiver: this.identity(), seenStamp, replicas };
+  }
+
+  #linkOf(sender: taskd.BrokerIdentity, to: number): Link {
+    const { id, addresses } = this.#list;
+    const link = this.links.find((each) => each.id === sender.id);
+    if (link !== undefined && to === id && sender.count === addresses.length) return link;
+    const text =
+      `the lists of brokers differ: broker ${sender.id} of ${sender.count} expects broker ${to} here, ` +
+      `but this is broker ${id} of ${addresses.map(formatAddress).join(',')}`;
+    throw new TaskdError(ErrorCode.CONFLICT, `${text}: give all the same --brokers, in the same order`);
+  }
+
+  async #admit(stamps: Stamps, link: Link, sender: taskd.BrokerIdentity, peer: Peer): Promise<void> {
+    const { clusterId, founding, seen } = stamps.file;
+    if (sender.clusterId !== clusterId || sender.founding !== founding) {
+      const text =
+        sender.clusterId === clusterId
+          ? `brokers ${sender.id} and ${this.#list.id} have folders from before and after a restore`
+          : `broker ${sender.id} belongs to the cluster ${sender.clusterId}, and broker ${this.#list.id} to ${clusterId}`;
+      throw new TaskdError(ErrorCode.CONFLICT, `${text}: check --brokers, or start the wrong one with an empty folder`);
+    }
+    if (sender.stamp < stamps.seenOf(link.id)) {
+      const text = `the folder of broker ${link.id} is an older copy, so it lacks records that it has acknowledged`;
+      throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
+    }
+    stamps.saw(link.id, sender.stamp);
+    // Before its first vote counts, it must be on disk that this broker has taken part. See joining.ts.
+    if (!seen[link.id - 1]) await stamps.save(0);
+    if (link.peerId === peer.id) return;
+    link.peerId = peer.id;
+    link.clientId = peer.clientId;
+    link.followingMs = 0;
+    this.#member?.set.connected();
+  }
+}
+
+function refusedBy({ id, address }: Link, cause: TaskdError): TaskdError {
+  const { code, message } = cause;
+  const who = `broker ${id} at ${formatAddress(address)}`;
+  const why = code === ErrorCode.UNKNOWN_METHOD ? 'it runs without --brokers: start it with the same list' : message;
+  return new TaskdError(ErrorCode.CONFLICT, `${who} has refused this one: ${why}`, { cause });
+}

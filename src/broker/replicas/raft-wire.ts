@@ -1,0 +1,128 @@
+/** Converts between the messages of Raft and `ReplicaMessage`. The caller adds the partition and translates `boot`. */
+import type { Append, Message } from '../../raft/messages.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { type BatchEntry, checkedEntries, type Members, maskOf, membershipOf } from './entries.js';
+import { appendBytes } from './replica-log.js';
+
+const { Kind } = taskd.ReplicaMessage;
+
+export type Fields = taskd.ReplicaMessage.$Properties;
+
+export interface Outgoing {
+  readonly fields: Fields;
+  readonly payload?: readonly Uint8Array[];
+}
+
+const kinds = {
+  preVote: Kind.PRE_VOTE,
+  vote: Kind.VOTE,
+  preVoteReply: Kind.PRE_VOTE_REPLY,
+  voteReply: Kind.VOTE_REPLY,
+  append: Kind.APPEND,
+  restart: Kind.RESTART,
+  accepted: Kind.ACCEPTED,
+  rejected: Kind.REJECTED,
+  takeOver: Kind.TAKE_OVER,
+  resign: Kind.RESIGN,
+} as const;
+
+/** A large append becomes several. `batchOf` returns the bytes of an entry. */
+export function encodeMessage(message: Message<Uint8Array>, batchOf: (entry: BatchEntry) => Uint8Array): Outgoing[] {
+  if (message.kind === 'append') return encodeAppend(message, batchOf);
+  const fields: Fields = { kind: kinds[message.kind], term: message.term };
+  switch (message.kind) {
+    case 'vote':
+    case 'preVote':
+      Object.assign(fields, { end: message.logEnd, endTerm: message.lastTerm, flag: message.isTransfer });
+      break;
+    case 'voteReply':
+    case 'preVoteReply':
+      fields.flag = message.isGranted;
+      break;
+    case 'restart': {
+      const { offset, term, membership } = message.start;
+      Object.assign(fields, { end: offset, endTerm: term, voters: maskOf(membership.voters) });
+      break;
+    }
+    case 'accepted':
+      fields.end = message.end;
+      fields.boot = message.boot;
+      break;
+    case 'rejected': {
+      // A rejection that only reports a higher term has no position.
+      const { prevEnd, hintEnd, hintTerm, boot } = message;
+      Object.assign(fields, {
+        end: Math.max(0, prevEnd),
+        flag: prevEnd < 0,
+        otherEnd: hintEnd,
+        endTerm: hintTerm,
+        boot,
+      });
+    }
+  }
+  return [{ fields }];
+}
+
+function encodeAppend(
+  { term, prevEnd, prevTerm, entries, committedEnd, boot, endAtBoot }: Message<Uint8Array> & Append<Uint8Array>,
+  batchOf: (entry: BatchEntry) => Uint8Array,
+): Outgoing[] {
+  const part = (end: number, endTerm: number): { fields: Fields; payload: Uint8Array[] } => ({
+    fields: { kind: Kind.APPEND, term, end, endTerm, otherEnd: committedEnd, boot, endAtBoot },
+    payload: [],
+  });
+  const parts = [part(prevEnd, prevTerm)];
+  let bytes = 0;
+  entries.forEach((entry, i) => {
+    const batch = batchOf(entry);
+    if (bytes > 0 && bytes + batch.length > appendBytes) {
+      parts.push(part(entry.offset, entries[i - 1]!.term));
+      bytes = 0;
+    }
+    parts.at(-1)!.payload.push(batch);
+    bytes += batch.length;
+  });
+  return parts;
+}
+
+/** Returns undefined for a message that is not one of Raft, or whose batches are damaged. */
+export function decodeMessage(
+  members: Members,
+  from: number,
+  fields: taskd.ReplicaMessage,
+  boot: number,
+  payload: Uint8Array,
+): Message<Uint8Array> | undefined {
+  const { kind, term, end, endTerm, otherEnd, flag, endAtBoot, voters } = fields;
+  const to = members.self;
+  switch (kind) {
+    case Kind.APPEND: {
+      // The payload is a view of the receive buffer.
+      const entries = payload.length === 0 ? [] : checkedEntries(members, Buffer.from(payload));
+      if (entries === undefined) return undefined;
+      const [prevEnd, prevTerm, committedEnd] = [end, endTerm, otherEnd];
+      return { kind: 'append', from, to, term, prevEnd, prevTerm, entries, committedEnd, boot, endAtBoot };
+    }
+    case Kind.ACCEPTED:
+      return { kind: 'accepted', from, to, term, end, boot };
+    case Kind.REJECTED:
+      return { kind: 'rejected', from, to, term, prevEnd: flag ? -1 : end, hintEnd: otherEnd, hintTerm: endTerm, boot };
+    case Kind.VOTE:
+    case Kind.PRE_VOTE: {
+      const request = { lastTerm: endTerm, logEnd: end, isTransfer: flag };
+      return { kind: kind === Kind.VOTE ? 'vote' : 'preVote', from, to, term, ...request };
+    }
+    case Kind.VOTE_REPLY:
+    case Kind.PRE_VOTE_REPLY:
+      return { kind: kind === Kind.VOTE_REPLY ? 'voteReply' : 'preVoteReply', from, to, term, isGranted: flag };
+    case Kind.RESTART: {
+      const start = { offset: end, term: endTerm, membership: membershipOf(members, voters) };
+      return { kind: 'restart', from, to, term, start };
+    }
+    case Kind.TAKE_OVER:
+    case Kind.RESIGN:
+      return { kind: kind === Kind.RESIGN ? 'resign' : 'takeOver', from, to, term };
+    default:
+      return undefined;
+  }
+}

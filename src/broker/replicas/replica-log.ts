@@ -1,0 +1,251 @@
+/**
+ * Performs Raft's writes on a partition's log, and reads entries for followers.
+ *
+ * The steps of all `Ready`s form one queue. Appends go to the log without waiting, so that they share syncs. Any other
+ * write first waits until all earlier appends are on disk, and ends before the next step begins. A reply is released when
+ * all writes before it are on disk.
+ */
+import { readU64 } from '../../base/bytes.js';
+import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
+import type { LogStore } from '../../log/log-store.js';
+import type { PartitionLog } from '../../log/partition-log.js';
+import type { RaftState } from '../../log/replica-state.js';
+import type { HardState, LogStart, Message, Write } from '../../raft/messages.js';
+import type { Clock } from '../../runtime/clock.js';
+import { type BatchEntry, entriesIn, type Members, maskOf } from './entries.js';
+
+/** Size of the entries in one append, unless a single batch is larger. */
+export const appendBytes: number = 1024 * 1024;
+const retryMs = 50;
+/** Where a batch's header has the append timestamp. */
+const timestampAt = 32;
+
+type Reply = readonly Message<Uint8Array>[];
+
+export type Step =
+  | Write<Uint8Array>
+  | { readonly kind: 'reply'; readonly messages: Reply }
+  | { readonly kind: 'commit'; readonly end: number; readonly voters: number }
+  | { readonly kind: 'task'; readonly run: () => Promise<void> };
+
+export interface ReplicaLogHost {
+  readonly clock: Clock;
+  readonly store: LogStore;
+  readonly members: Members;
+  /** Limits the reads from disk for followers that catch up. */
+  mayRead(): boolean;
+}
+
+export interface ReplicaLogEvents {
+  replied(messages: Reply): void;
+  /** More is on disk, or entries were read. */
+  progressed(): void;
+  /** No further step is performed. */
+  failed(error: unknown): void;
+  unreadable(error: unknown): void;
+}
+
+export class ReplicaLog {
+  /** Replaced by an empty one if the leader no longer has the batches that follow it. */
+  log: PartitionLog;
+  readonly #host: ReplicaLogHost;
+  readonly #events: ReplicaLogEvents;
+  #steps: Step[] = [];
+  #replies: { readonly end: number; readonly messages: Reply }[] = [];
+  /** A leader's entries that can't be read from the log yet. */
+  #unsynced: BatchEntry[] = [];
+  /** Entries from disk, by their offset. Undefined while they are being read. */
+  #cold = new Map<number, BatchEntry[] | undefined>();
+  #busy: Promise<void> | undefined;
+  #wake: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(host: ReplicaLogHost, log: PartitionLog, events: ReplicaLogEvents) {
+    this.#host = host;
+    this.#events = events;
+    this.log = this.#listen(log);
+  }
+
+  /** Number of steps that have not ended. */
+  get backlog(): number {
+    return this.#steps.length + this.#replies.length + Number(this.#busy !== undefined);
+  }
+
+  /** True if the log has all entries that were passed to `add`. */
+  get isCurrent(): boolean {
+    return this.#steps.length === 0 && this.#busy === undefined;
+  }
+
+  /** Each entry must have its batch. */
+  add(steps: readonly Step[]): void {
+    if (this.#isStopped) return;
+    for (const step of steps) this.#steps.push(step);
+    this.#advance();
+  }
+
+  /** Keeps a leader's new entry for `read`, until it is on disk. */
+  keep(entry: BatchEntry): void {
+    this.#unsynced.push(entry);
+  }
+
+  /** See `ReadEntries`. Calls `progressed` when it has read entries from disk. */
+  read(offset: number): readonly BatchEntry[] {
+    const { log } = this;
+    if (offset >= log.syncedEnd) return this.#unsynced.filter((entry) => entry.offset >= offset);
+    const from = Math.max(offset, log.logStart);
+    const hot = log.readHot(from, appendBytes);
+    if (hot !== undefined) return entriesIn(this.#host.members, hot);
+    const cold = this.#cold;
+    const entries = cold.get(offset);
+    if (entries !== undefined) cold.delete(offset);
+    else if (!cold.has(offset) && this.#host.mayRead()) {
+      cold.set(offset, undefined);
+      log.read(from, appendBytes).then(
+        (chunks) => {
+          cold.set(offset, entriesIn(this.#host.members, chunks));
+          this.#events.progressed();
+        },
+        (error: unknown) => {
+          cold.delete(offset);
+          this.#events.unreadable(error);
+        },
+      );
+    }
+    return entries ?? [];
+  }
+
+  /** Frees the entries that were read from disk. */
+  forgetReads(): void {
+    if (this.#cold.size > 0) this.#cold = new Map();
+  }
+
+  /** Call this when the replica stops leading, because the end of its log may then be replaced. */
+  forgetEntries(): void {
+    this.forgetReads();
+    this.#unsynced = [];
+  }
+
+  /** Changes what the state journal stores for Raft. Durable after its next flush. */
+  change(change: Partial<RaftState>): void {
+    const { keeper } = this.log;
+    keeper.change({ raft: { ...keeper.state.raft!, ...change } });
+  }
+
+  /** Resolves when the step that is running has ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#steps = [];
+    this.#replies = [];
+    this.#wake?.();
+    await this.#busy;
+  }
+
+  #listen(log: PartitionLog): PartitionLog {
+    log.onSynced = (end) => {
+      if (this.#unsynced.length > 0) this.#unsynced = this.#unsynced.filter((entry) => entry.end > end);
+      this.#release();
+      this.#wake?.();
+      this.#events.progressed();
+    };
+    log.onFailed = (error) => this.#fail(error);
+    return log;
+  }
+
+  #advance(): void {
+    const steps = this.#steps;
+    let done = 0;
+    try {
+      while (this.#busy === undefined && done < steps.length) if (this.#begin(steps[done]!)) done++;
+    } catch (error) {
+      this.#fail(error);
+    }
+    steps.splice(0, done);
+    this.#release();
+  }
+
+  /** Returns false if the step must be tried again. */
+  #begin(step: Step): boolean {
+    const { log } = this;
+    switch (step.kind) {
+      case 'append':
+        return this.#append(step.entry);
+      case 'reply':
+        this.#replies.push({ end: log.logEnd, messages: step.messages });
+        return true;
+      case 'commit':
+        // The voters must be stored no later than a recovery point above their record.
+        if (step.voters !== log.keeper.state.raft!.voters) this.change({ voters: step.voters });
+        log.committedEnd = Math.max(log.committedEnd, step.end);
+        return true;
+      case 'state':
+        return this.#afterSync(() => this.#storeState(step.state));
+      case 'truncate':
+        return this.#afterSync(() => log.truncateTo(step.end));
+      case 'restart':
+        return this.#afterSync(() => this.#restart(step.start));
+      case 'task':
+        return this.#afterSync(step.run);
+    }
+  }
+
+  #append({ data, term }: BatchEntry): boolean {
+    try {
+      this.log.append(data!, true, readU64(data!, timestampAt), term);
+      return true;
+    } catch (error) {
+      if (!isTaskdError(error) || error.retry !== Retry.AFTER) throw error;
+      this.#run(new Promise((resolve) => this.#host.clock.timer(retryMs, resolve)));
+      return false;
+    }
+  }
+
+  #afterSync(work: () => Promise<void>): true {
+    const run = async (): Promise<void> => {
+      while (this.log.syncedEnd < this.log.logEnd && !this.#isStopped) {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+      }
+      if (!this.#isStopped) await work();
+    };
+    // The replies so far must not wait for an end that the work changes.
+    this.#release();
+    this.#run(run());
+    return true;
+  }
+
+  #run(work: Promise<void>): void {
+    this.#busy = work
+      .catch((error: unknown) => this.#fail(error))
+      .then(() => {
+        this.#busy = undefined;
+        this.#advance();
+        if (!this.#isStopped) this.#events.progressed();
+      });
+  }
+
+  #storeState({ term, vote = 0, isDamaged }: HardState): Promise<void> {
+    const { keeper } = this.log;
+    return keeper.store({ term, raft: { ...keeper.state.raft!, vote, isDamaged } });
+  }
+
+  /** The leader's snapshot is already stored, and is taken over. */
+  async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
+    const { keeper } = this.log;
+    const { term, raft } = keeper.state;
+    const snapshot = await keeper.loadSnapshot(Number.POSITIVE_INFINITY);
+    const fresh = { ...raft!, startOffset: offset, startTerm, voters: maskOf(membership.voters) };
+    this.log = this.#listen(await this.#host.store.replace(this.log, offset, { term, raft: fresh, snapshot }));
+  }
+
+  #release(): void {
+    const replies = this.#replies;
+    while (replies.length > 0 && replies[0]!.end <= this.log.syncedEnd) this.#events.replied(replies.shift()!.messages);
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isStopped) return;
+    void this.stop();
+    if (!isTaskdError(error, ErrorCode.DRAINING)) this.#events.failed(error);
+  }
+}

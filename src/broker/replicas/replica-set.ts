@@ -1,0 +1,369 @@
+/**
+ * All replicas of this broker, and the frames between it and the other brokers.
+ *
+ * The leading broker has a *lease*: it answers clients only for `leaseMs` after it sent a heartbeat that a majority has
+ * followed. A follower votes for no other broker for longer than that. So a broker that was paused or cut off never
+ * reports an outdated end of a log.
+ */
+import type { Logger } from '../../base/logger.js';
+import { isPartition, partitionKey } from '../../base/partition-key.js';
+import type { LogStore } from '../../log/log-store.js';
+import type { PartitionLog } from '../../log/partition-log.js';
+import { tickMs } from '../../raft/raft.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Random } from '../../runtime/random.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { clusterTopic } from '../cluster-shard.js';
+import type { LeaderLog } from '../leader-log.js';
+import type { SharedLogs } from '../partitions.js';
+import { type Members, maskOf } from './entries.js';
+import { notLeading } from './leading.js';
+import type { Link } from './link.js';
+import type { Outgoing } from './raft-wire.js';
+import { Replica, type ReplicaHost } from './replica.js';
+
+const { Kind } = taskd.ReplicaMessage;
+
+/** Below the 450 ms for which a follower ignores requests for votes after a heartbeat. */
+const leaseMs = 400;
+/** A tick that is this late means that the process was paused. */
+const lateMs = 200;
+const heartbeatTicks = 2;
+/** How often the broker looks for its own problems. */
+const checkTicks = 10;
+/** How often the logs are maintained, and the topics are compared with the leader's. */
+const maintainTicks = 200;
+/** A broker with a problem campaigns only after this long without a leader, so that a healthy one wins if it can. */
+const problemWaitMs = 2_000;
+/** Reads of 1 MiB per tick for followers that catch up. This limits them to 80 MiB/s together. */
+const readsPerTick = 4;
+const congestedBytes = 16 * 1024 * 1024;
+const openingMax = 16;
+
+export interface ReplicaSetEvents {
+  /** The leading broker has changed, or has established its term. */
+  leaderChanged(): void;
+  /** A partition that is in use is about to lose its leadership. */
+  lost(): void;
+  /** Called about twice a second. */
+  checked(): void;
+  /** Answers only on the leading broker. */
+  wasDeleted(topicId: number): boolean;
+}
+
+export class ReplicaSet implements ReplicaHost, SharedLogs {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly store: LogStore;
+  readonly members: Members;
+  readonly count: number;
+  leader: number | undefined;
+  peersUp: readonly number[] = [];
+  /** Why this broker should not lead, or empty. */
+  problem = '';
+  /** Set while the broker stops. */
+  isLeaving = false;
+  readonly #links: readonly Link[];
+  readonly #events: ReplicaSetEvents;
+  readonly #replicas = new Map<number, Replica>();
+  readonly #creating = new Map<number, Promise<Replica>>();
+  /** Topics that this process has removed. A late message must not create them again. */
+  readonly #removed = new Map<number, Promise<void>>();
+  readonly #awake = new Set<Replica>();
+  readonly #changed = new Set<Replica>();
+  #control!: Replica;
+  #isEstablished = false;
+  #isPumpPlanned = false;
+  /** Grows with each `release`. */
+  #use = 0;
+  #ticks = 0;
+  #timer: Timer | undefined;
+  #startedMs = 0;
+  #ledMs = 0;
+  #readsLeft = 0;
+  #isStopped = false;
+
+  constructor(runtime: Runtime, store: LogStore, members: Members, links: readonly Link[], events: ReplicaSetEvents) {
+    this.clock = runtime.clock;
+    this.random = runtime.random;
+    this.logger = runtime.logger;
+    this.store = store;
+    this.members = members;
+    this.count = members.ids.length;
+    this.#links = links;
+    this.#events = events;
+  }
+
+  /** The replica of `__cluster`. */
+  get control(): Replica {
+    return this.#control;
+  }
+
+  /** True if this broker is the leading one, and has committed a record in its term. */
+  get isLeading(): boolean {
+    return this.#isEstablished;
+  }
+
+  get hasLease(): boolean {
+    const voters = this.#control.raft?.log.membership.voters ?? [];
+    const sinceMs = this.clock.monotonicMs() - leaseMs;
+    let followers = 1;
+    for (const { id, followedMs } of this.#links) if (followedMs > sinceMs && voters.includes(id)) followers++;
+    return this.#isEstablished && followers > voters.length / 2;
+  }
+
+  all(): Iterable<Replica> {
+    return this.#replicas.values();
+  }
+
+  async open(): Promise<void> {
+    const stored = [...this.store.replicas()];
+    const worker = async (): Promise<void> => {
+      for (let next = stored.pop(); next !== undefined; next = stored.pop()) {
+        await this.#add(await this.store.open(next.topicId, next.partition));
+      }
+    };
+    await Promise.all(Array.from({ length: openingMax }, worker));
+    this.#control = await this.#ensure(clusterTopic.topicId, 0);
+  }
+
+  start(): void {
+    this.#startedMs = this.#ledMs = this.clock.monotonicMs();
+    this.#check();
+    this.#planTick();
+  }
+
+  /** Resolves when the logs may be closed. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.cancel();
+    await Promise.allSettled([...this.#creating.values(), ...this.#removed.values()]);
+    await Promise.all(Array.from(this.#replicas.values(), (replica) => replica.stop()));
+  }
+
+  // For the broker's partitions.
+
+  async lead(topicId: number, partition: number): Promise<LeaderLog> {
+    const use = this.#use;
+    const replica = await this.#ensure(topicId, partition);
+    if (use !== this.#use || !this.#isEstablished) throw notLeading();
+    return replica.lead();
+  }
+
+  /** Ends all uses that `lead` has begun. */
+  release(): void {
+    this.#use++;
+    for (const replica of this.#replicas.values()) replica.release();
+  }
+
+  remove(topicId: number): Promise<void> {
+    for (const link of this.#links) link.flush({ deletedTopics: [topicId] });
+    return this.#removeOwn(topicId);
+  }
+
+  // For the replicas.
+
+  send(to: number, message: Outgoing): void {
+    this.#links.find(({ id }) => id === to)?.add(message);
+    this.#planPump();
+  }
+
+  wake(replica: Replica): void {
+    this.#awake.add(replica);
+    this.#changed.add(replica);
+    this.#planPump();
+  }
+
+  lost(): void {
+    this.#events.lost();
+  }
+
+  mayRead(): boolean {
+    if (this.#links.some((link) => link.isUp && link.queuedBytes > congestedBytes)) return false;
+    return this.#readsLeft-- > 0;
+  }
+
+  // Frames.
+
+  /** Call this when a connection to or from a broker is new. Messages may have been lost. */
+  connected(): void {
+    for (const replica of this.#replicas.values()) replica.wake();
+  }
+
+  receive(link: Link, frame: taskd.ReplicaFrame, payload: Uint8Array): void {
+    if (this.#isStopped) return;
+    link.heard();
+    link.problem = frame.problem;
+    link.followedMs = Math.max(link.followedMs, frame.followedMs);
+    let at = 0;
+    for (const fields of frame.messages as taskd.ReplicaMessage[]) {
+      const bytes = payload.subarray(at, at + fields.payloadBytes);
+      at += fields.payloadBytes;
+      if (fields.topicId === clusterTopic.topicId) this.#receiveControl(link, frame.sentMs, fields, bytes);
+      else this.#receive(link.id, fields, bytes);
+    }
+    for (const topicId of frame.deletedTopics) this.#removeLater(topicId);
+    const deletedTopics = frame.topics.filter((topicId) => this.#events.wasDeleted(topicId));
+    if (deletedTopics.length > 0) link.flush({ deletedTopics });
+    this.#pump();
+  }
+
+  #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
+    // Before its restart, this broker may have followed a leader whose lease is still valid.
+    const isVote = fields.kind === Kind.VOTE || fields.kind === Kind.PRE_VOTE;
+    if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
+    this.#control.receive(link.id, fields, payload);
+    const { raft } = this.#control;
+    if (fields.kind === Kind.APPEND && raft?.leader === link.id && raft.term === fields.term) link.followingMs = sentMs;
+    this.#noteLeader();
+  }
+
+  #receive(from: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
+    const { topicId, partition } = fields;
+    if (!isPartition(partition) || this.#removed.has(topicId)) return;
+    const replica = this.#replicas.get(partitionKey(topicId, partition));
+    if (replica !== undefined) replica.receive(from, fields, payload);
+    else if (payload.length === 0) {
+      this.#ensure(topicId, partition).then(
+        (made) => made.receive(from, fields, new Uint8Array(0)),
+        (error: unknown) => this.logger.debug({ topicId, partition, error }, 'a replica could not be created'),
+      );
+    }
+  }
+
+  #planPump(): void {
+    if (this.#isPumpPlanned) return;
+    this.#isPumpPlanned = true;
+    this.clock.defer(() => {
+      this.#isPumpPlanned = false;
+      this.#pump();
+    });
+  }
+
+  #pump(): void {
+    if (this.#isStopped || this.#timer === undefined) return;
+    // A replica that changes meanwhile is added again, and this loop visits it again.
+    for (const replica of this.#changed) {
+      this.#changed.delete(replica);
+      replica.pump();
+      if (replica === this.#control) this.#noteLeader();
+    }
+    for (const link of this.#links) link.flush();
+  }
+
+  #noteLeader(): void {
+    const { leader, isEstablished = false } = this.#control.raft ?? {};
+    if (leader === this.leader && isEstablished === this.#isEstablished) return;
+    const isNew = leader !== this.leader;
+    this.leader = leader;
+    this.#isEstablished = isEstablished;
+    if (isNew && leader !== undefined) {
+      // The followers must learn of the new leader before its requests for votes arrive.
+      this.#control.pump();
+      for (const replica of this.#replicas.values()) replica.wake(leader === this.members.self);
+    }
+    this.#events.leaderChanged();
+  }
+
+  // Time.
+
+  #planTick(): void {
+    const dueMs = this.clock.monotonicMs() + tickMs;
+    this.#timer = this.clock.timer(tickMs, () => {
+      this.#planTick();
+      this.#tick(this.clock.monotonicMs() - dueMs > lateMs);
+    });
+  }
+
+  #tick(isLate: boolean): void {
+    const nowMs = this.clock.monotonicMs();
+    const before = this.peersUp;
+    this.#ticks++;
+    this.#readsLeft = readsPerTick;
+    this.peersUp = this.#links.filter(({ isUp }) => isUp).map(({ id }) => id);
+    if (this.peersUp.some((id) => !before.includes(id))) this.connected();
+    if (this.leader !== undefined) this.#ledMs = nowMs;
+    this.#control.mayCampaign = !this.isLeaving && (this.problem === '' || nowMs - this.#ledMs > problemWaitMs);
+    for (const replica of [...this.#awake]) if (!replica.tick(isLate)) this.#awake.delete(replica);
+    this.#pump();
+    this.#noteLeader();
+    if (this.#ticks % checkTicks === 0 && !isLate) this.#check();
+    if (this.#ticks % maintainTicks === 0) this.#maintain();
+    if (this.#ticks % heartbeatTicks === 0) for (const link of this.#links) link.flush({});
+  }
+
+  #check(): void {
+    let count = 0;
+    let first = '';
+    for (const { topicId, partition, problem } of this.#replicas.values()) {
+      if (problem === undefined) continue;
+      if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
+    }
+    if (count > 1) first += `, and ${count - 1} more have problems`;
+    if (count === 0 && this.store.space.isLow) first = 'its disk is almost full';
+    this.problem = this.isLeaving ? 'it is stopping' : first;
+    for (const link of this.#links) link.check();
+    this.#events.checked();
+  }
+
+  #maintain(): void {
+    const topics = new Set<number>();
+    for (const replica of this.#replicas.values()) {
+      replica.maintain();
+      topics.add(replica.topicId);
+    }
+    this.#links.find(({ id }) => id === this.leader)?.flush({ topics: [...topics] });
+    for (const topicId of topics) if (this.#events.wasDeleted(topicId)) this.#removeLater(topicId);
+    // On the leading broker, `Maintenance` does this.
+    if (!this.#isEstablished) this.store.maintain().catch(() => {});
+  }
+
+  // Creating and removing replicas.
+
+  /** All brokers are voters of a new partition. */
+  #ensure(topicId: number, partition: number): Promise<Replica> {
+    const key = partitionKey(topicId, partition);
+    const known = this.#replicas.get(key);
+    if (known !== undefined) return Promise.resolve(known);
+    let creating = this.#creating.get(key);
+    if (creating === undefined) {
+      if (this.#isStopped || this.#removed.has(topicId)) return Promise.reject(notLeading());
+      const { founding, ids } = this.members;
+      const raft = { founding, vote: 0, isDamaged: false, voters: maskOf(ids), startOffset: 0, startTerm: 0 };
+      creating = this.store
+        .create(topicId, partition, 0, { raft })
+        .then((log) => this.#add(log))
+        .finally(() => this.#creating.delete(key));
+      this.#creating.set(key, creating);
+    }
+    return creating;
+  }
+
+  async #add(log: PartitionLog): Promise<Replica> {
+    const replica = await Replica.open(this, log);
+    this.#replicas.set(replica.key, replica);
+    replica.wake(this.leader === this.members.self);
+    return replica;
+  }
+
+  #removeLater(topicId: number): void {
+    this.#removeOwn(topicId).catch((error: unknown) => {
+      this.logger.error({ error, topicId }, 'the files of a deleted topic could not be moved to the trash');
+    });
+  }
+
+  #removeOwn(topicId: number): Promise<void> {
+    const remove = async (): Promise<void> => {
+      await Promise.allSettled([...this.#creating.values()]);
+      const gone = [...this.#replicas.values()].filter((replica) => replica.topicId === topicId);
+      for (const { key } of gone) this.#replicas.delete(key);
+      await Promise.all(gone.map((replica) => replica.stop()));
+      await this.store.remove(topicId);
+    };
+    const removing = this.#removed.get(topicId) ?? remove();
+    this.#removed.set(topicId, removing);
+    return removing;
+  }
+}

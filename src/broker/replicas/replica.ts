@@ -1,0 +1,334 @@
+/**
+ * This broker's replica of one partition: when it ticks, leads and is repaired.
+ *
+ * The leader of `__cluster` is the *leading broker*. Every other partition moves its own leadership there. The leading
+ * broker campaigns at once. If its log is behind, another replica wins, sends it the rest, and hands over.
+ *
+ * A replica *sleeps* while the leading broker leads its partition and has nothing to send. It then doesn't tick, and the
+ * heartbeat between the brokers stands for it. While it is awake, it follows Raft's usual timeouts. Safety never depends
+ * on ticks.
+ *
+ * ```
+ *  whole ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ whole
+ *    └────a write or sync fails──▶ failed, until the next start
+ * ```
+ *
+ * A damaged replica doesn't campaign. An emptied one doesn't vote either (`HardState.isDamaged`).
+ */
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { partitionKey } from '../../base/partition-key.js';
+import type { Gap } from '../../log/gaps.js';
+import type { PartitionLog } from '../../log/partition-log.js';
+import { describe } from '../../log/storage-error.js';
+import type { Raft } from '../../raft/raft.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { clusterTopic } from '../cluster-shard.js';
+import { newGaps } from '../scrub.js';
+import { Leading, notLeading } from './leading.js';
+import { type DriverHost, RaftDriver } from './raft-driver.js';
+import type { Outgoing } from './raft-wire.js';
+import { readStored } from './stored-log.js';
+
+const { Kind } = taskd.ReplicaMessage;
+
+/** A leader stays awake for so many ticks after its last work, so that the followers learn what is committed. */
+const leaderTicks = 6;
+/** A follower that has got a request for its vote stays awake for longer than an election timeout. */
+const followerTicks = 25;
+/** A damaged replica asks for a leader at this interval. */
+const askTicks = 10;
+
+export interface ReplicaHost extends DriverHost {
+  readonly logger: Logger;
+  /** The leading broker, if it is known. */
+  readonly leader: number | undefined;
+  /** The other brokers from which heartbeats arrive. */
+  readonly peersUp: readonly number[];
+  send(to: number, message: Outgoing): void;
+  /** Calls `pump` in this turn of the event loop, and `tick` until that returns false. */
+  wake(replica: Replica): void;
+  /** A `Leading` is about to be deposed. */
+  lost(): void;
+}
+
+export class Replica {
+  readonly topicId: number;
+  readonly partition: number;
+  readonly key: number;
+  readonly #host: ReplicaHost;
+  #log: PartitionLog;
+  /** Undefined while the log is being read or replaced, and if it can't be read. */
+  #driver: RaftDriver | undefined;
+  #leading: Leading | undefined;
+  #waiting: { resolve(leading: Leading): void; reject(error: Error): void } | undefined;
+  #damage: string | undefined;
+  #failure: string | undefined;
+  #repairing: Promise<void> | undefined;
+  #ticksLeft = 0;
+  /** True if the last append said that more is committed than this replica has. */
+  #isBehind = false;
+  #isStopped = false;
+
+  private constructor(host: ReplicaHost, log: PartitionLog) {
+    this.topicId = log.topicId;
+    this.partition = log.partition;
+    this.key = partitionKey(log.topicId, log.partition);
+    this.#host = host;
+    this.#log = log;
+  }
+
+  static async open(host: ReplicaHost, log: PartitionLog): Promise<Replica> {
+    const replica = new Replica(host, log);
+    await replica.#load();
+    return replica;
+  }
+
+  get raft(): Raft<Uint8Array> | undefined {
+    return this.#driver?.raft;
+  }
+
+  get log(): PartitionLog {
+    return this.#driver?.disk.log ?? this.#log;
+  }
+
+  get isLeading(): boolean {
+    return this.#leading !== undefined;
+  }
+
+  /** Why this replica could not lead now. */
+  get problem(): string | undefined {
+    const { raft, log } = this;
+    if (this.#failure !== undefined) return 'has failed';
+    if (this.#damage !== undefined) return 'is damaged';
+    if (raft === undefined || this.#isBehind || log.keeper.state.raft!.isDamaged) return 'is catching up';
+    if (!raft.log.membership.voters.includes(raft.id)) return 'is catching up';
+    return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? 'is on a full disk' : undefined;
+  }
+
+  /** See `RaftDriver.mayCampaign`. */
+  set mayCampaign(may: boolean) {
+    if (this.#driver !== undefined) this.#driver.mayCampaign = may && this.#damage === undefined;
+  }
+
+  /** Resolves when this replica leads and all its batches are committed. Rejects after `release`. */
+  lead(): Promise<Leading> {
+    this.release();
+    return new Promise((resolve, reject) => {
+      this.#waiting = { resolve, reject };
+      this.#host.wake(this);
+    });
+  }
+
+  /** Ends the use of the log by a `Partition`. */
+  release(): void {
+    const leading = this.#leading;
+    this.#waiting?.reject(notLeading());
+    this.#waiting = this.#leading = undefined;
+    leading?.depose();
+  }
+
+  /** Call this when the leading broker has changed, or a broker has connected. */
+  wake(mayCampaign = false): void {
+    if (mayCampaign && this.#driver?.mayCampaign === true) this.#driver.raft.campaign();
+    if (this.raft?.role === 'leader') this.#ticksLeft = leaderTicks;
+    this.#host.wake(this);
+  }
+
+  receive(from: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
+    const { kind, term } = fields;
+    const isFromLeader = (kind === Kind.APPEND || kind === Kind.RESTART) && term >= this.log.keeper.state.term;
+    if (isFromLeader && this.#damage !== undefined) this.#repairing ??= this.#repair();
+    const driver = this.#driver;
+    if (driver === undefined) return;
+    const { raft } = driver;
+    driver.receive(from, fields, payload);
+    if (raft.role === 'leader') {
+      if (kind !== Kind.ACCEPTED) this.#ticksLeft = leaderTicks;
+      else if (raft.log.membership.learners.includes(from)) raft.change({ kind: 'promote', replica: from });
+    } else if (isFromLeader) {
+      this.#ticksLeft = 0;
+      this.#isBehind = kind === Kind.RESTART || fields.otherEnd > raft.log.committedEnd;
+    } else if (kind === Kind.VOTE || kind === Kind.PRE_VOTE) {
+      this.#ticksLeft = followerTicks;
+      const isRefused = kind === Kind.VOTE && (raft.term !== term || raft.vote !== from);
+      if (isRefused && from === this.#host.leader && !this.#isControl) this.wake(true);
+    }
+    this.#host.wake(this);
+  }
+
+  /** Returns false if the replica may sleep. */
+  tick(isLate: boolean): boolean {
+    const { leader, peersUp, members } = this.#host;
+    if (this.#isStopped || this.#failure !== undefined) return false;
+    if (this.#damage !== undefined && this.#host.random.below(askTicks) === 0) {
+      for (const to of peersUp) this.#send(to, { fields: { kind: Kind.ASK } });
+    }
+    const driver = this.#driver;
+    if (driver === undefined) return true;
+    const { raft } = driver;
+    if (!this.#isControl) {
+      if (leader === undefined) return false;
+      const isSettled =
+        this.#damage === undefined &&
+        raft.leader === leader &&
+        (leader !== members.self || peersUp.every((id) => this.#hasAll(raft, id)));
+      if (!isSettled) this.#ticksLeft = Math.max(this.#ticksLeft, raft.role === 'leader' ? leaderTicks : 1);
+      if (this.#ticksLeft === 0) {
+        driver.disk.forgetReads();
+        return false;
+      }
+      this.#ticksLeft--;
+      for (const id of peersUp) raft.heard(id);
+    }
+    raft.tick(isLate);
+    this.#host.wake(this);
+    return true;
+  }
+
+  pump(): void {
+    const driver = this.#driver;
+    if (driver === undefined) return;
+    const { raft, disk } = driver;
+    if (raft.isEstablished) this.#handOver(raft);
+    driver.pump();
+    const isLeader = raft.isEstablished && this.#damage === undefined;
+    if (isLeader) this.#isBehind = false;
+    if (this.#leading !== undefined && !(isLeader && raft.term === this.#leading.term)) {
+      this.#host.lost();
+      this.release();
+    }
+    this.#leading?.commit(driver.committedEnd);
+    const waiting = this.#waiting;
+    if (waiting === undefined || !isLeader || !raft.mayPropose || driver.committedEnd < raft.log.end) return;
+    this.#waiting = undefined;
+    this.#leading = new Leading(disk.log, raft.term, {
+      propose: (batch, isOwn) => driver.propose(batch, isOwn),
+      trim: (offset) => driver.trim(offset).then(() => this.wake()),
+      snapshotSaved: () => this.wake(),
+      foundDamage: (error) => this.#unreadable(error),
+    });
+    waiting.resolve(this.#leading);
+  }
+
+  /** Call this periodically. */
+  maintain(): void {
+    const [gap] = this.log.gaps;
+    if (gap !== undefined) this.#damaged(`the records from offset ${gap.from} on can't be read`);
+    if (this.#leading === undefined) this.log.maintain();
+  }
+
+  async scrub(pace: (bytes: number) => Promise<void>): Promise<readonly Gap[]> {
+    const gaps = this.#driver === undefined ? [] : await newGaps(this.log, pace);
+    this.maintain();
+    return gaps;
+  }
+
+  /** Resolves when the log may be closed. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.release();
+    await this.#repairing;
+    await this.#stopDriver();
+  }
+
+  get #isControl(): boolean {
+    return this.topicId === clusterTopic.topicId;
+  }
+
+  #hasAll(raft: Raft<Uint8Array>, id: number): boolean {
+    return raft.matchedEnd(id) === raft.log.end && !raft.log.membership.learners.includes(id);
+  }
+
+  /** A damaged leader hands over to any broker, and every other leader to the leading broker. */
+  #handOver(raft: Raft<Uint8Array>): void {
+    const { leader, peersUp } = this.#host;
+    if (this.#damage !== undefined) {
+      const [best] = [...peersUp].sort((a, b) => raft.matchedEnd(b) - raft.matchedEnd(a));
+      if (best !== undefined) raft.transfer(best);
+    } else if (leader !== undefined && leader !== raft.id) raft.transfer(leader);
+  }
+
+  async #load(): Promise<void> {
+    const log = this.#log;
+    if (!log.isReadable) return this.#fail(log.problem);
+    if (log.problem !== undefined) return void this.#damaged(log.problem);
+    try {
+      const stored = await readStored(this.#host.members, log);
+      this.#driver = new RaftDriver(this.#host, log, stored, {
+        send: (to, message) => this.#send(to, message),
+        changed: () => this.#host.wake(this),
+        failed: (error) => this.#fail(error),
+        unreadable: (error) => this.#unreadable(error),
+      });
+      this.maintain();
+    } catch (error) {
+      if (!this.#unreadable(error)) this.#fail(error);
+    }
+  }
+
+  /** Returns true if the error means damage that another replica can repair. */
+  #unreadable(error: unknown): boolean {
+    return isTaskdError(error, ErrorCode.DATA_LOSS) && this.#damaged(error.message);
+  }
+
+  /** Returns false if no other replica is known to have the records. */
+  #damaged(reason: string): boolean {
+    if (this.log.keeper.state.raft!.voters === 1 << this.#host.members.self) return false;
+    if (this.#damage === undefined) {
+      const fields = { topicId: this.topicId, partition: this.partition, reason };
+      this.#host.logger.error(
+        fields,
+        "a replica is damaged: it will be copied from another broker. Check this broker's disk",
+      );
+    }
+    this.#damage = reason;
+    this.mayCampaign = false;
+    this.#host.wake(this);
+    return true;
+  }
+
+  /** A leader has everything that is committed, so this replica's batches aren't needed. */
+  async #repair(): Promise<void> {
+    if (this.#isStopped || this.#failure !== undefined) return;
+    if (this.#leading !== undefined) {
+      this.#host.lost();
+      this.release();
+    }
+    try {
+      await this.#stopDriver();
+      const { term, raft } = this.#log.keeper.state;
+      const seed = { term, raft: { ...raft!, isDamaged: true, startOffset: 0, startTerm: 0 } };
+      this.#log = await this.#host.store.replace(this.#log, 0, seed);
+      this.#damage = undefined;
+      await this.#load();
+      for (const to of this.#host.peersUp) this.#send(to, { fields: { kind: Kind.ASK } });
+    } catch (error) {
+      this.#fail(error);
+    }
+    this.#repairing = undefined;
+  }
+
+  async #stopDriver(): Promise<void> {
+    const disk = this.#driver?.disk;
+    this.#driver = undefined;
+    if (disk === undefined) return;
+    this.#log = disk.log;
+    await disk.stop();
+    this.#log = disk.log;
+  }
+
+  #fail(error: unknown): void {
+    if (this.#isStopped) return;
+    this.#failure = describe(error);
+    const fields = { topicId: this.topicId, partition: this.partition, reason: this.#failure };
+    this.#host.logger.error(fields, 'a replica has failed: repair the disk, then restart this broker');
+    this.#host.wake(this);
+  }
+
+  #send(to: number, message: Outgoing): void {
+    message.fields.topicId = this.topicId;
+    message.fields.partition = this.partition;
+    this.#host.send(to, message);
+  }
+}

@@ -1,0 +1,294 @@
+/**
+ * The role `broker` in a cluster of several brokers. README.md in this folder explains the parts.
+ *
+ * To start: bind the port, open the folder or join (joining.ts), open the replicas, connect to the others.
+ * To stop: hand over if this broker leads, stop its services, stop the replicas, close the logs.
+ */
+import type { MetricSet } from '../../base/counters.js';
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { assertNew } from '../../log/data-folder.js';
+import type { LogStore } from '../../log/log-store.js';
+import type { ClientIdentity } from '../../rpc/connection.js';
+import type { Connections } from '../../rpc/connections.js';
+import type { NodeIdentity } from '../../rpc/server.js';
+import type { ServiceRegistry } from '../../rpc/service.js';
+import { type Address, formatAddress } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { clusterHealth, moveLeader } from '../../wire/methods.js';
+import { Broker, type BrokerOptions, openStore } from '../broker.js';
+import { Scrub } from '../scrub.js';
+import { emptyFolder, readBrokersFile, Stamps } from './brokers-file.js';
+import { addReplicaMetrics, healthOf } from './health.js';
+import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } from './joining.js';
+import { type BrokerList, Peers } from './peers.js';
+import { ReplicaSet } from './replica-set.js';
+import { canLead, Terms } from './terms.js';
+
+const { Folder } = taskd.BrokerIdentity;
+
+/** How often the stamps are stored while they change. */
+const stampMs = 5_000;
+/** A broker that has lost its disk raises its stamp by this much, so that the lost disk is refused if it returns. */
+const lostDiskStamps = 1_000_000;
+const waitingLogMs = 5_000;
+
+export interface ReplicatedBrokerOptions extends BrokerOptions {
+  readonly brokers: BrokerList;
+  readonly client: ClientIdentity;
+  readonly connections: Connections;
+  /** Called if the other brokers have seen a newer state of this broker's folder. The process must exit. */
+  readonly onOutdated: (error: TaskdError) => void;
+}
+
+export class ReplicatedBroker {
+  readonly #runtime: Runtime;
+  readonly #options: ReplicatedBrokerOptions;
+  readonly #peers: Peers;
+  readonly #terms: Terms;
+  #store: LogStore | undefined;
+  #stamps: Stamps | undefined;
+  #set: ReplicaSet | undefined;
+  #scrub: Scrub | undefined;
+  #stampedMs = 0;
+  /** The sum of all logs' ends and terms at that time. */
+  #stampedSum = 0;
+  #isStopped = false;
+
+  /** Registers the handlers. Call `open` once the server listens, because the brokers need each other to start. */
+  constructor(
+    runtime: Runtime,
+    services: ServiceRegistry,
+    identity: NodeIdentity,
+    address: () => Address,
+    options: ReplicatedBrokerOptions,
+  ) {
+    this.#runtime = runtime;
+    this.#options = options;
+    const { brokers, client } = options;
+    this.#peers = new Peers(runtime, services, client, brokers);
+    this.#terms = new Terms(
+      runtime,
+      services,
+      brokers.addresses,
+      (switched) => new Broker(runtime, switched, identity, address, options),
+    );
+    services.onCall(clusterHealth, (_request, call) => call.reply(this.#health()));
+    services.onCall(moveLeader, ({ to }, call) => {
+      this.#moveLeader(to).then(
+        (leader) => call.reply({ leader }),
+        (error: unknown) => call.fail(error),
+      );
+    });
+  }
+
+  get clusterId(): string {
+    return this.#store!.clusterId;
+  }
+
+  /** True if the cluster has a leader, and this broker could replace it. */
+  get isReady(): boolean {
+    const set = this.#set;
+    if (set?.leader === undefined) return false;
+    return set.isLeading ? this.#terms.isServing : set.problem === '';
+  }
+
+  /** Rejects if the data folder can't be this broker's. Changes nothing. */
+  async checkFolder(): Promise<void> {
+    const { files } = this.#runtime;
+    const { dataFolder, brokers } = this.#options;
+    const file = await readBrokersFile(files, dataFolder);
+    const count = brokers.addresses.length;
+    if (file !== undefined && (file.id !== brokers.id || file.count !== count)) {
+      const text = `${dataFolder} belongs to broker ${file.id} of ${file.count}, but --brokers makes this broker ${brokers.id} of ${count}`;
+      throw new TaskdError(ErrorCode.CONFLICT, `${text}: correct --brokers or --data`);
+    }
+    if (await files.exists(`${dataFolder}/meta`)) await this.#openStore(file?.clusterId);
+    else if (file?.stamp)
+      throw new TaskdError(ErrorCode.STORAGE_FAILED, `${dataFolder} has lost its file "meta": ${emptyFolder}`);
+    else if (await files.exists(dataFolder)) await assertNew(files, dataFolder);
+  }
+
+  /** Resolves when this broker is a member and takes part in elections. Rejects with CONFLICT if it is refused. */
+  async open(): Promise<void> {
+    const runtime = this.#runtime;
+    const { dataFolder, brokers, scrubBytesPerSecond = 0 } = this.#options;
+    const peers = this.#peers;
+    const file = await readBrokersFile(runtime.files, dataFolder);
+    const stamps = file?.stamp ? new Stamps(runtime.files, dataFolder, file) : await this.#join(file !== undefined);
+    this.#stamps = stamps;
+    const { clusterId, founding } = stamps.file;
+
+    const store = await this.#openStore(clusterId);
+    await adoptLogs(store, brokers.id, founding);
+    const members = { self: brokers.id, ids: brokers.addresses.map((_, i) => i + 1), founding };
+    const set = new ReplicaSet(runtime, store, members, peers.links, {
+      leaderChanged: () => this.#terms.update(),
+      lost: () => this.#terms.end(),
+      checked: () => this.#checked(),
+      wasDeleted: (topicId) => this.#terms.wasDeleted(topicId),
+    });
+    await set.open();
+    this.#assertRunning();
+    this.#set = set;
+    this.#scrub = new Scrub(runtime.clock, runtime.logger, scrubBytesPerSecond, () => set.all());
+    this.#terms.attach({ store, logs: set, scrub: this.#scrub });
+    let outdated: TaskdError | undefined;
+    peers.onOutdated = (error) => {
+      outdated = error;
+    };
+    peers.attach(stamps, set);
+    await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
+    // If one broker accepts this one, the fault lies with the one that refuses.
+    const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === Folder.MEMBER);
+    const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
+    if (refusal !== undefined) throw refusal;
+    peers.onOutdated = this.#options.onOutdated;
+    set.start();
+    this.#scrub.start();
+  }
+
+  registerMetrics(metrics: MetricSet): void {
+    metrics.include(() => this.#terms.metrics);
+    addReplicaMetrics(metrics, () => this.#health(), this.#terms, this.#store!);
+  }
+
+  /** Hands over if this broker leads, and never leads again. Call this while the server still accepts requests. */
+  async leave(): Promise<void> {
+    const set = this.#set;
+    if (set === undefined) return;
+    set.isLeaving = true;
+    const to = this.#peers.links.find(canLead) ?? this.#peers.links.find(({ isUp }) => isUp);
+    if (set.isLeading && to !== undefined) await this.#terms.handOver(to.id);
+    await this.#terms.close();
+  }
+
+  async stop(): Promise<void> {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#peers.onMet();
+    this.#scrub?.stop();
+    await this.#terms.close();
+    this.#peers.close();
+    await this.#set?.stop();
+    await this.#stamps?.idle();
+    await this.#store?.close();
+  }
+
+  /** `hasBegun`: an earlier start has begun to join. */
+  async #join(hasBegun: boolean): Promise<Stamps> {
+    const { files, random, logger } = this.#runtime;
+    const { dataFolder, brokers } = this.#options;
+    const hasData = !hasBegun && (await files.exists(`${dataFolder}/meta`));
+    if (hasData) await assertCopyable(await this.#openStore(undefined));
+    this.#peers.folder = hasData ? Folder.SINGLE : Folder.EMPTY;
+    const plan = await this.#plan(hasData);
+    const file = { id: brokers.id, count: brokers.addresses.length, stamp: 0, seen: brokers.addresses.map(() => 0) };
+    if (plan.kind !== 'join') {
+      const { clusterId } = await this.#openStore(undefined);
+      const stamps = new Stamps(files, dataFolder, { ...file, clusterId, founding: random.u32() || 1 });
+      await stamps.save(1);
+      logger.info({ clusterId, hasData }, 'this broker has founded the cluster');
+      return stamps;
+    }
+    const { clusterId, founding, seenStamp } = plan;
+    const stamps = new Stamps(files, dataFolder, { ...file, clusterId, founding });
+    for (const { id, answer } of this.#peers.links) stamps.saw(id, answer?.receiver?.stamp ?? 0);
+    await files.makeFolder(dataFolder);
+    await stamps.save(0);
+    await createReplicas(await this.#openStore(clusterId), plan);
+    await stamps.save(seenStamp === 0 ? 1 : seenStamp + lostDiskStamps);
+    if (seenStamp === 0) logger.info({ clusterId }, 'this broker has joined the cluster');
+    else {
+      const text = 'this broker has lost its data: it copies everything from the others, and does not vote until then';
+      logger.warn({ folder: dataFolder }, text);
+    }
+    return stamps;
+  }
+
+  async #plan(hasData: boolean): Promise<Plan> {
+    const { clock, logger } = this.#runtime;
+    const peers = this.#peers;
+    let plan: Plan = { kind: 'wait' };
+    let logAtMs = clock.monotonicMs() + waitingLogMs;
+    peers.connect();
+    await this.#until(() => {
+      // A broker that runs alone may be about to restart with the list, so its refusal isn't final.
+      const refusal = peers.refusals.find(({ cause }) => (cause as TaskdError).code !== ErrorCode.UNKNOWN_METHOD);
+      if (refusal !== undefined) throw refusal;
+      const missing = peers.links.filter(({ answer }) => answer === undefined);
+      if (missing.length === 0) {
+        plan = planJoining(
+          this.#options.brokers.id,
+          hasData,
+          peers.links.map(({ answer }) => answer!),
+        );
+      } else if (clock.monotonicMs() >= logAtMs) {
+        logAtMs += 12 * waitingLogMs;
+        const waitingFor = missing.map(({ address }) => formatAddress(address));
+        logger.warn({ waitingFor }, 'this broker has not joined yet: it needs an answer from every other broker');
+      }
+      return plan.kind !== 'wait';
+    });
+    return plan;
+  }
+
+  /** Calls `isDone` after each attempt to connect. */
+  async #until(isDone: () => boolean): Promise<void> {
+    for (this.#assertRunning(); !isDone(); this.#assertRunning()) {
+      await new Promise<void>((resolve) => {
+        this.#peers.onMet = resolve;
+      });
+    }
+  }
+
+  async #openStore(clusterId: string | undefined): Promise<LogStore> {
+    this.#store ??= await openStore(this.#runtime, this.#options, clusterId);
+    return this.#store;
+  }
+
+  #assertRunning(): void {
+    if (this.#isStopped) throw new TaskdError(ErrorCode.CANCELLED, 'this broker is stopping');
+  }
+
+  #checked(): void {
+    const set = this.#set!;
+    const stamps = this.#stamps!;
+    this.#terms.check(this.#peers.links);
+    const nowMs = this.#runtime.clock.monotonicMs();
+    // An outdated folder must not raise its stamp before another broker has checked it.
+    if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
+    let sum = 0;
+    for (const { log } of set.all()) sum += log.logEnd + log.keeper.state.term;
+    if (sum === this.#stampedSum && !stamps.hasChanged) return;
+    // If this fails, for example on a full disk, the stored stamps are only older.
+    stamps.save(Number(sum !== this.#stampedSum)).catch(() => {});
+    this.#stampedMs = nowMs;
+    this.#stampedSum = sum;
+  }
+
+  #health(): taskd.ClusterHealthResponse.$Properties {
+    const { brokers } = this.#options;
+    return healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, 0);
+  }
+
+  async #moveLeader(id: number): Promise<number> {
+    const set = this.#set;
+    const { links } = this.#peers;
+    if (set?.isLeading !== true)
+      throw new TaskdError(ErrorCode.NOT_LEADER, 'this broker is not the leader', { retry: Retry.OTHER });
+    if (id === set.members.self) return id;
+    const to = id === 0 ? links.find(canLead) : links.find((link) => link.id === id);
+    if (id > set.count)
+      throw new TaskdError(ErrorCode.INVALID, `there is no broker ${id}: the ids are 1 to ${set.count}`);
+    if (to === undefined || !canLead(to)) {
+      const why =
+        to === undefined
+          ? 'no other broker can lead now'
+          : `broker ${id} can't lead: ${to.isUp ? to.problem : 'it is down'}`;
+      throw new TaskdError(ErrorCode.CONFLICT, `${why}; see "taskctl cluster health"`);
+    }
+    if (await this.#terms.handOver(to.id)) return set.leader!;
+    throw new TaskdError(ErrorCode.CONFLICT, `broker ${to.id} did not take over in time; try again`);
+  }
+}

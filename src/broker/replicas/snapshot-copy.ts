@@ -1,0 +1,68 @@
+/**
+ * Copies the snapshot of a partition's state (see partition-state.ts) from its leader to the followers. Followers don't
+ * compute that state. They need the snapshot before they may trim their log, and it shortens their start as a leader.
+ *
+ * A snapshot has only committed state. So a follower stores it at once, even if its own log is shorter. It can't become the
+ * leader before its log has everything that is committed.
+ */
+import { snapshotBytesMax } from '../../log/snapshot-file.js';
+import type { Clock } from '../../runtime/clock.js';
+import { taskd } from '../../wire/generated/messages.js';
+import type { Outgoing } from './raft-wire.js';
+import { appendBytes, type ReplicaLog } from './replica-log.js';
+
+const resendMs = 1_000;
+
+export class SnapshotCopy {
+  readonly #clock: Clock;
+  readonly #disk: ReplicaLog;
+  /** By follower. */
+  readonly #sent = new Map<number, { readonly end: number; readonly atMs: number }>();
+  #receiving: { readonly end: number; readonly bytes: Uint8Array; length: number } | undefined;
+
+  constructor(clock: Clock, disk: ReplicaLog) {
+    this.#clock = clock;
+    this.#disk = disk;
+  }
+
+  /** The offset at which the stored snapshot was taken, or 0. */
+  get end(): number {
+    return this.#disk.log.keeper.state.snapshotEnd ?? 0;
+  }
+
+  /** Resolves with the messages for a follower that lacks the snapshot. With none if they were just sent. */
+  async partsFor(follower: number): Promise<Outgoing[]> {
+    const { end } = this;
+    const atMs = this.#clock.monotonicMs();
+    const last = this.#sent.get(follower);
+    if (last?.end === end && atMs - last.atMs < resendMs) return [];
+    this.#sent.set(follower, { end, atMs });
+    const snapshot = await this.#disk.log.keeper.loadSnapshot(Number.POSITIVE_INFINITY);
+    if (end !== this.end) return [];
+    // A damaged snapshot is sent as an empty one, which each broker rejects when it loads it.
+    const bytes = snapshot?.bytes ?? new Uint8Array(0);
+    return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
+      fields: {
+        kind: taskd.ReplicaMessage.Kind.SNAPSHOT,
+        snapshotEnd: end,
+        end: i * appendBytes,
+        otherEnd: bytes.length,
+      },
+      payload: [bytes.subarray(i * appendBytes, (i + 1) * appendBytes)],
+    }));
+  }
+
+  receive({ snapshotEnd: end, end: at, otherEnd: length }: taskd.ReplicaMessage, payload: Uint8Array): void {
+    if (end <= this.end || length > snapshotBytesMax) return;
+    if (at === 0) this.#receiving = { end, bytes: new Uint8Array(length), length: 0 };
+    const part = this.#receiving;
+    if (part?.end !== end || part.length !== at || at + payload.length > part.bytes.length) return;
+    part.bytes.set(payload, at);
+    part.length += payload.length;
+    if (part.length < part.bytes.length) return;
+    this.#receiving = undefined;
+    const snapshot = { end, bytes: part.bytes, endPosition: undefined };
+    // If this fails, for example on a full disk, the leader sends the snapshot again.
+    this.#disk.add([{ kind: 'task', run: () => this.#disk.log.keeper.saveSnapshot(snapshot).catch(() => {}) }]);
+  }
+}

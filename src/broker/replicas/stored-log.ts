@@ -1,0 +1,60 @@
+/** Reads what Raft must know about a log on disk: its start, where its terms end, and its voters. */
+import { type BatchHeader, readHeader } from '../../batch/header.js';
+import type { PartitionLog } from '../../log/partition-log.js';
+import type { LogStart } from '../../raft/messages.js';
+import { type BatchEntry, entriesIn, entryOf, type Members, membershipOf } from './entries.js';
+
+/** The log of an idle partition has one small batch per term, so one read of this size finds many terms. */
+const stepBytes = 32 * 1024;
+
+/** Returns the header of the batch that holds `offset`. */
+export async function headerAt(log: PartitionLog, offset: number): Promise<BatchHeader> {
+  const [bytes] = await log.read(offset, 1);
+  return readHeader(bytes!, 0) as BatchHeader;
+}
+
+/** Returns the base offset of the batch that holds `offset`, or `offset` if the log ends there. */
+export async function batchStart(log: PartitionLog, offset: number): Promise<number> {
+  return offset === log.syncedEnd ? offset : (await headerAt(log, offset)).baseOffset;
+}
+
+/**
+ * Several batches of one term may be joined into one entry. Below the recovery point, only a few batches per term are
+ * read. Rejects with DATA_LOSS if one of them is damaged.
+ */
+export async function readStored(
+  members: Members,
+  log: PartitionLog,
+): Promise<{ start: LogStart; entries: BatchEntry[] }> {
+  const { raft, recoveryPoint } = log.keeper.state;
+  const { startOffset, startTerm, voters } = raft!;
+  const start = { offset: startOffset, term: startTerm, membership: membershipOf(members, voters) };
+  const entries: BatchEntry[] = [];
+  let offset = startOffset;
+  const add = ({ end, term, membership }: BatchEntry): void => {
+    if (end <= offset) return;
+    entries.push({ offset, end, term, ...(membership !== undefined && { membership }) });
+    offset = end;
+  };
+  while (offset < recoveryPoint) {
+    const batches = entriesIn(members, await log.read(Math.max(offset, log.logStart), stepBytes));
+    for (const { end, term } of batches) if (end <= recoveryPoint) add({ offset, end, term });
+    const { term, end } = batches.at(-1)!;
+    if (end >= recoveryPoint) break;
+    add({ offset, end: await endOfTerm(log, term, offset, recoveryPoint), term });
+  }
+  if (offset < log.syncedEnd) {
+    await log.eachHeader(offset, undefined, (header, control) => add(entryOf(members, header, control)));
+  }
+  return { start, entries };
+}
+
+/** A binary search between two batch boundaries. Terms never decrease in a log. */
+async function endOfTerm(log: PartitionLog, term: number, low: number, high: number): Promise<number> {
+  for (let middle = high - 1; low < high; middle = Math.floor((low + high) / 2)) {
+    const header = await headerAt(log, middle);
+    if (header.term === term) low = header.baseOffset + header.recordCount;
+    else high = header.baseOffset;
+  }
+  return low;
+}

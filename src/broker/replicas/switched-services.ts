@@ -1,0 +1,58 @@
+import type { Peer, ServerCall, ServerStream, ServiceRegistry } from '../../rpc/service.js';
+import type { Method } from '../../wire/methods.js';
+
+type Handler = (request: never, other: never, payload: Uint8Array) => void;
+
+/**
+ * Passes requests to the handlers that were registered last. A server allows only one handler per method, but a broker
+ * starts its services anew each time it becomes the leader.
+ */
+export class SwitchedServices implements ServiceRegistry {
+  readonly #server: ServiceRegistry;
+  readonly #refusal: () => Error | undefined;
+  readonly #handlers = new Map<number, Handler>();
+
+  /** `refusal` returns the error for a call or stream that must not be served now. */
+  constructor(server: ServiceRegistry, refusal: () => Error | undefined) {
+    this.#server = server;
+    this.#refusal = refusal;
+  }
+
+  onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
+    if (!this.#replace(method.id, handler)) return;
+    this.#server.onCall(method, (request, call) => {
+      const refusal = this.#refusal();
+      if (refusal === undefined) (this.#handlers.get(method.id) as typeof handler)(request, call);
+      else call.fail(refusal);
+    });
+  }
+
+  onStream<Q, A, QIn, AIn>(
+    method: Method<Q, A, QIn, AIn>,
+    handler: (request: Q, stream: ServerStream<AIn>) => void,
+  ): void {
+    if (!this.#replace(method.id, handler)) return;
+    this.#server.onStream(method, (request, stream) => {
+      const refusal = this.#refusal();
+      if (refusal === undefined) (this.#handlers.get(method.id) as typeof handler)(request, stream);
+      else stream.end(refusal);
+    });
+  }
+
+  onSend<Q, A, QIn, AIn>(
+    method: Method<Q, A, QIn, AIn>,
+    handler: (request: Q, peer: Peer, payload: Uint8Array) => void,
+  ): void {
+    if (!this.#replace(method.id, handler)) return;
+    this.#server.onSend(method, (request, peer, payload) =>
+      (this.#handlers.get(method.id) as typeof handler)(request, peer, payload),
+    );
+  }
+
+  /** Returns true if the method is new. */
+  #replace(id: number, handler: Handler): boolean {
+    const isNew = !this.#handlers.has(id);
+    this.#handlers.set(id, handler);
+    return isNew;
+  }
+}

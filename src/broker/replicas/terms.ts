@@ -1,0 +1,188 @@
+/**
+ * Runs a `Broker`, with all its services, while this process is the leading broker.
+ *
+ * ```
+ *  following ──elected──▶ starting ──it leads all partitions──▶ serving
+ *      ▲                     │                                     │ deposed, hands over, or loses a partition
+ *      └──────────────────── stopping ◀────────────────────────────┘
+ * ```
+ *
+ * A `Broker` is used for one such term. So groups, delayed records, the history and artifacts recover from their logs at a
+ * change of the leader, just as they do after a restart of a single broker.
+ */
+import { MetricSet } from '../../base/counters.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import type { ServiceRegistry } from '../../rpc/service.js';
+import { type Address, formatAddress } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import type { Broker, SharedStore } from '../broker.js';
+import type { Link } from './link.js';
+import type { ReplicaSet } from './replica-set.js';
+import { SwitchedServices } from './switched-services.js';
+
+const pollMs = 2;
+/** Before a handover, appended records get this long to be committed. */
+const settleMs = 100;
+/** Longer than Raft waits for the other broker. */
+const handOverMs = 1_000;
+/** The pause after a failed start, and between two handovers that no operator has asked for. */
+const restartMs = 1_000;
+const handOverPauseMs = 5_000;
+
+export class Terms {
+  /** Those of the serving broker. */
+  metrics: MetricSet = new MetricSet();
+  /** Counts the starts of a `Broker`, for metrics. */
+  count = 0;
+  readonly #runtime: Runtime;
+  readonly #addresses: readonly Address[];
+  readonly #create: () => Broker;
+  #shared: (SharedStore & { readonly logs: ReplicaSet }) | undefined;
+  /** Created in advance, because it registers the handlers. */
+  #broker: Broker;
+  #state: 'following' | 'starting' | 'serving' | 'stopping' = 'following';
+  #stopping: Promise<void> = Promise.resolve();
+  #isHandingOver = false;
+  #handedOverMs: number = Number.NEGATIVE_INFINITY;
+  #isClosed = false;
+
+  constructor(
+    runtime: Runtime,
+    server: ServiceRegistry,
+    addresses: readonly Address[],
+    create: (services: ServiceRegistry) => Broker,
+  ) {
+    this.#runtime = runtime;
+    this.#addresses = addresses;
+    const services = new SwitchedServices(server, () => this.#refusal());
+    this.#create = () => create(services);
+    this.#broker = this.#create();
+  }
+
+  get isServing(): boolean {
+    return this.#state === 'serving';
+  }
+
+  attach(shared: SharedStore & { readonly logs: ReplicaSet }): void {
+    this.#shared = shared;
+  }
+
+  wasDeleted(topicId: number): boolean {
+    return this.isServing && this.#broker.wasDeleted(topicId);
+  }
+
+  /** Call this when the leading broker has changed. */
+  update(): void {
+    const shared = this.#shared!;
+    if (!shared.logs.isLeading) this.end();
+    else if (this.#state === 'following' && !this.#isHandingOver && !this.#isClosed) void this.#begin(shared);
+  }
+
+  /** Stops the services. Records that are not committed yet get OUTCOME_UNKNOWN. */
+  end(pauseMs = 0): void {
+    this.#stop(pauseMs);
+    // After the services have stopped, so that they don't take the errors for faults.
+    this.#shared?.logs.release();
+  }
+
+  /** Hands over if this broker has a problem, and another one has none. */
+  check(links: readonly Link[]): void {
+    const { logs } = this.#shared!;
+    const { clock, logger } = this.#runtime;
+    if (!logs.isLeading || logs.problem === '' || clock.monotonicMs() - this.#handedOverMs < handOverPauseMs) return;
+    const to = links.find(canLead);
+    if (to === undefined || this.#isHandingOver) return;
+    logger.warn({ to: to.id, problem: logs.problem }, 'this broker has a problem, so it hands over to another one');
+    void this.handOver(to.id);
+  }
+
+  /** Resolves with true once another broker leads. */
+  async handOver(to: number): Promise<boolean> {
+    const { logs } = this.#shared!;
+    if (this.#isHandingOver) return false;
+    this.#isHandingOver = true;
+    this.#handedOverMs = this.#runtime.clock.monotonicMs();
+    this.#stop(0);
+    await this.#until(settleMs, () => [...logs.all()].every(({ raft }) => raft?.log.committedEnd === raft?.log.end));
+    logs.release();
+    logs.control.raft?.transfer(to);
+    logs.control.wake();
+    const hasMoved = (): boolean => logs.leader !== undefined && logs.leader !== logs.members.self;
+    // The new leader may need this broker's votes and records for the other partitions.
+    await this.#until(
+      handOverMs,
+      () => hasMoved() && [...logs.all()].every(({ raft }) => raft?.leader === logs.leader),
+    );
+    this.#isHandingOver = false;
+    this.update();
+    return hasMoved();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.end();
+    await this.#stopping;
+    await this.#broker.stop();
+  }
+
+  async #begin(shared: SharedStore): Promise<void> {
+    const { logger, clock } = this.#runtime;
+    const broker = this.#broker;
+    const beganMs = clock.monotonicMs();
+    this.#state = 'starting';
+    this.count++;
+    try {
+      await broker.openShared(shared);
+    } catch (error) {
+      if (broker !== this.#broker || this.#state !== 'starting') return;
+      const level = isTaskdError(error, ErrorCode.NOT_LEADER) ? 'debug' : 'error';
+      logger[level]({ reason: String(error) }, 'this broker leads, but could not start to serve; trying again');
+      return this.end(restartMs);
+    }
+    if (broker !== this.#broker || this.#state !== 'starting') return;
+    this.#state = 'serving';
+    broker.registerMetrics(this.metrics);
+    logger.info({ startMs: Math.round(clock.monotonicMs() - beganMs) }, 'this broker is the leader');
+  }
+
+  #stop(pauseMs: number): void {
+    if (this.#state !== 'starting' && this.#state !== 'serving') return;
+    const { logger, clock } = this.#runtime;
+    if (this.isServing) logger.info({}, 'this broker no longer serves as the leader');
+    this.#state = 'stopping';
+    this.metrics = new MetricSet();
+    this.#stopping = this.#broker
+      .stop()
+      .catch((error: unknown) => logger.error({ error }, "a broker's services did not stop cleanly"))
+      .then(() => (pauseMs === 0 ? undefined : new Promise<void>((resolve) => clock.timer(pauseMs, resolve))))
+      .then(() => {
+        this.#broker = this.#create();
+        this.#state = 'following';
+        this.update();
+      });
+  }
+
+  async #until(limitMs: number, isDone: () => boolean): Promise<void> {
+    const { clock } = this.#runtime;
+    const endMs = clock.monotonicMs() + limitMs;
+    while (!isDone() && clock.monotonicMs() < endMs) await new Promise<void>((resolve) => clock.timer(pollMs, resolve));
+  }
+
+  #refusal(): TaskdError | undefined {
+    const logs = this.#shared?.logs;
+    if (this.#state === 'serving' && logs!.hasLease) return undefined;
+    const leader = logs?.leader;
+    if (leader === undefined) {
+      const message = 'the brokers have no leader: a majority of them must be running and connected';
+      return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER });
+    }
+    const hint = formatAddress(this.#addresses[leader - 1]!);
+    const message =
+      leader === logs!.members.self
+        ? 'this broker is not serving at the moment'
+        : `the broker at ${hint} is the leader`;
+    return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER, hint });
+  }
+}
+
+export const canLead = ({ isUp, problem }: Link): boolean => isUp && problem === '';

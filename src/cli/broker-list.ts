@@ -1,0 +1,36 @@
+/** Checks the setting `--brokers`. */
+import { ErrorCode, TaskdError } from '../base/errors.js';
+import type { BrokerList } from '../broker/replicas/peers.js';
+import { type Address, formatAddress } from '../runtime/net.js';
+import type { Role } from './settings.js';
+
+/** Returns an address as text, so that two ways to write it are equal. */
+export function plainAddress({ host, port }: Address): string {
+  return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host.toLowerCase(), port });
+}
+
+/** `origin` names the flag or variable. `roles` is empty if it is unknown. */
+export function brokerListFaults(origin: string, brokers: readonly Address[], roles: readonly Role[]): string[] {
+  if (roles.length > 0 && !roles.includes('broker')) {
+    return [`${origin} is for a broker: leave it out, or add broker to --role`];
+  }
+  const names = brokers.map(plainAddress);
+  const repeated = names.find((name, i) => names.indexOf(name) < i);
+  if (repeated !== undefined) return [`${origin} names ${repeated} twice: each broker needs its own address`];
+  if (names.length === 3 || names.length === 5) return [];
+  const why = 'a majority must survive, so 3 tolerate the loss of one, and 5 the loss of two';
+  return [
+    `${origin} names ${names.length} ${names.length === 1 ? 'broker' : 'brokers'}: name 3 or 5, including this one; ${why}`,
+  ];
+}
+
+/** Finds this broker in the list. `self` is its advertised address. */
+export function brokerList(addresses: readonly Address[], self: Address): BrokerList {
+  const id = addresses.map(plainAddress).indexOf(plainAddress(self)) + 1;
+  if (id > 0) return { addresses, id };
+  const text = `--brokers (TASKD_BROKERS) does not name this server, whose address is ${formatAddress(self)}`;
+  throw new TaskdError(
+    ErrorCode.INVALID,
+    `${text}: add it, or say with --advertise which of the addresses is this server's`,
+  );
+}
