@@ -9,6 +9,7 @@ import { type MethodOf, method, rows } from './method-rows.js';
 export * from './artifact-methods.js';
 export type { AuthRole, Codec, Method, MethodShape } from './method.js';
 export type { MethodOf } from './method-rows.js';
+export * from './mirror-methods.js';
 export * from './policy-methods.js';
 export * from './replica-methods.js';
 export * from './split-methods.js';
