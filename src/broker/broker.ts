@@ -49,6 +49,8 @@ import { type HistoryOptions, HistoryStore, historyDefaults } from './history/hi
 import { answerTrim } from './log-trims.js';
 import { Maintenance } from './maintenance.js';
 import { answerMarks } from './mark-check.js';
+import type { FileMirror } from './mirror/file-mirror.js';
+import type { Leadership } from './mirror/leadership.js';
 import { PartitionTaskLog } from './partition-task-log.js';
 import { Partitions, type SharedLogs } from './partitions.js';
 import { ProduceService } from './produce-service.js';
@@ -78,6 +80,8 @@ export interface BrokerOptions {
   readonly schedulers?: Schedulers;
   /** For the role `artifacts`: serve only artifacts, and leave all other topics in the data folder as they are. */
   readonly isArtifactsOnly?: boolean;
+  /** With replicas: copies artifacts and history blocks to the other brokers. */
+  readonly mirror?: FileMirror;
 }
 
 /** What a broker that is one of several uses while it leads. It doesn't close any of it. */
@@ -122,6 +126,7 @@ export class Broker {
   #shared: SharedStore | undefined;
   #groups: Groups | undefined;
   #artifacts: ArtifactService | undefined;
+  #leadership: Leadership | undefined;
   #isServing = false;
   #isStopped = false;
 
@@ -240,6 +245,7 @@ export class Broker {
     this.#isServing = false;
     this.#groups?.stop();
     this.#artifacts?.stop();
+    const mirrored = this.#leadership?.stop();
     const parts = this.#parts;
     if (parts === undefined) {
       this.#timers.close();
@@ -253,6 +259,7 @@ export class Broker {
     this.#timers.close();
     parts.cluster.close();
     await parts.history.stop();
+    await mirrored;
     await maintained;
     await parts.partitions.stop();
     if (this.#shared === undefined) await parts.store.close();
@@ -271,6 +278,7 @@ export class Broker {
   async #open(store: LogStore): Promise<void> {
     const { dataFolder } = this.#options;
     const shared = this.#shared;
+    this.#leadership = this.#options.mirror?.lead();
     const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1, shared?.logs);
     const { clock } = this.#runtime;
     const fetches = new FetchService(partitions, this.#timers, this.#fetchQuota, clock);
@@ -298,7 +306,8 @@ export class Broker {
       const topic = cluster.shard.topicNamed(historyTopicName);
       if (topic === undefined || partitions.find(topic.topicId, 0) === undefined) return undefined;
       const { history: options = historyDefaults } = this.#options;
-      return HistoryStore.open(this.#runtime, `${dataFolder}/history`, this.taskLog(topic.topicId, 0), options);
+      const log = this.taskLog(topic.topicId, 0);
+      return HistoryStore.open(this.#runtime, `${dataFolder}/history`, log, options, this.#leadership);
     });
     this.#parts = {
       store,
@@ -352,6 +361,7 @@ export class Broker {
     this.#artifacts?.start({
       folder: `${dataFolder}/artifacts`,
       options: artifacts,
+      leadership: this.#leadership,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
       // Artifacts stop earlier than records, so that topics and runs with small payloads go on.

@@ -10,13 +10,24 @@ import { FileError, type FileHandle, type Files } from '../../runtime/files.js';
 import { makeSubfolder, syncParents } from '../../runtime/whole-file.js';
 import type { ArtifactFile } from './artifact-table.js';
 
-const folderFiles = 4_096;
+export const folderFiles = 4_096;
+/** With replicas, each term has its own range of this many numbers. */
+const termNumbers = 2 ** 30;
 /** Files that are read, written or deleted at the same time. The limit leaves threads for the syncs of the logs. */
 export const parallelMax = 8;
 const hashStepBytes = 1024 * 1024;
 const namePattern = /^[0-9a-f]{64}\.(\d{1,16})$/;
+export const folderPattern: RegExp = /^\d{1,13}$/;
 
-const folderNumber = (number: number): number => Math.floor(number / folderFiles);
+export const folderNumber = (number: number): number => Math.floor(number / folderFiles);
+
+export const artifactName = ({ digest, number }: ArtifactFile): string => `${hexOf(digest)}.${number}`;
+
+/** Returns undefined if `name` is not the name of an artifact's file. */
+export function numberInName(name: string): number | undefined {
+  const match = namePattern.exec(name);
+  return match === null ? undefined : Number(match[1]);
+}
 
 export const isMissing = (error: unknown): boolean => error instanceof FileError && error.code === 'ENOENT';
 
@@ -36,6 +47,8 @@ export class ArtifactFiles {
   readonly #folder: string;
   readonly #root: string;
   #nextNumber = 1;
+  /** The numbers of new files that may still enter a table, in ascending order. */
+  readonly #unsettled = new Set<number>();
   /** The folders that existed at the start. */
   #oldFolders: number[] = [];
   /** The newest folder, which may still be being created. */
@@ -47,18 +60,32 @@ export class ArtifactFiles {
     this.#root = `${folder}/files`;
   }
 
-  /** `numberMax` is the highest number in the log. */
-  async open(numberMax: number): Promise<void> {
+  /** No file with a lower number will ever enter a table. */
+  get settledBefore(): number {
+    const [lowest = this.#nextNumber] = this.#unsettled;
+    return lowest;
+  }
+
+  /** `numberMax` is the highest number in the log. `term` is the leader's term, if there are replicas. */
+  async open(numberMax: number, term: number | undefined): Promise<void> {
     for (const folder of [this.#folder, this.#root]) await makeSubfolder(this.#files, folder);
     await syncParents(this.#files, this.#root);
     const names = (await this.#files.list(this.#root)).map(({ name }) => name);
-    this.#oldFolders = names.filter((name) => /^\d{1,12}$/.test(name)).map(Number);
-    const last = this.#oldFolders.reduce((most, each) => Math.max(most, each), folderNumber(numberMax));
+    this.#oldFolders = names.filter((name) => folderPattern.test(name)).map(Number);
+    // A deposed leader may already have copies from a later term, and must not use that term's numbers.
+    const end = term === undefined ? Number.POSITIVE_INFINITY : folderNumber((term + 1) * termNumbers);
+    const least = folderNumber(Math.max(numberMax, (term ?? 0) * termNumbers));
+    const last = this.#oldFolders.reduce((most, each) => (each < end ? Math.max(most, each) : most), least);
     this.#nextNumber = (last + 1) * folderFiles;
   }
 
-  pathOf({ digest, number }: ArtifactFile): string {
-    return `${this.#root}/${folderNumber(number)}/${hexOf(digest)}.${number}`;
+  pathOf(file: ArtifactFile): string {
+    return `${this.#root}/${folderNumber(file.number)}/${artifactName(file)}`;
+  }
+
+  /** Call this for the results of `write` and `adopt`, once they are in a table or never will be. */
+  settle(files: readonly ArtifactFile[]): void {
+    for (const { number } of files) this.#unsettled.delete(number);
   }
 
   /** Writes new files. Resolves once they are durable. After a rejection, none of them is left. */
@@ -79,6 +106,7 @@ export class ArtifactFiles {
       await this.#syncNames(written);
       return written;
     } catch (error) {
+      this.settle(written);
       await this.remove(written).catch(() => {});
       throw error;
     }
@@ -87,9 +115,14 @@ export class ArtifactFiles {
   /** Takes over the synced file at `path`. Resolves once its new name is durable. */
   async adopt(path: string, digest: Uint8Array, size: number): Promise<ArtifactFile> {
     const file = await this.#newFile(digest, size);
-    await this.#files.rename(path, this.pathOf(file));
-    await this.#syncNames([file]);
-    return file;
+    try {
+      await this.#files.rename(path, this.pathOf(file));
+      await this.#syncNames([file]);
+      return file;
+    } catch (error) {
+      this.settle([file]);
+      throw error;
+    }
   }
 
   /** Returns the content of a file, or undefined if the file is missing or doesn't have its digest. */
@@ -121,8 +154,8 @@ export class ArtifactFiles {
       const folder = `${this.#root}/${number}`;
       const entries = await this.#files.list(folder);
       const orphans = entries.filter(({ name }) => {
-        const match = namePattern.exec(name);
-        return match !== null && !isNamed(Number(match[1]));
+        const number = numberInName(name);
+        return number !== undefined && !isNamed(number);
       });
       await inParallel(orphans, parallelMax, ({ name }) => this.#remove(`${folder}/${name}`));
       if (orphans.length === entries.length) await this.#files.removeFolder(folder);
@@ -144,7 +177,11 @@ export class ArtifactFiles {
         this.#newest = undefined;
       });
     }
-    await this.#newest.created;
+    this.#unsettled.add(number);
+    await this.#newest.created.catch((error: unknown) => {
+      this.#unsettled.delete(number);
+      throw error;
+    });
     return { digest, number, size };
   }
 

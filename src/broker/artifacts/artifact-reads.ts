@@ -50,7 +50,11 @@ export class ArtifactReads {
       await inParallel(files, parallelMax, async (file, i) => {
         const { offset } = ranges[i]!;
         const length = Math.min(ranges[i]!.length, file.size - offset);
-        if (length > 0) pieces[i] = (await this.#piece(file, offset, length)) ?? (await this.#lost(table, file));
+        if (length <= 0) return;
+        pieces[i] =
+          (await this.#piece(file, offset, length)) ??
+          (await this.#store.mirror?.readRange(file, offset, length)) ??
+          (await this.#lost(table, file));
       });
     } catch (error) {
       releasePieces(pieces);
@@ -70,7 +74,7 @@ export class ArtifactReads {
     let checkedBytes = 0;
     for (const file of files) {
       if (checkedBytes >= verifyBytes) break;
-      const isIntact = await this.#store.files.isIntact(file);
+      const isIntact = (await this.#store.files.isIntact(file)) || (await this.#store.mirror?.restore(file));
       if (!isIntact && (await this.#store.removeDamaged(table, file))) damaged.push(file.digest);
       checked++;
       checkedBytes += file.size;

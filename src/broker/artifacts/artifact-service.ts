@@ -25,6 +25,7 @@ import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import * as methods from '../../wire/methods.js';
+import type { Leadership } from '../mirror/leadership.js';
 import { stopping } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
 import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
@@ -49,6 +50,8 @@ export interface ArtifactHost {
   openLog(): Promise<TrimmableLog>;
   readonly room: DiskRoom;
   readonly findNamed: FindNamed;
+  /** Undefined without replicas. */
+  readonly leadership: Leadership | undefined;
 }
 
 interface Parts {
@@ -200,8 +203,11 @@ export class ArtifactService {
 
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
-    const store = new ArtifactStore(this.#runtime, host.folder, await host.openLog(), host.options, host.room);
-    const isNamed = await store.open();
+    const { leadership } = host;
+    // Requests may outlast this broker. They must not change the folder then, because the next broker may be using it.
+    const runtime = { ...this.#runtime, files: leadership?.lifetime.guard(files) ?? files };
+    const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
+    const isNamed = await store.open(leadership);
     if (this.#isStopped) throw stopping();
     const parts = {
       store,
@@ -209,13 +215,15 @@ export class ArtifactService {
       collector: new Collector(clock, store, host.findNamed),
     };
     this.#parts = parts;
+    this.#plan(parts);
+    // With replicas, the mirror removes orphans.
+    if (leadership !== undefined) return parts;
     store.files
       .removeOrphans(isNamed, () => this.#isStopped)
       .then(
         (count) => count > 0 && logger.info({ count }, 'removed files of artifacts that a crash had left behind'),
         (error: unknown) => logger.warn({ error: String(error) }, 'unused files of artifacts could not be removed'),
       );
-    this.#plan(parts);
     return parts;
   }
 
@@ -306,7 +314,8 @@ function partsOf(ranges: readonly taskd.ArtifactRange[], payload: Uint8Array): P
   return parts;
 }
 
-function explained(error: unknown): unknown {
+/** Turns an error of the file system into one for the caller. */
+export function explained(error: unknown): unknown {
   if (!(error instanceof FileError)) return error;
   if (error.code === 'EMFILE') {
     const message = 'the broker has too many open files: try again';

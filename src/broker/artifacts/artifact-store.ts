@@ -6,7 +6,8 @@
  * lease ends. A renewal adds a quarter of the lease time, so that most later renewals need no write.
  *
  * Order of effects in an upload: check the digest, write and sync the file, add the artifact to its table, write the
- * record, answer. In a deletion: remove it from its table, write the record, delete the file.
+ * record, answer. In a deletion: remove it from its table, write the record, delete the file. With replicas, a majority
+ * of the brokers has the file before the artifact is added: see mirror/artifact-mirror.ts.
  */
 
 import { folderListBytesMax } from '../../base/artifact-limits.js';
@@ -15,6 +16,8 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { FieldReader, range } from '../../wire/fields.js';
+import { ArtifactMirror } from '../mirror/artifact-mirror.js';
+import type { Leadership } from '../mirror/leadership.js';
 import { ArtifactFiles } from './artifact-files.js';
 import { ArtifactLog } from './artifact-log.js';
 import { type ArtifactFile, type ArtifactTable, chargedBytes, type HolderKind } from './artifact-table.js';
@@ -60,11 +63,15 @@ export class ArtifactStore {
   readonly files: ArtifactFiles;
   readonly uploads: Uploads;
   readonly options: ArtifactOptions;
+  /** Set by `open`, if there are replicas. */
+  mirror: ArtifactMirror | undefined;
   readonly #runtime: Runtime;
   readonly #room: DiskRoom;
   #hasWarned = false;
   /** By app: what the whole artifacts that are being written will count against the quota. */
   readonly #writingBytes = new Map<string, number>();
+  /** By app and digest: complete uploads in parts that are being added. With replicas, that can take minutes. */
+  readonly #adding = new Map<string, Promise<void>>();
 
   constructor(runtime: Runtime, folder: string, log: TrimmableLog, options: ArtifactOptions, room: DiskRoom) {
     this.#runtime = runtime;
@@ -76,7 +83,7 @@ export class ArtifactStore {
   }
 
   /** Returns a function that says whether the log names a file's number at this moment. */
-  async open(): Promise<(number: number) => boolean> {
+  async open(leadership?: Leadership): Promise<(number: number) => boolean> {
     await this.log.load();
     const numbers = new Float64Array(this.count);
     let count = 0;
@@ -84,8 +91,9 @@ export class ArtifactStore {
       for (let row = 1; row < table.end; row++) if (table.numbers[row] !== 0) numbers[count++] = table.numbers[row]!;
     }
     numbers.sort();
-    await this.files.open(numbers.at(-1) ?? 0);
+    await this.files.open(numbers.at(-1) ?? 0, leadership?.term);
     await this.uploads.open();
+    this.mirror = leadership && new ArtifactMirror(leadership, this.log, this.files, () => this.count);
     return (number) => includes(numbers, number);
   }
 
@@ -145,13 +153,28 @@ export class ArtifactStore {
   /** Stores a part of an artifact. Returns how many bytes are stored, or undefined if the artifact is complete. */
   async putPart(app: string, part: Part, keepMs: number): Promise<number | undefined> {
     const { digest, size } = part;
+    const key = `${app} ${formatDigest(digest)}`;
+    let adding: Promise<void> | undefined;
     const stored = await this.uploads.put(app, part, {
-      isStored: () => this.#renewAll(app, digest, keepMs).length === 0,
+      isStored: () =>
+        (adding = this.#adding.get(key)) !== undefined || this.#renewAll(app, digest, keepMs).length === 0,
       admit: (stored) => this.#admit(app, chargedBytes(size) - stored, size - stored),
-      adopt: async (path) => this.#add(app, [await this.files.adopt(path, digest, size)], keepMs),
+      adopt: async (path) => {
+        adding = this.#add(app, [await this.files.adopt(path, digest, size)], keepMs);
+        if (this.mirror === undefined) return adding;
+        this.#adding.set(key, adding);
+        void adding.catch(() => {}).then(() => this.#adding.delete(key));
+      },
     });
-    if (stored === undefined) await this.log.written();
-    return stored;
+    if (stored !== undefined) return stored;
+    if (this.mirror !== undefined && adding !== undefined) {
+      // A client that gets `size` sends an empty last part, and so waits again.
+      if (!(await this.mirror.awaitBriefly(adding))) return size;
+      // Another client may have completed the upload, with a shorter lease.
+      if (this.#renewAll(app, digest, keepMs).length > 0) return 0;
+    }
+    await this.log.written();
+    return undefined;
   }
 
   /** Marks an artifact as a holder. Rejects with NOT_FOUND unless the app has it, and all files of a folder. */
@@ -178,7 +201,8 @@ export class ArtifactStore {
       const message = `${name} has ${file.size} bytes; the list of a folder may have at most ${folderListBytesMax}`;
       throw new TaskdError(ErrorCode.TOO_LARGE, message);
     }
-    const bytes = await this.files.readChecked(file);
+    let bytes = await this.files.readChecked(file);
+    if (bytes === undefined && (await this.mirror?.restore(file))) bytes = await this.files.readChecked(file);
     if (bytes === undefined) {
       await this.removeDamaged(table, file);
       return undefined;
@@ -203,7 +227,7 @@ export class ArtifactStore {
     const files = rows.map((row) => table.file(row));
     this.log.remove(table, rows);
     await this.log.written();
-    await this.files.remove(files);
+    await this.#removeFiles(files);
   }
 
   /**
@@ -233,8 +257,24 @@ export class ArtifactStore {
     return missing;
   }
 
-  /** Adds durable files to the table in this turn. Deletes a file if another upload of its content was faster. */
+  /** Adds durable files to the table. With replicas, first copies them to a majority of the brokers. */
   async #add(app: string, files: readonly ArtifactFile[], keepMs: number): Promise<void> {
+    if (this.mirror !== undefined) {
+      const bytes = files.reduce((sum, { size }) => sum + chargedBytes(size), 0);
+      this.#countWriting(app, bytes);
+      try {
+        await this.mirror.spread(files).finally(() => this.#countWriting(app, -bytes));
+      } catch (error) {
+        this.files.settle(files);
+        await this.#removeFiles(files);
+        throw error;
+      }
+    }
+    await this.#enter(app, files, keepMs);
+  }
+
+  /** Adds files to the table in this turn. Deletes a file if another upload of its content was faster. */
+  async #enter(app: string, files: readonly ArtifactFile[], keepMs: number): Promise<void> {
     const table = this.log.table(app);
     const nowMs = this.#runtime.clock.wallMs();
     const surplus: ArtifactFile[] = [];
@@ -244,7 +284,13 @@ export class ArtifactStore {
       return row || table.set(file, nowMs);
     });
     this.renew(table, rows, keepMs);
-    await this.files.remove(surplus);
+    this.files.settle(files);
+    await this.#removeFiles(surplus);
+  }
+
+  #removeFiles(files: readonly ArtifactFile[]): Promise<void> {
+    if (files.length > 0) this.mirror?.removed();
+    return this.files.remove(files);
   }
 
   #countWriting(app: string, bytes: number): void {

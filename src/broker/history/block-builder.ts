@@ -124,11 +124,13 @@ export class BlockBuilder {
   finish(ends: Ends): EncodedBlock {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
+    // JSON has no Infinity.
+    const fromMs = this.count === 0 ? 0 : this.fromMs;
     return encodeBlock(
       this.#entries.subarray(0, this.#bytes),
       { ...this.#index, signatures, signatureBytes: size },
       {
-        ...{ base: this.base, end: this.end, fromMs: this.fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
+        ...{ base: this.base, end: this.end, fromMs, untilMs: this.untilMs, storedMs: this.storedMs },
         ...{ apps, dead: this.#dead, replays: this.#replays, artifacts: this.artifacts, ends },
       },
     );

@@ -89,6 +89,35 @@ export function parseBlockName(name: string): BlockRange | undefined {
   return match === null ? undefined : { base: Number(match[1]), end: Number(match[2]), count: Number(match[3]) };
 }
 
+/**
+ * Returns the blocks that no other block covers, oldest first. A block covers another if its range includes the other's.
+ * Of two blocks with the same range, the one with fewer runs covers the other, because retention has rewritten it.
+ */
+export function uncovered<T>(blocks: readonly T[], rangeOf: (block: T) => BlockRange): T[] {
+  const sorted = blocks.map((block) => [block, rangeOf(block)] as const);
+  sorted.sort(([, a], [, b]) => a.base - b.base || b.end - a.end || a.count - b.count);
+  const kept: T[] = [];
+  let end = 0;
+  for (const [block, range] of sorted) {
+    if (range.end > end) kept.push(block);
+    end = Math.max(end, range.end);
+  }
+  return kept;
+}
+
+export type Gap = Omit<BlockRange, 'count'>;
+
+/** Returns the ranges of offsets below `end` that are in none of the `blocks`, which must be sorted oldest first. */
+export function gapsIn(blocks: readonly Gap[], end: number): Gap[] {
+  const gaps: Gap[] = [];
+  let base = 0;
+  for (const block of [...blocks.filter((each) => each.base < end), { base: end, end }]) {
+    if (block.base > base) gaps.push({ base, end: block.base });
+    base = Math.max(base, block.end);
+  }
+  return gaps;
+}
+
 async function readAt(handle: FileHandle, position: number, length: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafeSlow(length);
   const count = await handle.read(bytes, position);

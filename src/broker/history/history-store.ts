@@ -7,8 +7,11 @@
  * taskd.history ──▶ open block ──full──▶ full blocks ──written──▶ files ──expired──▶ removed
  *                   (in memory)          (in memory)
  * ```
+ *
+ * With replicas, files also come from other brokers: see mirror/history-mirror.ts. They may overlap, because each leader
+ * cuts its own blocks. A run that is in two blocks counts only in the later one.
  */
-import { ErrorCode, type TaskdError } from '../../base/errors.js';
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../coordinator/task-log.js';
 import { AgeClock } from '../../runtime/age-clock.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -16,8 +19,10 @@ import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { makeSubfolder, replaceFile, syncParents } from '../../runtime/whole-file.js';
 import { taskd } from '../../wire/generated/messages.js';
+import { HistoryMirror } from '../mirror/history-mirror.js';
+import type { Leadership } from '../mirror/leadership.js';
 import { BlockBuilder } from './block-builder.js';
-import { BlockFile, blockName, type Ends, parseBlockName } from './block-file.js';
+import { BlockFile, blockName, type Ends, type Gap, gapsIn, parseBlockName, uncovered } from './block-file.js';
 import { Entry } from './entry.js';
 import { IndexCache } from './index-cache.js';
 import { HistoryRetention } from './retention.js';
@@ -54,6 +59,7 @@ export class HistoryStore {
   readonly #folder: string;
   readonly #log: Pick<TaskLog, 'read'>;
   readonly #retention: HistoryRetention;
+  readonly #mirror: HistoryMirror | undefined;
   readonly #indexes = new IndexCache(indexBytesMax);
   /** Block files, oldest first. */
   #files: BlockFile[] = [];
@@ -71,11 +77,18 @@ export class HistoryStore {
   #subscription: LogSubscription | undefined;
   #writing: Promise<void> | undefined;
   #timer: Timer | undefined;
-  #expiring: Promise<void> | undefined;
+  /** Resolves when all calls of `#inTurn` so far have ended. */
+  #changing: Promise<unknown> = Promise.resolve();
   #isStopped = false;
   #caughtUp: () => void = () => {};
 
-  private constructor(runtime: Runtime, folder: string, log: Pick<TaskLog, 'read'>, options: HistoryOptions) {
+  private constructor(
+    runtime: Runtime,
+    folder: string,
+    log: Pick<TaskLog, 'read'>,
+    options: HistoryOptions,
+    leadership: Leadership | undefined,
+  ) {
     this.#runtime = runtime;
     this.#folder = folder;
     this.#log = log;
@@ -83,7 +96,16 @@ export class HistoryStore {
     this.#retention = new HistoryRetention(runtime.files, folder, {
       bytesMax: options.retentionBytes,
       isOld: (storedMs) => ages.isOlder(storedMs, options.retentionMs),
+      leavesNoGaps: leadership !== undefined,
     });
+    this.#mirror =
+      leadership &&
+      new HistoryMirror(leadership, {
+        count: () => this.#files.length,
+        writtenEnd: () => this.#writtenEnd,
+        adopt: () => this.#inTurn(() => this.#adopt()),
+        close: (gap) => this.#inTurn(() => this.#closeGap(gap)),
+      });
   }
 
   /** Opens the store. `log` is the topic taskd.history. Resolves once all runs in the topic are searchable. */
@@ -92,14 +114,16 @@ export class HistoryStore {
     folder: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
+    leadership?: Leadership,
   ): Promise<HistoryStore> {
-    const store = new HistoryStore(runtime, folder, log, options);
+    const store = new HistoryStore(runtime, folder, log, options, leadership);
     await store.#openFiles();
     await new Promise<void>((resolve) => {
       store.#caughtUp = resolve;
       store.#read();
     });
     store.#planRetention();
+    store.#mirror?.start();
     return store;
   }
 
@@ -120,9 +144,13 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
-  /** Returns lists with the digests that stand as text in an app's runs. */
+  /** Returns lists with the digests that stand as text in an app's runs. Throws NOT_READY while blocks are missing. */
   artifactsOf(app: string): Uint8Array[] {
     this.indexPending();
+    if (this.#gaps.length > 0) {
+      const message = 'this broker is still copying the history from the other brokers, so no artifact was deleted';
+      throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 1_000 });
+    }
     const blocks = [...this.#files.map(({ head }) => head), ...this.#full.map(({ builder }) => builder), this.#open];
     const lists = blocks.flatMap(({ artifacts = [] }) => artifacts.filter(([name]) => name === app));
     return lists.map(([, digests]) => Buffer.from(digests, 'base64'));
@@ -131,8 +159,9 @@ export class HistoryStore {
   /** Returns all blocks, newest first. */
   blocks(): SearchedBlock[] {
     this.indexPending();
-    const files = this.#files.map((file) => ({
-      ...{ base: file.head.base, end: file.head.end, fromMs: file.head.fromMs, untilMs: file.head.untilMs },
+    const files = this.#files.map((file, i) => ({
+      ...{ base: file.head.base, fromMs: file.head.fromMs, untilMs: file.head.untilMs },
+      end: Math.min(file.head.end, this.#files[i + 1]?.head.base ?? this.#writtenEnd),
       index: () => this.#indexes.get(file),
       open: () => file.openEntries(),
     }));
@@ -160,7 +189,25 @@ export class HistoryStore {
     this.#subscription?.close();
     this.#timer?.cancel();
     this.#caughtUp();
-    await Promise.all([this.#writing, this.#expiring]);
+    await Promise.all([this.#writing, this.#changing]);
+  }
+
+  /** The offset at which the blocks in memory begin. */
+  get #writtenEnd(): number {
+    return (this.#full[0]?.builder ?? this.#open).base;
+  }
+
+  /** The offsets for which another broker may have blocks that this one lacks. */
+  get #gaps(): Gap[] {
+    const heads = this.#files.map(({ head }) => head);
+    return this.#mirror === undefined ? [] : gapsIn(heads, this.#writtenEnd);
+  }
+
+  /** Runs `change` after all earlier changes of the files, unless the store has stopped by then. */
+  #inTurn(change: () => Promise<void>): Promise<void> {
+    const result = this.#changing.then(() => (this.#isStopped ? undefined : change()));
+    this.#changing = result.catch(() => {});
+    return result;
   }
 
   async #openFiles(): Promise<void> {
@@ -172,30 +219,69 @@ export class HistoryStore {
     const names = (await files.list(this.#folder)).map(({ name }) => name);
     for (const name of names) if (name.endsWith('.new')) await files.remove(`${this.#folder}/${name}`);
     const ranges = names.flatMap((name) => parseBlockName(name) ?? []);
-    ranges.sort((a, b) => a.base - b.base || b.end - a.end || a.count - b.count);
+    const kept = new Set(uncovered(ranges, (range) => range));
     let end = 0;
     for (const range of ranges) {
       const path = `${this.#folder}/${blockName(range)}`;
       // A file whose range is already covered was replaced by retention, but a crash prevented its deletion.
-      if (range.end <= end) await files.remove(path);
-      else await this.#openFile(path);
+      if (kept.has(range)) this.#files.push(...(await this.#openFile(path)));
+      else if (this.#mirror === undefined) await files.remove(path);
       end = Math.max(end, range.end);
     }
-    for (const [shard, cause, run] of this.#files.at(-1)?.head.ends ?? []) this.#ends.set(shard, { cause, run });
-    this.#open = new BlockBuilder(end);
+    this.#files = uncovered(this.#files, ({ head }) => head);
+    this.#continueAt(end, this.#files.at(-1)?.head.ends ?? []);
   }
 
-  async #openFile(path: string): Promise<void> {
+  /** Returns no file if it is damaged. */
+  async #openFile(path: string): Promise<BlockFile[]> {
     const { files, logger } = this.#runtime;
     try {
-      this.#files.push(await BlockFile.open(files, path));
+      return [await BlockFile.open(files, path)];
     } catch (error) {
       logger.error({ file: path, error: String(error) }, damage);
+      // The mirror downloads the file again.
+      if (this.#mirror !== undefined && !(error instanceof FileError)) await files.remove(path);
+      return [];
     }
+  }
+
+  /** Begins a new open block at `offset`. `ends` has each shard's latest run before this offset. */
+  #continueAt(offset: number, ends: Ends): void {
+    for (const [shard, cause, run] of ends) this.#ends.set(shard, { cause, run });
+    this.#open = new BlockBuilder(offset);
+  }
+
+  /** Returns the paths of the block files that begin below `end`, oldest first. */
+  async #pathsBelow(end: number): Promise<string[]> {
+    const ranges = (await this.#runtime.files.list(this.#folder)).flatMap(({ name }) => parseBlockName(name) ?? []);
+    const below = uncovered(ranges, (range) => range).filter(({ base }) => base < end);
+    return below.map((range) => `${this.#folder}/${blockName(range)}`);
+  }
+
+  /** See `MirroredHistory.adopt`. */
+  async #adopt(): Promise<void> {
+    const paths = await this.#pathsBelow(this.#writtenEnd);
+    const known = new Set(this.#files.map(({ path }) => path));
+    const fresh: BlockFile[] = [];
+    for (const path of paths) if (!known.has(path) && !this.#isStopped) fresh.push(...(await this.#openFile(path)));
+    // Covered files leave the cache of indexes when others need the room.
+    this.#files = uncovered([...this.#files, ...fresh], ({ head }) => head);
+    await this.#mirror?.removeCovered();
+  }
+
+  async #closeGap({ base, end }: Gap): Promise<void> {
+    if (!this.#gaps.some((gap) => gap.base === base && gap.end === end)) return;
+    const empty = new BlockBuilder(base);
+    empty.end = end;
+    const { head, parts } = empty.finish(this.#files.findLast((file) => file.head.base < base)?.head.ends ?? []);
+    await replaceFile(this.#runtime.files, `${this.#folder}/${blockName(head)}`, ...parts);
+    await this.#adopt();
+    this.#mirror?.added();
   }
 
   /** Reads the topic, starting where the open block ends. */
   #read(): void {
+    this.#subscription?.close();
     this.#subscription = this.#log.read(this.#open.end, {
       batch: (batch) => {
         if (this.#pending.push(batch) >= pendingMax) this.indexPending();
@@ -211,6 +297,7 @@ export class HistoryStore {
   #lost(logStart: number, error: TaskdError): void {
     this.indexPending();
     const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#open.end;
+    if (isTrimmed && this.#mirror !== undefined) return void this.#skipTo(logStart, this.#mirror);
     // A new store begins wherever the topic begins.
     if (!isTrimmed || this.#open.end > 0) {
       this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
@@ -219,6 +306,30 @@ export class HistoryStore {
     if (!isTrimmed) return void this.#caughtUp();
     this.#open.end = logStart;
     this.#read();
+  }
+
+  /**
+   * Continues after the newest block of any broker, or at `logStart` if that is later. The skipped offsets become a gap,
+   * which the mirror fills.
+   */
+  async #skipTo(logStart: number, mirror: HistoryMirror): Promise<void> {
+    try {
+      await this.#inTurn(async () => {
+        await mirror.fetchNewest(this.#open.end);
+        const path = (await this.#pathsBelow(Number.POSITIVE_INFINITY)).at(-1);
+        const [newest] = path === undefined ? [] : await this.#openFile(path);
+        const { end = 0, ends = [] } = newest?.head ?? {};
+        if (this.#isStopped || Math.max(end, logStart) <= this.#open.end) return;
+        if (this.#open.count > 0) this.#close();
+        this.#continueAt(Math.max(end, logStart), end > this.#open.end ? ends : []);
+        mirror.added();
+        await this.#adopt();
+      });
+    } catch (error) {
+      this.#runtime.logger.warn({ error: String(error) }, 'the files of the history could not be read: trying again');
+      await new Promise<void>((resolve) => this.#runtime.clock.timer(retryMs, resolve));
+    }
+    if (!this.#isStopped) this.#read();
   }
 
   #index({ records, appendTimestampMs }: CommittedBatch): void {
@@ -266,6 +377,7 @@ export class HistoryStore {
         await replaceFile(this.#runtime.files, path, ...parts);
         this.#files.push(new BlockFile(this.#runtime.files, path, head));
         this.#full.shift();
+        this.#mirror?.added();
         if (!this.#searched.has(next.builder)) this.#spare = next.builder;
       } catch (error) {
         // It is safe to give up when stopping, because the runs are read from the topic again at the next start.
@@ -280,19 +392,25 @@ export class HistoryStore {
 
   #planRetention(): void {
     if (this.#isStopped) return;
-    this.#timer = this.#runtime.clock.timer(retentionRoundMs, () => {
-      this.#expiring = this.expire().then(() => this.#planRetention());
-    });
+    this.#timer = this.#runtime.clock.timer(
+      retentionRoundMs,
+      () => void this.expire().then(() => this.#planRetention()),
+    );
   }
 
   /** Removes the runs that have expired. */
   async expire(): Promise<void> {
     this.indexPending();
     try {
-      await this.#retention.apply([...this.#files], (old, fresh) => {
-        for (const file of old) this.#indexes.forget(file);
-        const at = this.#files.indexOf(old[0]!);
-        this.#files.splice(at, old.length, ...(fresh === undefined ? [] : [fresh]));
+      await this.#inTurn(async () => {
+        // Retention could merge files across a gap. The result would cover the missing blocks, and so delete them.
+        if (this.#gaps.length > 0) return;
+        await this.#retention.apply([...this.#files], (old, fresh) => {
+          for (const file of old) this.#indexes.forget(file);
+          const at = this.#files.indexOf(old[0]!);
+          this.#files.splice(at, old.length, ...(fresh === undefined ? [] : [fresh]));
+          this.#mirror?.added();
+        });
       });
     } catch (error) {
       this.#runtime.logger.warn(

@@ -25,6 +25,8 @@ export interface RetentionLimits {
   readonly bytesMax: number;
   /** True if runs that were stored at `storedMs` have expired. */
   isOld(storedMs: number): boolean;
+  /** Write an empty file where no run survives. See mirror/history-mirror.ts. */
+  readonly leavesNoGaps?: boolean;
 }
 
 /** A file from which runs can be removed. */
@@ -133,8 +135,11 @@ export class HistoryRetention {
   async #rewrite(group: readonly Shrinking[]): Promise<BlockFile | undefined> {
     const [first, last] = [group[0]!.block, group.at(-1)!.block];
     const fresh = new BlockBuilder(first.head.base);
-    for (const { block, isKept, keptMax } of group) if (keptMax > 0) await copyRuns(block, isKept, fresh);
-    if (fresh.count === 0) return undefined;
+    for (const [i, { block, isKept, keptMax }] of group.entries()) {
+      // The files of different leaders may overlap.
+      if (keptMax > 0) await copyRuns(block, group[i + 1]?.block.head.base ?? block.head.end, isKept, fresh);
+    }
+    if (fresh.count === 0 && !this.#limits.leavesNoGaps) return undefined;
     if (group.length === 1 && fresh.count === first.head.count) return first;
     fresh.end = last.head.end;
     const { head, parts } = fresh.finish(last.head.ends);
@@ -154,8 +159,10 @@ export class HistoryRetention {
   }
 }
 
+/** Copies the kept runs whose offsets are below `end`. */
 async function copyRuns(
   block: BlockFile,
+  end: number,
   isKept: (app: string, entry: Entry) => boolean,
   target: BlockBuilder,
 ): Promise<void> {
@@ -165,7 +172,7 @@ async function copyRuns(
   try {
     const entries = await reader.read(0, entryBytes);
     const entry = new Entry();
-    for (let i = 0; i < count; i++) {
+    for (let i = 0; i < count && offsets[i]! < end; i++) {
       const value = entries.subarray(positions[i]!, positions[i + 1]!);
       if (entry.read(value) && isKept(names[0][apps[i]!]!, entry)) target.add(offsets[i]!, entry, storedMs);
     }

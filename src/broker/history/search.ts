@@ -21,6 +21,7 @@ const aheadMax = 16;
 
 export interface SearchedBlock {
   readonly base: number;
+  /** Runs at this offset or above are ignored, because the next block has them too. */
   readonly end: number;
   readonly fromMs: number;
   readonly untilMs: number;
@@ -104,7 +105,7 @@ class Search {
 
   async block(block: SearchedBlock): Promise<void> {
     const index = await block.index();
-    const matches = matcher(index, this.#query);
+    const matches = matcher(index, this.#query, block.end);
     if (matches === undefined) return;
     const { bits } = this.#query;
     const { count, signatures, signatureBytes } = index;
@@ -185,9 +186,10 @@ class Search {
 }
 
 /** Returns a predicate that tests a run's indexed fields, or undefined if no run in the block can match. */
-function matcher(index: BlockIndex, query: HistoryQuery): ((i: number) => boolean) | undefined {
+function matcher(index: BlockIndex, query: HistoryQuery, end: number): ((i: number) => boolean) | undefined {
   const { offsets, endedMs, states, apps, jobs, workers, names } = index;
-  const { before, sinceMs, untilMs } = query;
+  const { sinceMs, untilMs } = query;
+  const before = Math.min(query.before, end);
   const appsSeen = names[0].map((name) => (query.app === '' || name === query.app) && query.maySee(name));
   const job = query.job === '' ? undefined : names[1].indexOf(query.job);
   const worker = query.worker === '' ? undefined : names[2].indexOf(query.worker);

@@ -1,0 +1,194 @@
+/**
+ * The leader's part in mirroring artifacts. An artifact enters its table only after a majority of the brokers has its
+ * file. Passes bring the file to the other brokers, and delete the files that no table lists.
+ *
+ * Why a pass never deletes a file that is wanted, even if its leader was deposed:
+ * - A page lists the tables, not the leader's folder. It is sent only after the tables' changes are committed.
+ * - A page only deletes files with *settled* numbers: numbers below those of all uploads in progress.
+ * - Each term has its own range of numbers, above those of earlier terms. So later leaders never use a settled number.
+ */
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { copyMirrorFiles, keepMirrorArtifacts } from '../../wire/methods.js';
+import { type ArtifactFiles, artifactName } from '../artifacts/artifact-files.js';
+import type { ArtifactLog } from '../artifacts/artifact-log.js';
+import type { ArtifactFile } from '../artifacts/artifact-table.js';
+import { unreachableCopy } from './downloads.js';
+import type { MirrorPeer } from './file-mirror.js';
+import type { Leadership, Repair } from './leadership.js';
+import type { ArtifactPage } from './mirror-folder.js';
+
+/** The names of a page must fit in a control frame. */
+const pageFiles = 8_000;
+/** Building a page reads all tables, so leave time for other work between two pages. */
+const pagePauseMs = 100;
+/** Files that a pass copies with one request. */
+const stepFiles = 16;
+/** Maximum number of unanswered requests for uploads per follower. A slower follower gets the files from a pass. */
+const peerCallsMax = 128;
+const triesMax = 5;
+const retryMs = 1_000;
+/** A request that waits for the copies of a large file is answered after this time, and the client asks again. */
+const answerMs = 10_000;
+
+export class ArtifactMirror {
+  readonly #leadership: Leadership;
+  readonly #log: ArtifactLog;
+  readonly #files: ArtifactFiles;
+  readonly #calls = new Map<MirrorPeer, number>();
+  readonly #repairs: readonly Repair[];
+
+  /** Starts the passes. `log` and `files` must be open. `count` returns the number of artifacts. */
+  constructor(leadership: Leadership, log: ArtifactLog, files: ArtifactFiles, count: () => number) {
+    this.#leadership = leadership;
+    this.#log = log;
+    this.#files = files;
+    this.#repairs = leadership.repair([undefined, ...leadership.peers], {
+      count,
+      pass: (repair) => this.#pass(repair, count()),
+    });
+  }
+
+  /**
+   * Copies files that are durable on this broker. Resolves once a majority of the brokers has them. Add them to their
+   * table in the same turn.
+   */
+  async spread(files: readonly ArtifactFile[]): Promise<void> {
+    const { lifetime, peers } = this.#leadership;
+    const names = files.map(artifactName);
+    const needed = Math.floor((peers.length + 1) / 2);
+    const failed: Repair[] = [];
+    let copies = 0;
+    let isDecided = false;
+    try {
+      await lifetime.wait(
+        new Promise<void>((resolve, reject) => {
+          if (needed === 0) resolve();
+          for (const repair of this.#repairs.slice(1)) {
+            this.#copyUpload(repair.peer!, names, () => isDecided).then(
+              () => ++copies >= needed && resolve(),
+              (error: unknown) => {
+                if (isDecided) repair.request(names.length);
+                else if (failed.push(repair) > peers.length - needed) reject(noMajority(error));
+              },
+            );
+          }
+        }),
+      );
+    } finally {
+      isDecided = true;
+    }
+    // A pass can only copy files that are in a table, so don't request it earlier.
+    for (const repair of failed) repair.request(names.length);
+  }
+
+  /** Waits for `spreading` as long as a client's request may. Resolves with false if it hasn't ended by then. */
+  awaitBriefly(spreading: Promise<void>): Promise<boolean> {
+    return this.#leadership.lifetime.waitAtMost(answerMs, spreading);
+  }
+
+  /** Call this when files are no longer wanted. */
+  removed(): void {
+    for (const repair of this.#repairs) repair.request();
+  }
+
+  /** Replaces this broker's missing or damaged file. Returns false if no broker has an intact copy. */
+  async restore(file: ArtifactFile): Promise<boolean> {
+    const { downloads, lifetime } = this.#leadership;
+    const failure = await downloads.download(lifetime, artifactName(file), { isBackground: false });
+    if (failure === 'unreachable') throw unreachableCopy();
+    return failure === undefined;
+  }
+
+  /**
+   * Reads a range from another broker, so that a client needn't wait for the download of a large file. Returns
+   * undefined if no broker has the file.
+   */
+  async readRange(file: ArtifactFile, offset: number, length: number): Promise<Uint8Array | undefined> {
+    const { downloads, lifetime } = this.#leadership;
+    const bytes = await downloads.readRange(lifetime, artifactName(file), offset, length);
+    if (bytes === 'unreachable') throw unreachableCopy();
+    if (bytes === 'lost') return undefined;
+    this.#repairs[0]!.request();
+    return bytes;
+  }
+
+  /** Resolves when the follower has the files. Tries again while the upload depends on it. */
+  async #copyUpload(peer: MirrorPeer, names: string[], isDecided: () => boolean): Promise<void> {
+    for (let tries = 1; ; tries++) {
+      try {
+        return await this.#callCopy(peer, names);
+      } catch (error) {
+        if (tries === triesMax || isDecided() || isTaskdError(error, ErrorCode.STORAGE_FULL)) throw error;
+        await this.#leadership.lifetime.pause(retryMs);
+        if (isDecided()) throw error;
+      }
+    }
+  }
+
+  async #callCopy(peer: MirrorPeer, names: string[]): Promise<void> {
+    const { term, selfId } = this.#leadership;
+    const calls = this.#calls.get(peer) ?? 0;
+    if (!peer.isUp() || calls >= peerCallsMax) throw new Error(`broker ${peer.id} does not answer`);
+    this.#calls.set(peer, calls + 1);
+    try {
+      const { message } = await peer.caller.call(copyMirrorFiles, { term, names, source: selfId });
+      if (message.lacking > 0) throw new Error(`broker ${peer.id} could not read from the leader`);
+    } finally {
+      this.#calls.set(peer, this.#calls.get(peer)! - 1);
+    }
+  }
+
+  /** Goes through the `count` artifacts, newest first. */
+  async #pass(repair: Repair, count: number): Promise<boolean> {
+    const { lifetime } = this.#leadership;
+    let unchecked = count;
+    let failed = 0;
+    for (let before = Number.MAX_SAFE_INTEGER; before > 0; ) {
+      const page = this.#page(before);
+      await lifetime.wait(this.#log.written());
+      const lacking = (await this.#keep(repair.peer, page)).map((index) => page.names[index]!);
+      unchecked = page.from === 0 ? 0 : Math.max(0, unchecked - page.names.length);
+      for (;;) {
+        const known = failed + lacking.length;
+        repair.missing = Math.max(known, Math.min(repair.missing, known + unchecked));
+        if (lacking.length === 0) break;
+        failed += await this.#leadership.copyTo(repair.peer, lacking.splice(0, stepFiles));
+      }
+      before = page.from;
+      if (before > 0) await lifetime.pause(pagePauseMs);
+    }
+    return failed === 0;
+  }
+
+  /** Returns the newest artifacts whose numbers are below `before`. */
+  #page(before: number): ArtifactPage {
+    let files: ArtifactFile[] = [];
+    const cut = (): void => {
+      files = files.sort((a, b) => b.number - a.number).slice(0, pageFiles);
+    };
+    for (const table of this.#log.tables.values()) {
+      const least = files.length < pageFiles ? 0 : files[pageFiles - 1]!.number;
+      for (const row of table.newest(before, pageFiles)) if (table.numbers[row]! > least) files.push(table.file(row));
+      // Cut as soon as the page is full, so that `least` comes from a sorted page.
+      if (files.length >= (least === 0 ? pageFiles : 2 * pageFiles)) cut();
+    }
+    cut();
+    const from = files.length < pageFiles ? 0 : files.at(-1)!.number;
+    return { names: files.map(artifactName), from, before, settledBefore: this.#files.settledBefore };
+  }
+
+  async #keep(peer: MirrorPeer | undefined, page: ArtifactPage): Promise<number[]> {
+    const { lifetime, folder, term } = this.#leadership;
+    if (peer === undefined) return lifetime.run(() => folder.keepArtifacts(page));
+    return (await lifetime.wait(peer.caller.call(keepMirrorArtifacts, { term, ...page }))).message.lacking;
+  }
+}
+
+function noMajority(cause: unknown): TaskdError {
+  const what = 'the artifact could not be stored on a majority of the brokers';
+  if (isTaskdError(cause, ErrorCode.STORAGE_FULL)) {
+    return new TaskdError(cause.code, `${what}, because a follower's disk is full: free some space`, { cause });
+  }
+  const message = `${what} (${cause instanceof Error ? cause.message : cause}): try again`;
+  return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMs, cause });
+}

@@ -1,0 +1,126 @@
+/**
+ * The leader's part in mirroring history blocks. No broker's folder is authoritative. The history is the union of all
+ * folders, without the blocks that another block covers. A pass exchanges blocks with one follower, in both directions.
+ *
+ * A broker deletes a block only when it has another block that covers the same offsets. For this, retention leaves an
+ * empty block where it would otherwise leave nothing. So a leader with an incomplete folder deletes nothing, and a
+ * *gap* between two blocks always means that blocks are missing. A gap that no broker can fill is closed with an empty
+ * block.
+ */
+import { listMirrorBlocks } from '../../wire/methods.js';
+import { type BlockRange, blockName, type Gap, gapsIn, parseBlockName, uncovered } from '../history/block-file.js';
+import type { MirrorPeer } from './file-mirror.js';
+import type { Leadership, Repair } from './leadership.js';
+
+/** How long `fetchNewest` waits for the lists of the followers. */
+const newestListMs = 2_000;
+
+/** What the mirror needs from the store. */
+export interface MirroredHistory {
+  /** The number of block files. */
+  count(): number;
+  /** The offset at which the blocks in memory begin. The files should cover all offsets below it. */
+  writtenEnd(): number;
+  /** Makes the store use the blocks that were downloaded, and then deletes the blocks that they cover. */
+  adopt(): Promise<void>;
+  /** Writes an empty block, if the gap still exists. */
+  close(gap: Gap): Promise<void>;
+}
+
+export class HistoryMirror {
+  readonly #leadership: Leadership;
+  readonly #history: MirroredHistory;
+  /** By follower: the gaps that it couldn't fill in its last pass. */
+  readonly #unfilled = new Map<MirrorPeer, readonly Gap[]>();
+  #repairs: readonly Repair[] = [];
+
+  constructor(leadership: Leadership, history: MirroredHistory) {
+    this.#leadership = leadership;
+    this.#history = history;
+  }
+
+  start(): void {
+    this.#repairs = this.#leadership.repair(this.#leadership.peers, {
+      count: () => this.#history.count(),
+      pass: (repair) => this.#pass(repair, repair.peer!),
+    });
+  }
+
+  /** Call this when the leader's folder has a new block. */
+  added(): void {
+    for (const repair of this.#repairs) repair.request(1);
+  }
+
+  /** Downloads the newest block of the followers that answer, if it ends above `end`. Never rejects. */
+  async fetchNewest(end: number): Promise<void> {
+    const { peers, downloads, lifetime } = this.#leadership;
+    const up = peers.filter((peer) => peer.isUp());
+    const lists = await Promise.all(up.map((peer) => this.#blocksOf(peer, newestListMs).catch(() => [])));
+    const newest = uncovered(lists.flat(), (range) => range).at(-1);
+    if (newest === undefined || newest.end <= end) return;
+    // After a failure, a pass downloads the block.
+    await downloads.copy(lifetime, [blockName(newest)], { isBackground: false }).catch(() => {});
+  }
+
+  removeCovered(): Promise<void> {
+    return this.#leadership.folder.removeCoveredBlocks();
+  }
+
+  async #pass(repair: Repair, peer: MirrorPeer): Promise<boolean> {
+    const { folder, downloads, lifetime } = this.#leadership;
+    const theirs = await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
+    // Read this before the folder. Otherwise a block that is written meanwhile would look like a gap.
+    const writtenEnd = this.#history.writtenEnd();
+    const own = await folder.blocks();
+    const all = uncovered([...own, ...theirs], (range) => range);
+    const wanted = lackedBy(own, all).reverse();
+    const offered = lackedBy(theirs, all);
+    repair.missing = wanted.length + offered.length;
+    let isReachable = true;
+    for (const name of wanted) {
+      const [failure] = await downloads.copy(lifetime, [name], { isBackground: true });
+      if (failure === 'unreachable') isReachable = false;
+      if (failure !== undefined) continue;
+      repair.missing--;
+      for (const other of this.#repairs) if (other !== repair) other.request();
+    }
+    await this.#history.adopt();
+    const gaps = gapsIn(await folder.blocks(), writtenEnd);
+    // A gap that has appeared since `own` was listed says nothing about the follower.
+    const earlier = gapsIn(own, writtenEnd);
+    const unfilled = gaps.filter((gap) => earlier.some(({ base, end }) => base <= gap.base && gap.end <= end));
+    this.#unfilled.set(peer, isReachable ? unfilled : []);
+    await this.#closeGaps(gaps);
+
+    let failed = 0;
+    for (const name of offered) {
+      if ((await this.#leadership.copyTo(peer, [name])) > 0) failed++;
+      else repair.missing--;
+    }
+    // The follower deletes the blocks that the new ones cover.
+    if (offered.length > 0) await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
+    return isReachable && failed === 0 && gaps.length === 0;
+  }
+
+  /** Closes the gaps that no follower can fill. */
+  async #closeGaps(gaps: readonly Gap[]): Promise<void> {
+    for (const gap of gaps) {
+      const lacksIt = (peer: MirrorPeer): boolean =>
+        this.#unfilled.get(peer)?.some(({ base, end }) => base === gap.base && end === gap.end) ?? false;
+      if (this.#leadership.peers.every(lacksIt)) await this.#history.close(gap);
+    }
+  }
+
+  async #blocksOf({ caller }: MirrorPeer, deadlineMs: number): Promise<BlockRange[]> {
+    const { lifetime, term } = this.#leadership;
+    const call = caller.call(listMirrorBlocks, { term }, { deadlineMs });
+    const text = await lifetime.wait(call.then(({ payload }) => Buffer.from(payload).toString()));
+    return text.split('\n').flatMap((name) => parseBlockName(name) ?? []);
+  }
+}
+
+/** Returns the names of the blocks in `all` that are not in `present`. */
+function lackedBy(present: readonly BlockRange[], all: readonly BlockRange[]): string[] {
+  const names = new Set(present.map(blockName));
+  return all.map(blockName).filter((name) => !names.has(name));
+}

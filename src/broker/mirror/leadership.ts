@@ -1,0 +1,148 @@
+/**
+ * The mirror's work during one term as the leader. For each broker and each kind of file, a `Repair` runs *passes*. A
+ * pass compares the broker's files with those that it should have, and removes the difference. Each repair has its own
+ * loop, so a slow broker delays no other.
+ */
+import type { Runtime } from '../../runtime/runtime.js';
+import { copyMirrorFiles, mirrorStatus } from '../../wire/methods.js';
+import type { Downloads } from './downloads.js';
+import type { MirrorPeer } from './file-mirror.js';
+import { Lifetime } from './lifetime.js';
+import type { MirrorFolder } from './mirror-folder.js';
+
+/** How often a repair checks whether a pass is due. */
+const checkMs = 1_000;
+/** The longest pause after a pass that failed. The pause doubles with each failure. */
+const retryMsMax = 30_000;
+/** Time between two passes if nothing has changed. These passes find files that were deleted by hand. */
+const routineMs = 600_000;
+
+export interface RepairWork {
+  /** The number of files that each broker should have. */
+  count(): number;
+  /** Runs one pass, and updates `repair.missing`. Resolves with true if nothing is left to do. */
+  pass(repair: Repair): Promise<boolean>;
+}
+
+export class Repair {
+  /** The broker to repair. Undefined for the leader itself. */
+  readonly peer: MirrorPeer | undefined;
+  /** Files that the broker lacks. Before its first pass, all files count as lacking. */
+  missing: number;
+  readonly #leadership: Leadership;
+  readonly #work: RepairWork;
+  #incarnation: number | undefined;
+  #isRequested = true;
+  #nextPassMs = 0;
+  #failures = 0;
+
+  constructor(leadership: Leadership, peer: MirrorPeer | undefined, work: RepairWork) {
+    this.#leadership = leadership;
+    this.peer = peer;
+    this.#work = work;
+    this.missing = work.count();
+  }
+
+  /** Makes a pass begin soon. `missing` is the number of files that the broker has just missed. */
+  request(missing = 0): void {
+    this.#isRequested = true;
+    this.missing += missing;
+  }
+
+  /** Rejects when the leadership ends. */
+  async run(): Promise<never> {
+    for (;;) {
+      if (await this.#isDue()) await this.#pass();
+      await this.#leadership.lifetime.pause(checkMs);
+    }
+  }
+
+  async #isDue(): Promise<boolean> {
+    const { lifetime, runtime } = this.#leadership;
+    if (this.peer !== undefined) {
+      if (!this.peer.isUp()) return false;
+      const status = await lifetime.wait(this.peer.caller.call(mirrorStatus, {}).catch(() => undefined));
+      if (status === undefined) return false;
+      if (status.message.incarnation !== this.#incarnation) {
+        // The broker has restarted, perhaps with an empty disk.
+        this.#incarnation = status.message.incarnation;
+        this.missing = this.#work.count();
+        return true;
+      }
+    }
+    return this.#isRequested || runtime.clock.monotonicMs() >= this.#nextPassMs;
+  }
+
+  async #pass(): Promise<void> {
+    const { lifetime, runtime } = this.#leadership;
+    this.#isRequested = false;
+    const isDone = await this.#work.pass(this).catch((error: unknown) => {
+      if (this.#failures === 0 && !lifetime.isEnded) {
+        const fields = { broker: this.peer?.id ?? this.#leadership.selfId, error: String(error) };
+        runtime.logger.warn(fields, 'artifacts or history files could not be copied to a broker: trying again');
+      }
+      return false;
+    });
+    this.#failures = isDone ? 0 : this.#failures + 1;
+    const pauseMs = isDone ? routineMs : Math.min(retryMsMax, checkMs * 2 ** (this.#failures - 1));
+    this.#nextPassMs = runtime.clock.monotonicMs() + pauseMs;
+  }
+}
+
+export interface LeadershipParts {
+  readonly runtime: Runtime;
+  readonly selfId: number;
+  readonly peers: readonly MirrorPeer[];
+  readonly folder: MirrorFolder;
+  readonly downloads: Downloads;
+}
+
+export class Leadership implements LeadershipParts {
+  readonly runtime: Runtime;
+  readonly selfId: number;
+  readonly peers: readonly MirrorPeer[];
+  readonly folder: MirrorFolder;
+  readonly downloads: Downloads;
+  readonly term: number;
+  readonly lifetime: Lifetime;
+  /** One list for each kind of file. */
+  readonly #repairs: Repair[][] = [];
+
+  constructor({ runtime, selfId, peers, folder, downloads }: LeadershipParts, term: number) {
+    this.runtime = runtime;
+    this.selfId = selfId;
+    this.peers = peers;
+    this.folder = folder;
+    this.downloads = downloads;
+    this.term = term;
+    this.lifetime = new Lifetime(runtime.clock);
+  }
+
+  /** For each kind of file, counts the broker that lacks the most. */
+  get missing(): number {
+    return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(({ missing }) => missing)), 0);
+  }
+
+  /** Starts a repair for each of the `brokers`. Undefined stands for the leader. */
+  repair(brokers: readonly (MirrorPeer | undefined)[], work: RepairWork): Repair[] {
+    const repairs = brokers.map((peer) => new Repair(this, peer, work));
+    this.#repairs.push(repairs);
+    for (const repair of repairs) {
+      repair.run().catch((error: unknown) => {
+        if (!this.lifetime.isEnded) throw error;
+      });
+    }
+    return repairs;
+  }
+
+  /** Makes a broker download files in the background. Returns how many of them it could not get. */
+  async copyTo(peer: MirrorPeer | undefined, names: string[]): Promise<number> {
+    if (peer === undefined) return (await this.downloads.copy(this.lifetime, names, { isBackground: true })).length;
+    return (await this.lifetime.wait(peer.caller.call(copyMirrorFiles, { term: this.term, names }))).message.lacking;
+  }
+
+  /** Resolves when the work of this term no longer changes the data folder. */
+  stop(): Promise<void> {
+    return this.lifetime.end();
+  }
+}
