@@ -63,6 +63,8 @@ const startFactor = 3;
 const appendPieces = 16;
 /** A round waits for a pause in the shard's work, but only for so many checks. */
 const postponedMax = 2;
+/** A shard is in a burst of work if it has written so many records since the last check, even if none is in flight. */
+const burstRecords = 10_000;
 /** The wait between failed rounds doubles at most so many times. */
 const backoffStepsMax = 7;
 /** Limit of the Protobuf reader. */
@@ -76,6 +78,8 @@ interface Progress {
   trimmedTo: number;
   roundAtMs: number;
   postponed: number;
+  /** `ShardDriver.decisionsTotal` at the last check. */
+  decisions: number;
   /** True if a trim may be worthwhile once there is another checkpoint. */
   isOwed: boolean;
   /** Failures since the last complete round or trim. */
@@ -153,12 +157,23 @@ export class Cleaner {
     // A trim needs two checkpoints. The previous owner may have written only the first.
     const { checkpoint, keptBytes } = checkpoints.space;
     const isOwed = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
-    const progress = { epoch, trimmedTo: 0, roundAtMs: 0, postponed: 0, isOwed, failures: 0, writtenTo: 0 };
+    const progress = {
+      epoch,
+      trimmedTo: 0,
+      roundAtMs: 0,
+      postponed: 0,
+      decisions: 0,
+      isOwed,
+      failures: 0,
+      writtenTo: 0,
+    };
     this.#progress.set(driver, progress);
     return progress;
   }
 
   #isDue(driver: ShardDriver, progress: Progress): boolean {
+    const isBusy = driver.isWriting || driver.decisionsTotal - progress.decisions >= burstRecords;
+    progress.decisions = driver.decisionsTotal;
     if (this.#runtime.clock.monotonicMs() < progress.roundAtMs || !this.#hasHistory(driver)) return false;
     // A checkpoint can't hold a series of Carry records that waits for its ShardHead.
     if (driver.core.nextOffset < progress.writtenTo) return false;
@@ -170,7 +185,7 @@ export class Cleaner {
       progress.isOwed ||
       checkpoints.space.bytes - logBytes >= this.#pace.bytes + startFactor * bytes ||
       weight + nextOffset - asOf >= this.#pace.records + startFactor * checkpoints.weight;
-    return isDue && (!driver.isWriting || ++progress.postponed > postponedMax);
+    return isDue && (!isBusy || ++progress.postponed > postponedMax);
   }
 
   async #round(driver: ShardDriver, progress: Progress): Promise<void> {
