@@ -5,6 +5,7 @@
  *   --tls             also measures a server that demands TLS and tokens, with a client that submits through the scheduler
  *   --history off     the server doesn't copy ended runs to the history
  *   --compute MS      each run computes for this long in a separate process (BullMQ: sandboxed processors)
+ *   --replicas 3      also measures three brokers, each with a scheduler
  *   --kafka [N]       also measures taskd with its log on N local Kafka nodes; default 3
  *   --warm-up S       with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
  *   --peer bullmq     also measures BullMQ on Redis with appendonly, with appendfsync always and everysec
@@ -18,6 +19,7 @@ import { settingsFor } from '../../src/kafka/topic-rules.js';
 import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
 import { freePort, isListening, Program, root, startTaskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
 
 interface Figures {
   readonly runsPerSec: number;
@@ -26,6 +28,7 @@ interface Figures {
 }
 
 const lightSeconds = 3;
+const loadScript = join(root, 'build', 'scripts', 'bench', 'jobs-load.js');
 /** Low, so that Kafka gets many small requests. A JVM compiles code only after thousands of calls. */
 const warmUpConcurrency = 8;
 
@@ -63,8 +66,7 @@ function ours(
     const taskd = await startTaskd(['standalone', ...flags, '--history', history]);
     try {
       const server = isProtected ? readFileSync(join(folder, 'security', 'admin'), 'utf8').trim() : taskd.listen;
-      const script = join(root, 'build', 'scripts', 'bench', 'jobs-load.js');
-      return await load('jobs-load', script, [server, concurrency, seconds, lightSeconds, computeMs]);
+      return await load('jobs-load', loadScript, [server, concurrency, seconds, lightSeconds, computeMs]);
     } finally {
       await taskd.program.stop();
     }
@@ -139,6 +141,19 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     metrics['tls.runsPerSec'] = safe.runsPerSec;
     metrics['ratios.tls'] = safe.runsPerSec / mine.runsPerSec;
   }
+  if (args['replicas'] !== undefined) {
+    if (Number(args['replicas']) !== 3) throw new Error('bench jobs: --replicas takes only 3');
+    const replicated = await inFolder((folder) =>
+      withThreeBrokers(folder, ['scheduler'], ({ ports }) =>
+        load('jobs-load', loadScript, [`127.0.0.1:${ports[0]}`, concurrency, seconds, lightSeconds, computeMs]),
+      ),
+    );
+    for (const name of ['runsPerSec', 'startP50ms', 'startP99ms'] as const) {
+      if (computeMs > 0 && name !== 'runsPerSec') continue;
+      metrics[`replicas.${name}`] = replicated[name];
+      metrics[`ratios.replicas.${name}`] = replicated[name] / mine[name];
+    }
+  }
   if (nodes > 0) {
     const kafka = await LocalKafka.start({ nodes });
     try {
@@ -177,6 +192,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
       computeMs,
       history,
       durability: 'fdatasync before every ack',
+      ...(args['replicas'] !== undefined && { 'replicas.durability': threeBrokersDurability }),
       ...(nodes > 0 && {
         'kafka.nodes': nodes,
         'kafka.durability': kafkaDurability(nodes),

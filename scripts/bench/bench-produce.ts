@@ -1,20 +1,23 @@
 /**
  * Measures producing to one topic. Every call is durable (fdatasync) before it is answered. Options: `--size B` (100)
  * bytes per record, `--batch N` (200) records per call, `--inflight N` (32) concurrent calls, `--partitions N` (1),
- * `--seconds S` (5). Broker and producer are two processes on loopback. Only `--replicas 1` is supported.
+ * `--seconds S` (5). Broker and producer are two processes on loopback. With `--replicas 3`, taskd, NATS and
+ * Kafka each run three servers; the CPU time is then that of one of them.
  *
  * `--peer redis,nats,kafka` also runs the same load on these systems and prints their durability. A script in
  * scripts/peers/ starts each of them. If one is not available on this machine, the output says how to install it.
  */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { BenchArguments, BenchResult } from './bench.js';
 import { LoadProcess } from './load-process.js';
 import type { LoadFigures } from './produce-load.js';
+import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const peerNames = ['redis', 'nats', 'kafka'];
-const durability = 'fdatasync of the write group before each answer';
 
 /** The message from a peer's process. */
 type PeerMessage = (LoadFigures & { server: string; durability: string }) | { readonly unavailable: string };
@@ -24,24 +27,34 @@ interface Load {
   readonly batch: number;
   readonly inFlight: number;
   readonly seconds: number;
+  readonly replicas: number;
 }
 
-async function ours({ size, batch, inFlight, seconds }: Load, partitions: number): Promise<LoadFigures> {
+async function ours({ size, batch, inFlight, seconds, replicas }: Load, partitions: number): Promise<LoadFigures> {
+  const produce = (port: number, pid: number): Promise<LoadFigures> => {
+    const load = [port, pid, size, batch, inFlight, partitions, seconds].map(String);
+    return new LoadProcess(join(here, 'produce-client.js'), load).message<LoadFigures>();
+  };
+  if (replicas > 1) {
+    const folder = await mkdtemp(join(tmpdir(), 'taskd-bench-'));
+    return withThreeBrokers(folder, [], ({ ports, programs }) => produce(ports[0]!, programs[0]!.pid)).finally(() =>
+      rm(folder, { recursive: true, force: true }),
+    );
+  }
   const serving = new LoadProcess(join(here, 'produce-server.js'), []);
   try {
     const { port, pid } = await serving.message<{ port: number; pid: number }>();
-    const load = [port, pid, size, batch, inFlight, partitions, seconds].map(String);
-    const producing = new LoadProcess(join(here, 'produce-client.js'), load);
-    return await producing.message<LoadFigures>();
+    return await produce(port, pid);
   } finally {
     serving.stop();
   }
 }
 
-async function theirs(name: string, { size, batch, inFlight, seconds }: Load): Promise<PeerMessage> {
+async function theirs(name: string, { size, batch, inFlight, seconds, replicas }: Load): Promise<PeerMessage> {
+  if (name === 'redis' && replicas > 1) return { unavailable: 'this benchmark runs it only with one replica' };
   const script = join(here, '..', '..', '..', 'scripts', 'peers', `${name}.mjs`);
   try {
-    return await new LoadProcess(script, [size, batch, inFlight, seconds].map(String)).message<PeerMessage>();
+    return await new LoadProcess(script, [size, batch, inFlight, seconds, replicas].map(String)).message<PeerMessage>();
   } catch (error) {
     return { unavailable: (error as Error).message };
   }
@@ -70,9 +83,16 @@ function row(name: string, metrics: Record<string, number>, how: string): string
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const number = (name: string, otherwise: number): number => Number(args[name] ?? otherwise);
   const replicas = number('replicas', 1);
-  if (replicas !== 1) throw new Error('bench produce: only --replicas 1 is supported');
+  if (replicas !== 1 && replicas !== 3) throw new Error('bench produce: --replicas takes 1 or 3');
+  const durability = replicas === 1 ? 'fdatasync of the write group before each answer' : threeBrokersDurability;
   const seconds = number('seconds', 5);
-  const load = { size: number('size', 100), batch: number('batch', 200), inFlight: number('inflight', 32), seconds };
+  const load = {
+    size: number('size', 100),
+    batch: number('batch', 200),
+    inFlight: number('inflight', 32),
+    seconds,
+    replicas,
+  };
   const partitions = number('partitions', 1);
   const peers = typeof args['peer'] === 'string' ? args['peer'].split(',') : [];
   for (const name of peers) {
@@ -81,7 +101,7 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
   // The same value as in bin/taskd.cjs. The broker's process inherits it.
   process.env['UV_THREADPOOL_SIZE'] ??= '32';
   const metrics: Record<string, number> = metricsOf(await ours(load, partitions), load);
-  const config: Record<string, number | string> = { replicas, ...load, partitions, durability };
+  const config: Record<string, number | string> = { ...load, partitions, durability };
   const { recordsPerSec } = metrics as { recordsPerSec: number };
   const heads = ['records/s', 'MB/s'].map((head) => head.padStart(11)).join('');
   const times = ['p50 ms', 'p99 ms'].map((head) => head.padStart(8)).join('');

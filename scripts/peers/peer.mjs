@@ -1,6 +1,6 @@
 /**
  * Shared code of the peers in the produce benchmark. A peer is a process with the arguments SIZE BATCH INFLIGHT
- * SECONDS. It starts its server on a free port of 127.0.0.1 in a new folder, runs the load, sends one message to its
+ * SECONDS REPLICAS. It starts its server on a free port of 127.0.0.1 in a new folder, runs the load, sends one message to its
  * parent, and cleans up:
  *   { server, durability, callsPerSec, p50us, p99us, serverCpuUs, clientCpuUs }   or   { unavailable: what to do }
  */
@@ -14,7 +14,7 @@ import { join } from 'node:path';
 /** A peer is not available on this machine. The message tells the user why. */
 export class Unavailable extends Error {}
 
-export const [size, batch, inFlight, seconds] = process.argv.slice(2).map(Number);
+export const [size, batch, inFlight, seconds, replicas] = process.argv.slice(2).map(Number);
 
 /** Returns a port that was free a moment ago. */
 export async function freePort() {

@@ -1,0 +1,39 @@
+/**
+ * Measures the CPU time of three brokers whose partitions are idle, and how long a change of the leader takes with so
+ * many partitions. Options: `--partitions N` (1,000), `--seconds S` (20).
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { TaskdClient } from '../../src/client/client.js';
+import type { BenchArguments, BenchResult } from './bench.js';
+import { cpuUs } from './closed-loop.js';
+import { healthyLeader, withThreeBrokers } from './three-brokers.js';
+
+/** After its work, a process still compiles code and collects garbage. */
+const settleMs = 10_000;
+
+export async function run(args: BenchArguments): Promise<BenchResult> {
+  const partitions = Number(args['partitions'] ?? 1_000);
+  const seconds = Number(args['seconds'] ?? 20);
+  const folder = await mkdtemp(join(tmpdir(), 'taskd-bench-'));
+  const metrics = await withThreeBrokers(folder, [], async ({ ports, programs }) => {
+    const client = new TaskdClient({ servers: ports.map((port) => `127.0.0.1:${port}`) });
+    await client.topics.create('idle', { partitions });
+    await client.close();
+    await sleep(settleMs);
+    const before = programs.map(({ pid }) => cpuUs(pid));
+    await sleep(seconds * 1_000);
+    const [leader, ...followers] = programs.map(({ pid }, i) => (cpuUs(pid) - before[i]!) / seconds / 10_000);
+    const killedMs = performance.now();
+    await programs[0]!.stop('SIGKILL');
+    await healthyLeader(ports.slice(1), false);
+    return {
+      leaderCpuPercent: leader!,
+      followerCpuPercent: Math.max(...followers),
+      failoverMs: performance.now() - killedMs,
+    };
+  }).finally(() => rm(folder, { recursive: true, force: true }));
+  return { name: 'idle', metrics, config: { partitions, seconds } };
+}
