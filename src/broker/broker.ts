@@ -4,11 +4,11 @@ import { groupsTopic, groupsTopicPartitions } from '../base/group-partition.js';
 import { historyTopicName } from '../base/history-limits.js';
 import { partitionKey } from '../base/partition-key.js';
 import type { TopicConfig } from '../base/topic-config.js';
-import type { Schedulers } from '../client/schedulers.js';
+
 import type { TaskLog, TrimmableLog } from '../coordinator/task-log.js';
 import { brokersName } from '../log/data-folder.js';
-import type { SpaceOptions } from '../log/disk-space.js';
-import { LogStore } from '../log/log-store.js';
+
+import type { LogStore } from '../log/log-store.js';
 import type { NodeIdentity } from '../rpc/server.js';
 import type { ServerCall, ServiceRegistry } from '../rpc/service.js';
 import type { Address } from '../runtime/net.js';
@@ -33,23 +33,24 @@ import {
   trimLog,
 } from '../wire/methods.js';
 import { ArtifactService, artifactsTopic } from './artifacts/artifact-service.js';
-import { type ArtifactOptions, artifactDefaults } from './artifacts/artifact-store.js';
+import { artifactDefaults } from './artifacts/artifact-store.js';
 import { namedFinder } from './artifacts/named.js';
 import { addBrokerMetrics } from './broker-metrics.js';
-import { ClientQuota, noQuota, type QuotaRates } from './client-quota.js';
+import { type BrokerOptions, openStore } from './broker-options.js';
+import { ClientQuota, noQuota } from './client-quota.js';
 import { Cluster } from './cluster.js';
 import { clusterTopic, type TopicInfo } from './cluster-shard.js';
-import { DelayLevels, type DelayLevelsOptions, DelayService } from './delay/delay-levels.js';
+import { DelayLevels, DelayService } from './delay/delay-levels.js';
 import { FetchService } from './fetch-service.js';
 import { BrokerTopics } from './groups/broker-topics.js';
-import type { GroupLogOptions } from './groups/group-log.js';
+
 import { Groups } from './groups/groups.js';
 import { HistoryService } from './history/history-service.js';
-import { type HistoryOptions, HistoryStore, historyDefaults } from './history/history-store.js';
+import { HistoryStore, historyDefaults } from './history/history-store.js';
 import { answerTrim } from './log-trims.js';
 import { Maintenance } from './maintenance.js';
 import { answerMarks } from './mark-check.js';
-import type { FileMirror } from './mirror/file-mirror.js';
+
 import type { Leadership } from './mirror/leadership.js';
 import { PartitionTaskLog } from './partition-task-log.js';
 import { Partitions, type SharedLogs } from './partitions.js';
@@ -57,32 +58,6 @@ import { ProduceService } from './produce-service.js';
 import { Scrub } from './scrub.js';
 import { TopicRights } from './topic-rights.js';
 import { TopicService } from './topic-service.js';
-
-export interface BrokerOptions {
-  readonly dataFolder: string;
-  /** If a client uses a topic that does not exist, create it with one partition. */
-  readonly autoCreateTopics: boolean;
-  /** Limits on produced bytes per client. Default: no limit. */
-  readonly produceQuota?: QuotaRates;
-  /** Limits on fetched bytes per client. Default: no limit. */
-  readonly fetchQuota?: QuotaRates;
-  /** See `LogStoreOptions`. */
-  readonly segmentBytes?: number;
-  /** See `LogStoreOptions`. */
-  readonly space?: SpaceOptions;
-  /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
-  readonly scrubBytesPerSecond?: number;
-  readonly delay?: DelayLevelsOptions;
-  readonly groups?: GroupLogOptions;
-  readonly history?: HistoryOptions;
-  readonly artifacts?: ArtifactOptions;
-  /** Asked which artifacts are in use. Without it, no job or run keeps an artifact. */
-  readonly schedulers?: Schedulers;
-  /** For the role `artifacts`: serve only artifacts, and leave all other topics in the data folder as they are. */
-  readonly isArtifactsOnly?: boolean;
-  /** With replicas: copies artifacts and history blocks to the other brokers. */
-  readonly mirror?: FileMirror;
-}
 
 /** What a broker that is one of several uses while it leads. It doesn't close any of it. */
 export interface SharedStore {
@@ -473,25 +448,6 @@ export class Broker {
     if (this.#parts === undefined) throw starting();
     return this.#parts;
   }
-}
-
-/** Opens the data folder. The process exits if the folder can no longer be written safely. */
-export async function openStore(
-  runtime: Runtime,
-  options: BrokerOptions,
-  clusterId: string | undefined,
-): Promise<LogStore> {
-  const { dataFolder, segmentBytes, space } = options;
-  const store = await LogStore.open(runtime, dataFolder, {
-    ...(clusterId === undefined ? {} : { clusterId }),
-    ...(segmentBytes === undefined ? {} : { segmentBytes }),
-    ...(space === undefined ? {} : { space }),
-  });
-  store.onFailed = (error) => {
-    runtime.logger.error({ error }, `records can no longer be stored safely, so taskd exits: ${error.message}`);
-    runtime.process.exit(1);
-  };
-  return store;
 }
 
 function settle<A>(call: ServerCall<A>, answer: Promise<A>): void {

@@ -249,7 +249,7 @@ export class Raft<T> {
 
   /** Call this if a write or a sync has failed. Send `sendNow` of the next `Ready`, and no message that waits for a sync. */
   stop(): void {
-    if (this.#role === 'leader') this.#resign();
+    if (this.#role === 'leader') this.resign();
     this.#role = 'stopped';
     this.#leader = undefined;
   }
@@ -371,12 +371,13 @@ export class Raft<T> {
 
   #afterReply(from: number): void {
     if (this.#leadership === undefined) return;
-    if (!this.#log.isChanging && !this.#log.membership.voters.includes(this.id)) this.#resign();
+    if (!this.#log.isChanging && !this.#log.membership.voters.includes(this.id)) this.resign();
     else if (this.#transfer?.to === from && this.#leadership.matchedEnd(from) === this.#log.end)
       this.#send(from, { kind: 'takeOver' });
   }
 
-  #resign(): void {
+  /** Stops leading, and lets the others campaign soon. */
+  resign(): void {
     for (const to of this.#log.membership.voters) if (to !== this.id) this.#send(to, { kind: 'resign' });
     this.#follow(this.term, undefined);
   }

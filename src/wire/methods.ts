@@ -1,6 +1,7 @@
 /**
  * The table of all RPC methods. The client, the server, the decoder and the metrics all use these rows. The id of a
  * method is `service << 8 | number`. The comments between the rows give the service numbers. Ids are never reused.
+ * The services from 9 on have their own files.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
@@ -491,8 +492,6 @@ export const searchHistory: MethodOf<typeof taskd.SearchHistoryRequest, typeof t
   taskd.SearchHistoryResponse,
   { role: 'observer', idempotent: true, size: 'data' },
 );
-
-// 9: artifacts, in artifact-methods.ts
 
 /** All methods by id. */
 export const methods: ReadonlyMap<number, Method> = new Map(

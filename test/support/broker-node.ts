@@ -1,7 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Broker, type BrokerOptions } from '../../src/broker/broker.js';
+import { Broker } from '../../src/broker/broker.js';
+import type { BrokerOptions } from '../../src/broker/broker-options.js';
 import { Producer } from '../../src/client/producer.js';
 import type { ProducerOptions } from '../../src/client/producer-options.js';
 import { fixedBrokers, TopicDirectory } from '../../src/client/topic-directory.js';

@@ -16,7 +16,9 @@ import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { clusterHealth, moveLeader } from '../../wire/methods.js';
-import { Broker, type BrokerOptions, openStore } from '../broker.js';
+import { Broker } from '../broker.js';
+import { type BrokerOptions, openStore } from '../broker-options.js';
+import { FileMirror } from '../mirror/file-mirror.js';
 import { Scrub } from '../scrub.js';
 import { emptyFolder, readBrokersFile, Stamps } from './brokers-file.js';
 import { addReplicaMetrics, healthOf } from './health.js';
@@ -46,6 +48,7 @@ export class ReplicatedBroker {
   readonly #options: ReplicatedBrokerOptions;
   readonly #peers: Peers;
   readonly #terms: Terms;
+  readonly #mirror: FileMirror;
   #store: LogStore | undefined;
   #stamps: Stamps | undefined;
   #set: ReplicaSet | undefined;
@@ -67,11 +70,28 @@ export class ReplicatedBroker {
     this.#options = options;
     const { brokers, client } = options;
     this.#peers = new Peers(runtime, services, client, brokers);
+    const mirror = new FileMirror(
+      runtime,
+      services,
+      options.dataFolder,
+      this.#peers.links.map((link) => ({
+        id: link.id,
+        caller: options.connections.to(link.address, 'bulk'),
+        isUp: () => link.isUp,
+      })),
+      () => {
+        const { leader: id, term = 0 } = this.#set?.control.raft ?? {};
+        return id === undefined ? undefined : { id, term };
+      },
+      brokers.id,
+      (peer) => this.#peers.isMember(peer),
+    );
+    this.#mirror = mirror;
     this.#terms = new Terms(
       runtime,
       services,
       brokers.addresses,
-      (switched) => new Broker(runtime, switched, identity, address, options),
+      (switched) => new Broker(runtime, switched, identity, address, { ...options, mirror }),
     );
     services.onCall(clusterHealth, (_request, call) => call.reply(this.#health()));
     services.onCall(moveLeader, ({ to }, call) => {
@@ -169,6 +189,7 @@ export class ReplicatedBroker {
     this.#peers.onMet();
     this.#scrub?.stop();
     await this.#terms.close();
+    await this.#mirror.stop();
     this.#peers.close();
     await this.#set?.stop();
     await this.#stamps?.idle();
@@ -269,7 +290,7 @@ export class ReplicatedBroker {
 
   #health(): taskd.ClusterHealthResponse.$Properties {
     const { brokers } = this.#options;
-    return healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, 0);
+    return healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, this.#mirror.missing);
   }
 
   async #moveLeader(id: number): Promise<number> {

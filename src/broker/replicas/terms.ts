@@ -42,6 +42,8 @@ export class Terms {
   #broker: Broker;
   #state: 'following' | 'starting' | 'serving' | 'stopping' = 'following';
   #stopping: Promise<void> = Promise.resolve();
+  /** The term of `__cluster` in which the last `Broker` has started. */
+  #term = 0;
   #isHandingOver = false;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
   #isClosed = false;
@@ -125,7 +127,14 @@ export class Terms {
     await this.#broker.stop();
   }
 
-  async #begin(shared: SharedStore): Promise<void> {
+  async #begin(shared: SharedStore & { readonly logs: ReplicaSet }): Promise<void> {
+    const { control } = shared.logs;
+    if (control.raft!.term === this.#term) {
+      // The numbers of artifact files are unique only if each `Broker` has its own term.
+      control.raft!.resign();
+      return control.wake();
+    }
+    this.#term = control.raft!.term;
     const { logger, clock } = this.#runtime;
     const broker = this.#broker;
     const beganMs = clock.monotonicMs();

@@ -1,0 +1,55 @@
+import type { Schedulers } from '../client/schedulers.js';
+import type { SpaceOptions } from '../log/disk-space.js';
+import { LogStore } from '../log/log-store.js';
+import type { Runtime } from '../runtime/runtime.js';
+import type { ArtifactOptions } from './artifacts/artifact-store.js';
+import type { QuotaRates } from './client-quota.js';
+import type { DelayLevelsOptions } from './delay/delay-levels.js';
+import type { GroupLogOptions } from './groups/group-log.js';
+import type { HistoryOptions } from './history/history-store.js';
+import type { FileMirror } from './mirror/file-mirror.js';
+
+export interface BrokerOptions {
+  readonly dataFolder: string;
+  /** If a client uses a topic that does not exist, create it with one partition. */
+  readonly autoCreateTopics: boolean;
+  /** Limits on produced bytes per client. Default: no limit. */
+  readonly produceQuota?: QuotaRates;
+  /** Limits on fetched bytes per client. Default: no limit. */
+  readonly fetchQuota?: QuotaRates;
+  /** See `LogStoreOptions`. */
+  readonly segmentBytes?: number;
+  /** See `LogStoreOptions`. */
+  readonly space?: SpaceOptions;
+  /** Read rate of the scrub, a background task that checks old segments for bit rot. Absent or 0: no scrub. */
+  readonly scrubBytesPerSecond?: number;
+  readonly delay?: DelayLevelsOptions;
+  readonly groups?: GroupLogOptions;
+  readonly history?: HistoryOptions;
+  readonly artifacts?: ArtifactOptions;
+  /** Asked which artifacts are in use. Without it, no job or run keeps an artifact. */
+  readonly schedulers?: Schedulers;
+  /** For the role `artifacts`: serve only artifacts, and leave all other topics in the data folder as they are. */
+  readonly isArtifactsOnly?: boolean;
+  /** With replicas: copies artifacts and history blocks to the other brokers. */
+  readonly mirror?: FileMirror;
+}
+
+/** Opens the data folder. The process exits if the folder can no longer be written safely. */
+export async function openStore(
+  runtime: Runtime,
+  options: BrokerOptions,
+  clusterId: string | undefined,
+): Promise<LogStore> {
+  const { dataFolder, segmentBytes, space } = options;
+  const store = await LogStore.open(runtime, dataFolder, {
+    ...(clusterId === undefined ? {} : { clusterId }),
+    ...(segmentBytes === undefined ? {} : { segmentBytes }),
+    ...(space === undefined ? {} : { space }),
+  });
+  store.onFailed = (error) => {
+    runtime.logger.error({ error }, `records can no longer be stored safely, so taskd exits: ${error.message}`);
+    runtime.process.exit(1);
+  };
+  return store;
+}
