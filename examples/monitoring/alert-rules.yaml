@@ -14,6 +14,11 @@ groups:
         for: 5m
         annotations:
           summary: "Prometheus knows no server of taskd: check the scrape job's targets, and its name in these rules"
+      - alert: TaskdServerUnregistered
+        expr: taskd_registered == 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} reaches no name server, so new clients can't find it"
       - alert: TaskdNoWorker
         expr: sum by (app) (taskd_app_workers) == 0 and sum by (app) (taskd_runs{state="ready"}) > 0
         for: 2m
@@ -48,6 +53,11 @@ groups:
         for: 5m
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full: taskd will refuse records soon"
+      - alert: TaskdDiskHangs
+        expr: taskd_disk_hanging == 1
+        for: 1m
+        annotations:
+          summary: "The disk of {{ $labels.instance }} completes no writes"
       - alert: TaskdPartitionsRefuse
         expr: taskd_broker_partitions_refusing > 0
         for: 5m

@@ -42,6 +42,7 @@ export function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: P
     "Users' records are refused while fewer bytes than this are free",
     () => space.minFreeBytes,
   );
+  metrics.gauge('disk_hanging', '1 while the disk completes no writes', () => Number(store.hangWatch.isHanging));
   metrics.gauge('disk_low', "1 while users' records are refused", () => (space.isLow ? 1 : 0));
   metrics.gauge(
     'disk_reserve_bytes',

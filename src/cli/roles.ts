@@ -40,7 +40,7 @@ import type { ClientIdentity } from '../rpc/connection.js';
 import { dial } from '../rpc/connection.js';
 import { Connections } from '../rpc/connections.js';
 import { type NodeIdentity, RpcServer } from '../rpc/server.js';
-import type { Timer } from '../runtime/clock.js';
+
 import { type Address, formatAddress, type Net, type ServerIdentity } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { AlarmOptions } from '../scheduler/alarms/alarms.js';
@@ -58,6 +58,7 @@ import { Membership } from './membership.js';
 import { type ReservedPort, reservePort } from './reserved-port.js';
 import { Rivals } from './rivals.js';
 import { addBackgroundReadMetrics, addRegionMetrics, addRpcMetrics } from './rpc-metrics.js';
+import { SchedulerChecks } from './scheduler-checks.js';
 import { kafkaLogs, localLogs, remoteLogs, type SchedulerLogs } from './scheduler-logs.js';
 import type { Protection } from './security/protection.js';
 import { allRoleNames, type Role } from './settings.js';
@@ -134,7 +135,6 @@ const services: Readonly<Record<Role, string>> = {
  */
 const releaseMsMax = 2_000;
 const probeMsMax = 2_000;
-const outageCheckMs = 1_000;
 
 /**
  * Starts the roles. Resolves once all of them are ready and registered with the name servers; there is no time limit.
@@ -179,7 +179,7 @@ class RolesProcess implements RunningRoles {
   #logs: SchedulerLogs | undefined;
   #isUp = false;
   #assignment: ProbedAssignment | undefined;
-  #outageCheck: Timer | undefined;
+  #checks: SchedulerChecks | undefined;
   #isStopping = false;
 
   constructor(runtime: Runtime, reserved: ReservedPort, options: RolesOptions) {
@@ -301,6 +301,7 @@ class RolesProcess implements RunningRoles {
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
+    metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     const membership = new Membership(runtime, registry, this.#rivals);
     this.#membership = membership;
 
@@ -319,7 +320,15 @@ class RolesProcess implements RunningRoles {
     if (this.#has('artifacts')) known.push(membership.enter(this.#instance(artifactsService)));
     if (starting !== undefined) {
       this.#scheduler = await starting;
-      if (this.#broker === undefined || this.#has('artifacts')) this.#logOutages(this.#scheduler, undefined);
+      if ((this.#broker === undefined || this.#has('artifacts')) && !this.#isStopping) {
+        this.#checks = new SchedulerChecks(
+          runtime,
+          this.#self,
+          this.#scheduler,
+          registry,
+          this.#options.alarms?.outlet,
+        );
+      }
       this.#scheduler.addMetrics(metrics);
       const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
       known.push(membership.enter(this.#instance(schedulerService, metadata)));
@@ -341,7 +350,7 @@ class RolesProcess implements RunningRoles {
     this.#isStopping = true;
     this.#options.protection?.stop();
     this.#membership?.stop();
-    this.#outageCheck?.cancel();
+    this.#checks?.stop();
     this.#schedulers.close();
     const released = this.#scheduler?.stop() ?? Promise.resolve();
     await Promise.all([this.#registry?.close(), this.#within(releaseMsMax, released)]);
@@ -391,24 +400,6 @@ class RolesProcess implements RunningRoles {
       own: isIndirect ? this.address : undefined,
     });
     return this.#assignment;
-  }
-
-  /**
-   * Logs when the scheduler loses or regains its broker. `wasReady` is undefined until the scheduler first becomes
-   * ready.
-   */
-  #logOutages(scheduler: Scheduler, wasReady: boolean | undefined): void {
-    if (this.#isStopping) return;
-    const { clock, logger } = this.#runtime;
-    const { isReady } = scheduler;
-    if (wasReady === true && !isReady) {
-      logger.warn(
-        {},
-        'the scheduler cannot read its logs, so no runs start: check the broker or Kafka, and the network',
-      );
-    } else if (wasReady === false && isReady) logger.info({}, 'the scheduler can read its logs again');
-    const state = wasReady === undefined && !isReady ? undefined : isReady;
-    this.#outageCheck = clock.timer(outageCheckMs, () => this.#logOutages(scheduler, state));
   }
 
   #has(role: Role): boolean {

@@ -50,7 +50,7 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
   if (error instanceof FileError) {
     return {
       exitCode: ExitCode.DATA,
-      line: `${error.path} cannot be used (${error.code}): ${error.code === 'ENOSPC' ? 'free some space' : 'repair it'}, or choose another data folder with --data`,
+      line: `${error.path} cannot be used (${error.code}): ${error.code === 'ENOSPC' ? 'free some space or inodes (df -h, df -i)' : 'repair it'}, or choose another data folder with --data`,
     };
   }
   if (isTaskdError(error)) {

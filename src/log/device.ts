@@ -10,6 +10,11 @@ export const syncsMax = 24;
 export class Device {
   readonly #queue = new PrioritySemaphore<() => void>(syncsMax);
 
+  /** Called when a sync is requested. */
+  onSync: () => void = () => {};
+  /** If this doesn't grow while syncs are running, the disk hangs. */
+  syncsEnded = 0;
+
   get syncsRunning(): number {
     return this.#queue.running;
   }
@@ -23,6 +28,7 @@ export class Device {
    * get the same share.
    */
   async sync(isUrgent: boolean, work: () => Promise<void>): Promise<void> {
+    this.onSync();
     let begin = (): void => {};
     const slot = new Promise<void>((resolve) => {
       begin = resolve;
@@ -31,6 +37,7 @@ export class Device {
     try {
       await work();
     } finally {
+      this.syncsEnded++;
       this.#queue.release()?.();
     }
   }

@@ -8,6 +8,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { openDataFolder } from './data-folder.js';
 import { Device } from './device.js';
 import { DiskSpace, type SpaceOptions } from './disk-space.js';
+import { HangWatch } from './hang-watch.js';
 import type { LogHost } from './log-host.js';
 import { PartitionLog } from './partition-log.js';
 import { ReadHandles } from './read-handles.js';
@@ -70,6 +71,7 @@ export class LogStore {
   onFailed: (error: TaskdError) => void = () => {};
   /** Schedules the syncs of all logs. */
   readonly device: Device = new Device();
+  readonly hangWatch: HangWatch;
   readonly #runtime: Runtime;
   readonly #folder: string;
   readonly #lock: FolderLock;
@@ -97,6 +99,8 @@ export class LogStore {
     this.#runtime = runtime;
     this.#folder = folder;
     this.#lock = lock;
+    this.hangWatch = new HangWatch(runtime.clock, runtime.logger, this.device);
+    this.device.onSync = () => this.hangWatch.watch();
     this.#journal = journal;
     const space = new DiskSpace(runtime, folder, options.space ?? { reserveBytesMax: 0 }, () => {
       let bytes = 0;
@@ -277,6 +281,7 @@ export class LogStore {
       const fields = { folder: this.#folder, error: error.message };
       this.#runtime.logger.warn(fields, 'the disk is full: crash recovery will run at the next start');
     } finally {
+      this.hangWatch.stop();
       await this.#journal.close();
       await this.#lock.release();
     }

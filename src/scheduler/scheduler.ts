@@ -55,6 +55,7 @@ import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import type { SchedulerProcess } from './scheduler-process.js';
 import type { ShardAssignment } from './shard-assignment.js';
 import { ShardDriver } from './shard-driver.js';
+import { cutOff } from './shard-refusals.js';
 import { SplitService } from './split/split-service.js';
 
 export const appsTopicName = 'taskd.apps';
@@ -127,6 +128,7 @@ export class Scheduler {
   #parts: Parts | undefined;
   #sessionId = 0;
   #isLooking = false;
+  #isCutOff = false;
   #isStopped = false;
 
   /**
@@ -187,6 +189,18 @@ export class Scheduler {
     const drivers = this.#drivers();
     const isUpToDate = (driver: ShardDriver): boolean => driver.isCurrent || driver.isReadOnly;
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
+  }
+
+  /** True if no shard has heard from its log for a while. */
+  get isSilent(): boolean {
+    const drivers = this.#drivers().filter(({ isDamaged }) => !isDamaged);
+    return drivers.length > 0 && drivers.every(({ staleGuard }) => staleGuard.isSilent);
+  }
+
+  /** While it is cut off and silent, the scheduler refuses all calls, because another one has newer state. */
+  setCutOff(isCutOff: boolean): void {
+    this.#isCutOff = isCutOff && this.isSilent;
+    if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());
   }
 
   /** Releases all shards and ends all sessions. After that, the workers look for the next owner. */
@@ -422,6 +436,7 @@ export class Scheduler {
   }
 
   #resolve(request: taskd.ResolveAppRequest, call: ServerCall<taskd.ResolveAppResponse.$Properties>): void {
+    if (this.#isCutOff && this.isSilent) throw cutOff();
     const { apps, drivers, topics } = this.#needParts();
     const { principal } = call.peer;
     const verb = appVerbs.find((each) => each === request.verb);
@@ -455,6 +470,7 @@ export class Scheduler {
    * Throws DATA_REPLACED if the caller's ids are stale because the broker's data was swapped or restored from a backup.
    */
   #driver({ shard, jobsTopicId = 0, appId = 0, appCreatedMs = 0 }: ShardRequest): ShardDriver {
+    if (this.#isCutOff && this.isSilent) throw cutOff();
     const { apps, drivers, topics } = this.#needParts();
     if (jobsTopicId !== 0 && jobsTopicId !== topics.jobs.topicId) throw dataReplaced();
     if (appCreatedMs !== 0 && appCreatedMs !== apps.createdMs(appId)) throw dataReplaced();

@@ -38,3 +38,8 @@ export function outOfService(shard: number, cause: TaskdError): TaskdError {
 export function needsRepair(error: unknown): error is TaskdError {
   return isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.DATA_LOSS);
 }
+
+export function cutOff(): TaskdError {
+  const message = "this scheduler can't reach the broker, so another one serves its shards";
+  return new TaskdError(ErrorCode.NOT_OWNER, message, { retry: Retry.OTHER });
+}

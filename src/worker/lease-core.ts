@@ -153,6 +153,11 @@ export class LeaseCore<L extends HeldLease> {
     return this.#currentFolder.acknowledgedOffset;
   }
 
+  /** When a scheduler last answered a ping. */
+  get ownerHeardMs(): number {
+    return this.#ownerHeardMs;
+  }
+
   get isDraining(): boolean {
     return this.#isDraining;
   }

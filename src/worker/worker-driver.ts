@@ -57,6 +57,8 @@ const transferGraceMs = 30_000;
 const callerGraceMs = 500;
 
 export interface WorkerDriverOptions extends Omit<WorkerProfile, 'processors' | 'processorSlots'>, AttemptRules {
+  /** See `WorkerOptions.offlineMs`. */
+  readonly offlineMs?: number | undefined;
   readonly processors: ReadonlyMap<string, Processor>;
   /** The processors to start and close, with their names. */
   readonly managed?: ReadonlyMap<ManagedProcessor, string>;
@@ -101,6 +103,7 @@ export class WorkerDriver {
   /** The conditions that `drain` and `reportStored` wait for. */
   readonly #waits: Waits;
   #drained: Promise<void> | undefined;
+  #offlineTicks = 0;
 
   /** `home` is given only for the driver of an extra shard. */
   constructor(runtime: Runtime, link: OwnerLink, options: WorkerDriverOptions, home?: WorkerDriver) {
@@ -297,11 +300,20 @@ export class WorkerDriver {
       this.#session.tick(now, this.#slots.isFull && this.#shards.isSplit);
       if (this.#session.location !== undefined) this.#fallback.append(this.#session.location, now);
       if (this.#state === 'stopped') return;
+      this.#checkOffline(now);
       // Schedulers of taskd's first release would send these runs back at once.
       if (this.#ownerLimitsPrefetch) for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
       this.#planTick();
       this.#planPump();
     });
+  }
+
+  /** Counts ticks instead of time, because no answer can arrive while this process is blocked. */
+  #checkOffline(now: number): void {
+    const { offlineMs = Number.POSITIVE_INFINITY } = this.#options;
+    this.#offlineTicks = Math.min(this.#offlineTicks + 1, (now - this.#core.ownerHeardMs) / tickMs);
+    if (this.#offlineTicks * tickMs < offlineMs) return;
+    for (const attempt of [...this.#core.held()]) this.#runner.stop(attempt, 'lease-lost');
   }
 
   // ---- dispatches

@@ -51,6 +51,8 @@ export type { AttemptInfo, WorkerEvents } from './worker-events.js';
 export const capacityMax = 4_096;
 const slotsDefault = 64;
 const prefetchDefault = 256;
+/** A worker pings its scheduler every second. */
+const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
 export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
@@ -66,6 +68,11 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   readonly slots?: number;
   /** Maximum number of runs that wait for a slot in this process. Default: the greater of 256 and `slots`. */
   readonly prefetch?: number;
+  /**
+   * If no scheduler has answered for this long, the signals of all attempts are aborted, because their runs may have moved
+   * to other workers. At least 3,000. Default: attempts go on, so that they outlast an outage of the servers.
+   */
+  readonly offlineMs?: number;
   /** A name that identifies the worker, even after a restart. Default: a random name. */
   readonly workerId?: string;
   /** Runs with `tags` go only to workers that have all of them. At most 32. */
@@ -98,6 +105,7 @@ const workerOptions: OptionNames<WorkerOptions> = {
   processors: true,
   slots: true,
   prefetch: true,
+  offlineMs: true,
   workerId: true,
   tags: true,
   zone: true,
@@ -136,6 +144,13 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
     const prefetch = options.prefetch ?? Math.min(Math.max(slots, prefetchDefault), capacityMax - slots);
     checkCount(slots, 'slots', 1);
     checkCount(prefetch, 'prefetch', 0);
+    const { offlineMs } = options;
+    if (offlineMs !== undefined && !(Number.isSafeInteger(offlineMs) && offlineMs >= offlineMsMin)) {
+      throw new TaskdError(
+        ErrorCode.INVALID,
+        `offlineMs is ${shown(offlineMs)}: give a whole number of at least ${offlineMsMin}`,
+      );
+    }
     if (slots + prefetch > capacityMax) {
       throw new TaskdError(
         ErrorCode.INVALID,
@@ -158,6 +173,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
       retryRule,
       slots,
       prefetch,
+      offlineMs,
       ...placement,
     });
   }

@@ -303,6 +303,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
     if (count === 0 && this.store.space.isLow) first = 'its disk is almost full';
+    if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
     this.problem = this.isLeaving ? 'it is stopping' : first;
     for (const link of this.#links) link.check();
     this.#events.checked();

@@ -22,6 +22,7 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
   if (kind === 'test') return 'taskd: a test message';
   if (kind === 'stalled') return `taskd: ${isOver ? 'over: ' : ''}a scheduler can't use its logs`;
+  if (kind === 'unregistered') return `taskd: ${isOver ? 'over: ' : ''}new clients may not find the servers`;
   const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
   return `taskd: ${isOver ? 'over: ' : ''}${count} ${noun}`;
 }
@@ -76,6 +77,11 @@ export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: s
     const remedy =
       'No runs start, and other alarms are delayed. Check that the broker runs and that its disk has room.';
     return [message.isOver ? 'The scheduler can use its logs again.' : remedy];
+  }
+  if (message.kind === 'unregistered') {
+    const remedy =
+      'A scheduler reaches no name server, or no broker is registered. Check "taskctl nodes", and the network to the name servers.';
+    return [message.isOver ? 'The scheduler and a broker are registered again.' : remedy];
   }
   const lines: string[] = [];
   let size = sizeOf(more(message.count));

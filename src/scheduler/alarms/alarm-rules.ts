@@ -39,8 +39,8 @@ export interface AlarmSettings {
 export interface AlarmMessage {
   /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
-  /** Messages of the kinds `test` and `stalled` (see stall-alarm.ts) have no alarms. */
-  readonly kind: AlarmKind | 'test' | 'stalled';
+  /** Messages of the kind `test`, and those of direct-alarm.ts, have no alarms. */
+  readonly kind: AlarmKind | 'test' | 'stalled' | 'unregistered';
   readonly isOver: boolean;
   /** When the first alarm began. If `isOver` is set, this is when the first alarm ended. */
   readonly atMs: number;

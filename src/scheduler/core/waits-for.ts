@@ -56,6 +56,8 @@ function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: 
   if (serving.every(({ isReserved, isAlone }) => isReserved || isAlone)) {
     return 'a worker that is set aside for a run suspected of crashing workers';
   }
+  if (serving.every(({ stall }) => stall !== undefined))
+    return 'a worker whose event loop is not blocked by a processor';
   if (router.problem(queue) !== '') return `its strategy: ${router.problem(queue)}`;
   const chosen = router.sticky(queue, monoMs)?.info.workerId;
   const where = chosen === undefined ? `one of ${serving.length} workers` : `worker ${chosen}`;

@@ -1,0 +1,91 @@
+/** Watches how a scheduler is connected to the rest of the cluster, if the broker is not in its process. */
+import { brokerService, schedulerService } from '../discovery/instance.js';
+import type { Registry } from '../discovery/registry.js';
+import { type ClientIdentity, dial } from '../rpc/connection.js';
+import type { Timer } from '../runtime/clock.js';
+import type { Address } from '../runtime/net.js';
+import type { Runtime } from '../runtime/runtime.js';
+import type { AlarmOutlet } from '../scheduler/alarms/alarm-rules.js';
+import { DirectAlarm, type Finding } from '../scheduler/alarms/direct-alarm.js';
+import type { Scheduler } from '../scheduler/scheduler.js';
+import { checkShardMarks } from '../wire/methods.js';
+
+const checkMs = 500;
+const probeMs = 1_000;
+
+export class SchedulerChecks {
+  readonly #runtime: Runtime;
+  readonly #self: ClientIdentity;
+  readonly #scheduler: Scheduler;
+  readonly #registry: Registry;
+  readonly #unregistered: DirectAlarm | undefined;
+  /** Undefined until the scheduler first becomes ready. */
+  #wasReady: boolean | undefined;
+  #registration: Finding = 'unknown';
+  #timer: Timer | undefined;
+  #isProbing = false;
+
+  constructor(runtime: Runtime, self: ClientIdentity, scheduler: Scheduler, registry: Registry, outlet?: AlarmOutlet) {
+    this.#runtime = runtime;
+    this.#self = self;
+    this.#scheduler = scheduler;
+    this.#registry = registry;
+    this.#unregistered = outlet && new DirectAlarm(runtime, outlet, 'unregistered', () => this.#findRegistration());
+    this.#unregistered?.start();
+    this.#check();
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+    this.#unregistered?.stop();
+  }
+
+  #check(): void {
+    const { clock, logger } = this.#runtime;
+    const { isReady, isSilent } = this.#scheduler;
+    if (this.#wasReady === true && !isReady) {
+      const text = 'the scheduler cannot read its logs, so no runs start: check the broker or Kafka, and the network';
+      logger.warn({}, text);
+    } else if (this.#wasReady === false && isReady) logger.info({}, 'the scheduler can read its logs again');
+    if (isReady || this.#wasReady !== undefined) this.#wasReady = isReady;
+    if (!isSilent) this.#scheduler.setCutOff(false);
+    else if (!this.#isProbing) void this.#probeOthers();
+    this.#timer = clock.timer(checkMs, () => this.#check());
+  }
+
+  /**
+   * If the broker is down, the last known state is the best that any scheduler has. But if another scheduler can read the
+   * logs, it has taken over, and this one's state is outdated. The same is likely if no other one can be reached.
+   */
+  async #probeOthers(): Promise<void> {
+    this.#isProbing = true;
+    const others = (this.#registry.instances(schedulerService) ?? []).flatMap(({ instanceId, addresses }) =>
+      instanceId === this.#self.clientId ? [] : addresses.slice(0, 1),
+    );
+    const states = await Promise.all(others.map((address) => this.#probe(address)));
+    this.#scheduler.setCutOff(states.includes('reading') || (states.length > 0 && !states.includes('waiting')));
+    this.#isProbing = false;
+  }
+
+  async #probe(address: Address): Promise<'reading' | 'waiting' | 'unreachable'> {
+    const connection = await dial(this.#runtime, address, this.#self, probeMs).catch(() => undefined);
+    if (connection === undefined) return 'unreachable';
+    // The other scheduler asks the broker before it answers.
+    const answer = await connection.call(checkShardMarks, {}, { deadlineMs: probeMs }).catch(() => undefined);
+    connection.close();
+    return answer === undefined ? 'waiting' : 'reading';
+  }
+
+  /** Returns the result of the last lookup, and begins the next one. */
+  #findRegistration(): Finding {
+    this.#registry.list(brokerService).then(
+      ({ length }) => {
+        this.#registration = length > 0 ? 'good' : 'bad';
+      },
+      () => {
+        this.#registration = 'bad';
+      },
+    );
+    return this.#registry.isConnected ? this.#registration : 'bad';
+  }
+}

@@ -1,0 +1,51 @@
+import type { Logger } from '../base/logger.js';
+import type { Clock, Timer } from '../runtime/clock.js';
+import type { Device } from './device.js';
+
+const checkMs = 1_000;
+/** A disk hangs if syncs have been running at so many checks in a row, and none has ended. */
+const checksMin = 3;
+
+/** Notices a disk that neither completes writes nor fails them. Without it, nothing would name the cause. */
+export class HangWatch {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #device: Device;
+  #ended = 0;
+  #checks = 0;
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, logger: Logger, device: Device) {
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#device = device;
+  }
+
+  get isHanging(): boolean {
+    return this.#checks >= checksMin;
+  }
+
+  /** Call this when a sync begins. The checks end when no sync is running. */
+  watch(): void {
+    this.#timer ??= this.#clock.timer(checkMs, () => this.#check());
+  }
+
+  stop(): void {
+    this.#timer?.cancel();
+  }
+
+  #check(): void {
+    const { syncsEnded, syncsRunning } = this.#device;
+    const wasHanging = this.isHanging;
+    this.#checks = syncsRunning > 0 && syncsEnded === this.#ended ? this.#checks + 1 : 0;
+    this.#ended = syncsEnded;
+    if (this.isHanging && !wasHanging) {
+      this.#logger.warn(
+        { syncs: syncsRunning },
+        'the disk has not completed a write for seconds, so nothing is stored',
+      );
+    } else if (wasHanging && !this.isHanging) this.#logger.info({}, 'the disk completes writes again');
+    this.#timer = undefined;
+    if (syncsRunning > 0) this.watch();
+  }
+}
