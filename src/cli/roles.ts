@@ -26,6 +26,7 @@ import { Schedulers } from '../client/schedulers.js';
 import {
   artifactsService,
   brokerService,
+  brokersKey,
   kafkaKey,
   type NewInstance,
   nameServerService,
@@ -314,8 +315,9 @@ class RolesProcess implements RunningRoles {
     // takes shards from the running scheduler.
     found(registry);
     if (brokers !== undefined) {
+      const metadata = { [brokersKey]: brokers.map(formatAddress).join() };
       // Don't wait: the name servers may be away. A rejection means that this server is stopping.
-      membership.register(this.#instance(brokerService)).catch(() => {});
+      membership.register(this.#instance(brokerService, metadata)).catch(() => {});
     } else if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
     if (this.#has('artifacts')) known.push(membership.enter(this.#instance(artifactsService)));
     if (starting !== undefined) {

@@ -1,4 +1,5 @@
 import type { Broker } from '../broker/broker.js';
+import { LeadingBroker } from '../client/leading-broker.js';
 import { Producer } from '../client/producer.js';
 import { runFromHistory } from '../client/run-history.js';
 import { type CallerSource, fixedBrokers, TopicDirectory } from '../client/topic-directory.js';
@@ -52,14 +53,13 @@ export function localLogs(runtime: Runtime, connections: Connections, broker: Br
  */
 export function remoteLogs(runtime: Runtime, connections: Connections, discovery: Promise<Registry>): SchedulerLogs {
   const order = new AskOrder(runtime.random, runtime.clock);
+  const leading = new LeadingBroker(runtime.clock, connections);
   const brokers = async (): Promise<readonly Address[]> => {
     const registry = await discovery;
-    return order.order(await registry.known(brokerService));
+    return order.order(leading.learn(await registry.known(brokerService)));
   };
-  const topics = new TopicDirectory(runtime, connections, {
-    brokers,
-    report: (broker, error) => order.report(broker, error),
-  });
+  const report = (broker: Address, error?: unknown): void => order.report(broker, error);
+  const topics = new TopicDirectory(runtime, connections, { brokers, report }, leading);
   const producer = new Producer(runtime, connections, topics);
   const logs = new RemoteLogs(runtime, { callers: connections, topics, producer });
   return {
@@ -80,6 +80,7 @@ export function remoteLogs(runtime: Runtime, connections: Connections, discovery
       await producer.flush();
       producer.close();
       topics.close();
+      leading.close();
     },
   };
 }

@@ -1,7 +1,7 @@
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { AskOrder } from '../discovery/ask-order.js';
 import { checkCachePath } from '../discovery/cache-file.js';
-import { brokerService, schedulerService } from '../discovery/instance.js';
+import { brokerService, type Instance, schedulerService } from '../discovery/instance.js';
 import { parseServers, type Servers } from '../discovery/name-servers.js';
 import { Registry } from '../discovery/registry.js';
 import type { ClientIdentity } from '../rpc/connection.js';
@@ -11,6 +11,7 @@ import type { Runtime } from '../runtime/runtime.js';
 import { ArtifactServers } from './artifacts/artifact-servers.js';
 import type { ArtifactBrokers } from './artifacts/transfers.js';
 import { checkName } from './job-definition.js';
+import { LeadingBroker } from './leading-broker.js';
 import { type AnyLogger, runtimeOf } from './logger-option.js';
 import { checkCodecOption, type PayloadCodec } from './payload.js';
 import { Producer } from './producer.js';
@@ -18,7 +19,7 @@ import type { ProducerOptions } from './producer-options.js';
 import { SchedulerRelay } from './scheduler-relay.js';
 import type { SchedulerNetwork } from './schedulers.js';
 import type { RecordSender } from './shard-log.js';
-import { TopicDirectory } from './topic-directory.js';
+import { type BrokerSource, TopicDirectory } from './topic-directory.js';
 import type { BrokerNetwork } from './topic-producer.js';
 
 export interface ClientOptions {
@@ -98,6 +99,7 @@ export class ClusterNetwork implements ClientNetwork {
   readonly #self: ClientIdentity;
   readonly #connections: Connections;
   readonly #brokers: AskOrder;
+  readonly #leading: LeadingBroker;
   readonly #schedulers: AskOrder;
   readonly #discoveryCache: string | undefined;
   #registry: Registry | undefined;
@@ -117,12 +119,14 @@ export class ClusterNetwork implements ClientNetwork {
     this.#connections = new Connections(runtime, self);
     this.#brokers = new AskOrder(runtime.random, runtime.clock);
     this.#schedulers = new AskOrder(runtime.random, runtime.clock);
-    this.topics = new TopicDirectory(runtime, this.#connections, {
-      brokers: async () => this.#brokers.order(await this.#discovery().known(brokerService)),
+    this.#leading = new LeadingBroker(runtime.clock, this.#connections);
+    const brokers: BrokerSource = {
+      brokers: async () => this.#brokers.order(await this.#known(brokerService)),
       report: (broker, error) => this.#brokers.report(broker, error),
-    });
-    const artifactServers = new ArtifactServers(runtime.clock, (service) => this.#discovery().known(service));
-    this.artifacts = new TopicDirectory(runtime, this.#connections, artifactServers);
+    };
+    this.topics = new TopicDirectory(runtime, this.#connections, brokers, this.#leading);
+    const artifactServers = new ArtifactServers(runtime.clock, (service) => this.#known(service));
+    this.artifacts = new TopicDirectory(runtime, this.#connections, artifactServers, this.#leading);
     if (self.credentials === undefined) {
       this.sender = new Producer(runtime, this.#connections, this.topics, sending);
     } else {
@@ -140,6 +144,8 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   callerTo(address: Address): ReturnType<Connections['to']> {
+    // The scheduler may be in the process of one of several brokers.
+    this.#leading.watch();
     return this.#connections.to(address);
   }
 
@@ -164,8 +170,14 @@ export class ClusterNetwork implements ClientNetwork {
     this.sender.close();
     this.topics.close();
     this.artifacts.close();
+    this.#leading.close();
     await this.#registry?.close();
     await this.#connections.close();
+  }
+
+  async #known(service: string): Promise<readonly Instance[]> {
+    const instances = await this.#discovery().known(service);
+    return service === brokerService ? this.#leading.learn(instances) : instances;
   }
 
   #discovery(): Registry {

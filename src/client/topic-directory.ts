@@ -1,9 +1,9 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
  * finds that a leader has changed. Only one refresh is in flight at a time, and it looks up the waiting topics
- * together.
+ * together. With several brokers, all requests go to the one that `leading-broker.ts` has found.
  */
-import { ErrorCode, mayRepeat, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import type { Caller } from '../rpc/caller.js';
@@ -14,6 +14,9 @@ import type { taskd } from '../wire/generated/messages.js';
 import { createTopic, describeTopics, type Method } from '../wire/methods.js';
 import { writeTopicConfig } from '../wire/topic-config.js';
 import { BrokerClock } from './broker-clock.js';
+import type { LeadingBroker } from './leading-broker.js';
+import { repeatCall } from './repeated-change.js';
+import { mayBeStored } from './send-outcome.js';
 
 /** Creates callers for addresses; implemented by `Connections`. */
 export interface CallerSource {
@@ -52,6 +55,7 @@ export class TopicDirectory {
   readonly #runtime: Runtime;
   readonly #callers: CallerSource;
   readonly #source: BrokerSource;
+  readonly #leading: LeadingBroker | undefined;
   readonly #byId = new Map<number, TopicMetadata>();
   readonly #byName = new Map<string, TopicMetadata>();
   /** Topics whose leaders must be looked up. */
@@ -63,11 +67,13 @@ export class TopicDirectory {
   #pauseMs = pauseFirstMs;
   #isClosed = false;
 
-  constructor(runtime: Runtime, callers: CallerSource, source: BrokerSource) {
+  constructor(runtime: Runtime, callers: CallerSource, source: BrokerSource, leading?: LeadingBroker) {
     this.#runtime = runtime;
     this.clock = new BrokerClock(runtime.clock);
     this.#callers = callers;
     this.#source = source;
+    this.#leading = leading;
+    leading?.onChange(() => this.#changed());
   }
 
   /**
@@ -107,9 +113,17 @@ export class TopicDirectory {
 
   /** The leader of a partition, if it is known. Otherwise a lookup is started, and `onChange` reports its outcome. */
   leader(topicId: number, partition: number): Address | undefined {
-    const leader = this.#byId.get(topicId)?.leaders[partition];
+    let leader = this.#byId.get(topicId)?.leaders[partition];
+    if (leader !== undefined && this.#leading?.isReplicated) leader = this.#leading.current();
     if (leader === undefined) this.#want(topicId);
     return leader;
+  }
+
+  /** While several brokers elect a leader: resolves when they have one, or after `withinMs`. Otherwise undefined. */
+  election(withinMs: number): Promise<unknown> | undefined {
+    const leading = this.#leading;
+    if (!leading?.isReplicated || leading.current() !== undefined) return undefined;
+    return leading.find(withinMs).catch(() => {});
   }
 
   /**
@@ -145,10 +159,11 @@ export class TopicDirectory {
 
   /** Call this when the broker that `leader()` returned doesn't answer, or no longer leads the partition. */
   stale(topicId: number): void {
+    this.#leading?.check();
     this.#want(topicId);
   }
 
-  /** Calls `listener` whenever a lookup has been answered. Returns a function that removes the listener. */
+  /** Calls `listener` after each lookup, and when a new leader is found. Returns a function that removes the listener. */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -162,9 +177,15 @@ export class TopicDirectory {
 
   /** Calls a method of any broker: see `anyBroker`. */
   ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, deadlineMs: number = lookupDeadlineMs): Promise<A> {
+    let mayBeDone = false;
     return this.anyBroker('calls', deadlineMs, async (caller, leftMs) => {
+      if (mayBeDone) return repeatCall(caller, method, request, leftMs);
       const askedMs = this.#runtime.clock.monotonicMs();
-      const { message } = await caller.call(method, request, { deadlineMs: leftMs });
+      const { message } = await caller.call(method, request, { deadlineMs: leftMs }).catch((error: unknown) => {
+        mayBeDone =
+          !method.idempotent && this.#leading?.isReplicated === true && isTaskdError(error) && mayBeStored(error);
+        throw error;
+      });
       if (method.id === describeTopics.id) {
         this.clock.heard((message as taskd.IDescribeTopicsResponse).serverTimeMs, askedMs);
       }
@@ -187,9 +208,9 @@ export class TopicDirectory {
     for (let pauseMs = pauseFirstMs; !this.#isClosed; pauseMs = Math.min(pauseMs * 2, pauseMaxMs)) {
       let brokers: readonly Address[] = [];
       try {
-        brokers = await this.#source.brokers();
+        brokers = await this.#brokers(endMs);
       } catch (error) {
-        // No name server answers. Try again, because one may still be starting.
+        // No name server answers, or the brokers have no leader. Try again, because a server may still be starting.
         if (!mayRepeat(error)) throw error;
         problem = error;
       }
@@ -204,12 +225,30 @@ export class TopicDirectory {
           this.#source.report?.(address, error);
           if (!mayRepeat(error)) throw error;
           problem = error;
+          this.#leading?.check();
         }
       }
+      // The search for the leader has its own pauses.
+      if (this.#leading?.isReplicated && problem.retry === Retry.OTHER) pauseMs = pauseFirstMs;
       if (clock.monotonicMs() + pauseMs > endMs) throw problem;
       await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
     }
     throw problem;
+  }
+
+  /** The brokers to ask. Of several brokers, that is only the leader. */
+  async #brokers(endMs: number): Promise<readonly Address[]> {
+    const listing = this.#source.brokers();
+    // Several brokers are known already, so don't wait for a name server. It may have failed together with the leader.
+    const brokers = this.#leading?.isReplicated ? [] : await listing;
+    if (!this.#leading?.isReplicated) return brokers;
+    listing.catch(() => {});
+    // Return to the caller's loop now and then, because the list of brokers may change.
+    return [await this.#leading.find(Math.min(pauseMaxMs, endMs - this.#runtime.clock.monotonicMs()))];
+  }
+
+  #changed(): void {
+    for (const listener of [...this.#listeners]) listener();
   }
 
   #want(topicId: number): void {
@@ -236,7 +275,7 @@ export class TopicDirectory {
         }
         this.#noteAnswers(topicIds);
         isComplete = topicIds.every((id) => found.get(id)?.leaders.includes(undefined) === false);
-        for (const listener of [...this.#listeners]) listener();
+        this.#changed();
       } catch (error) {
         // Move these topics to the end, so that the next request starts with different topics.
         for (const id of topicIds) if (this.#missing.delete(id)) this.#missing.add(id);

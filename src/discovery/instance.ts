@@ -11,6 +11,8 @@ export const schedulerService = 'taskd.scheduler';
 export const artifactsService = 'taskd.artifacts';
 /** On Kafka, this key of a server's metadata has the id of its cluster. Each scheduler also registers as a broker. */
 export const kafkaKey = 'kafka';
+/** With several brokers, this key of each one's metadata has the addresses of all, separated by commas. */
+export const brokersKey = 'brokers';
 
 /** An instance to register. */
 export interface NewInstance {

@@ -34,6 +34,7 @@ const dialTimeoutMs = 5_000;
 /** A connection that lasted this long resets the backoff. */
 const shortSessionMs = 10_000;
 const sweepMsMin = 5;
+const silent = 'the server does not answer';
 
 export class AddressCaller implements Caller {
   readonly #runtime: Runtime;
@@ -48,6 +49,8 @@ export class AddressCaller implements Caller {
   #connectedMs = 0;
   /** Why the last dial failed. Undefined after a successful one. */
   #dialError: Error | undefined;
+  /** See `abandon`. */
+  #abandonedUntilMs = Number.NEGATIVE_INFINITY;
   #retry: Timer | undefined;
   #sweep: Timer | undefined;
   #sweepDueMs = Number.POSITIVE_INFINITY;
@@ -68,6 +71,11 @@ export class AddressCaller implements Caller {
   /** Failed dials and ended connections since the backoff was last reset. */
   get failures(): number {
     return this.#backoff.failures;
+  }
+
+  /** True while a call or a stream waits for the server, or for a connection to it. */
+  get isWaiting(): boolean {
+    return this.#queue.size > 0 || [...this.#alive].some(({ inFlight }) => inFlight > 0);
   }
 
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
@@ -112,6 +120,16 @@ export class AddressCaller implements Caller {
   /** One callback per queued stream. It binds the stream's handle to the connection on which the stream is opened. */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
+  /**
+   * Resets the connections and fails all calls. The next dial would probably hang too. So new calls fail immediately,
+   * until a dial succeeds or the time for one is over.
+   */
+  abandon(): void {
+    this.#abandonedUntilMs = this.#runtime.clock.monotonicMs() + dialTimeoutMs;
+    for (const connection of [...this.#alive]) connection.abort(silent);
+    this.#failAll(new Error(silent));
+  }
+
   close(): void {
     this.#state = 'closed';
     this.#retry?.cancel();
@@ -126,7 +144,8 @@ export class AddressCaller implements Caller {
       return;
     }
     this.#queue.push(call);
-    this.#arm(call.dueMs);
+    if (this.#runtime.clock.monotonicMs() < this.#abandonedUntilMs) this.#failAll(new Error(silent));
+    else this.#arm(call.dueMs);
     this.#connect();
   }
 
@@ -146,6 +165,7 @@ export class AddressCaller implements Caller {
     }
     this.#state = 'connected';
     this.#dialError = undefined;
+    this.#abandonedUntilMs = Number.NEGATIVE_INFINITY;
     this.#connection = connection;
     this.#connectedMs = this.#runtime.clock.monotonicMs();
     this.#alive.add(connection);

@@ -69,12 +69,14 @@ export class RpcConnection implements OwnConnection {
   readonly remote: Address;
   readonly #channel: Channel;
   readonly #correlator: Correlator;
+  readonly #heartbeat: Heartbeat;
   readonly #closeCallbacks: ((error: Error | undefined) => void)[] = [];
   readonly #drainCallbacks: (() => void)[] = [];
   #isClosed = false;
   #closeError: Error | undefined;
 
-  constructor(server: ServerInfo, channel: Channel, correlator: Correlator) {
+  constructor(server: ServerInfo, channel: Channel, correlator: Correlator, heartbeat: Heartbeat) {
+    this.#heartbeat = heartbeat;
     this.server = server;
     this.remote = channel.remote;
     this.#channel = channel;
@@ -106,6 +108,11 @@ export class RpcConnection implements OwnConnection {
   /** Number of calls queued because the in-flight limit was reached. */
   get queued(): number {
     return this.#correlator.queued;
+  }
+
+  /** Grows each time something arrives. */
+  get reads(): number {
+    return this.#heartbeat.reads;
   }
 
   /** Bytes written that the operating system has not accepted yet. */
@@ -236,7 +243,7 @@ export async function dial(
       if (self.credentials !== undefined && answer.authority !== '') {
         self.credentials.clusterAuthority = answer.authority;
       }
-      const connection = new RpcConnection(serverInfo(answer), channel, correlator);
+      const connection = new RpcConnection(serverInfo(answer), channel, correlator, heartbeat);
       resolve(connection);
     };
     const request = { clientId: self.clientId, kind: self.kind, token: self.credentials?.token ?? '' };

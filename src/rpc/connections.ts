@@ -56,6 +56,21 @@ export class Connections {
   }
 
   /**
+   * A number that changes when something arrives on the shared connections to `address`. Undefined if no call or stream
+   * waits for that server.
+   */
+  readsWhileWaiting(address: Address): number | undefined {
+    const callers = this.#callersOf(address);
+    if (!callers.some(({ isWaiting }) => isWaiting)) return undefined;
+    return callers.flatMap(({ connections }) => [...connections]).reduce((sum, { reads }) => sum + reads, 0);
+  }
+
+  /** Fails the calls on the shared connections to a server that is paused or cut off. */
+  abandon(address: Address): void {
+    for (const caller of this.#callersOf(address)) caller.abandon();
+  }
+
+  /**
    * Opens a connection that isn't shared. If it is lost, it is not opened again. Rejects with NOT_SENT if the server is
    * unreachable or doesn't answer the hello within `timeoutMs`. Rejects with the server's error if the server refuses
    * the hello.
@@ -77,5 +92,9 @@ export class Connections {
     this.#isClosed = true;
     for (const caller of this.#callers.values()) caller.close();
     for (const connection of [...this.#own]) connection.close();
+  }
+
+  #callersOf(address: Address): AddressCaller[] {
+    return ['calls', 'bulk'].flatMap((kind) => this.#callers.get(`${kind} ${formatAddress(address)}`) ?? []);
   }
 }

@@ -14,6 +14,8 @@ import type { ProduceCall, SchedulerDeps, ShardBatches } from './scheduler-deps.
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 const pauseMs = 500;
+/** A client's request waits this long for a new leader. After 2 s, the client would try another scheduler. */
+const electionMs = 1_500;
 
 /** Accesses the logs over the network, for a scheduler that doesn't share a process with the broker. */
 export class RemoteLogs implements SchedulerDeps {
@@ -62,6 +64,13 @@ export class RemoteLogs implements SchedulerDeps {
   }
 
   produce(request: ShardBatches, call: ProduceCall): void {
+    const payload = [new Uint8Array(call.payload)];
+    const election = this.#clients.topics.election(electionMs);
+    if (election === undefined) this.#forward(request, payload, call);
+    else void election.then(() => this.#forward(request, payload, call));
+  }
+
+  #forward(request: ShardBatches, payload: readonly Uint8Array[], call: ProduceCall): void {
     const { topics, callers } = this.#clients;
     const { topicId, partition } = request;
     const leader = topics.leader(topicId, partition);
@@ -70,7 +79,6 @@ export class RemoteLogs implements SchedulerDeps {
       call.fail(new TaskdError(ErrorCode.NOT_READY, `shard ${partition} has no broker right now: try again`, options));
       return;
     }
-    const payload = [new Uint8Array(call.payload)];
     callers
       .to(leader)
       .call(produce, request, { payload, deadlineMs: Math.max(1, call.remainingMs()) })
@@ -85,6 +93,7 @@ export class RemoteLogs implements SchedulerDeps {
 
   async checkMarks({ marks }: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse> {
     const { topics, callers } = this.#clients;
+    await topics.election(electionMs);
     const leader = topics.leader(jobsTopicId, 0);
     if (leader === undefined) {
       throw new TaskdError(ErrorCode.NOT_READY, 'the scheduler has no broker right now: try again', {
@@ -92,7 +101,12 @@ export class RemoteLogs implements SchedulerDeps {
         retryAfterMs: pauseMs,
       });
     }
-    return (await callers.to(leader).call(checkMarks, { marks })).message;
+    try {
+      return (await callers.to(leader).call(checkMarks, { marks })).message;
+    } catch (error) {
+      topics.stale(jobsTopicId);
+      throw error;
+    }
   }
 
   close(): void {

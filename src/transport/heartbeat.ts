@@ -20,6 +20,8 @@ const pingBurst = 100;
 const pingsPerSecond = 10;
 
 export class Heartbeat extends Handler {
+  /** Counts the reads from the socket. */
+  reads = 0;
   readonly #clock: Clock;
   readonly #out = new OutboundFrame();
   readonly #pings = new TokenBucket(pingBurst, pingsPerSecond);
@@ -62,6 +64,7 @@ export class Heartbeat extends Handler {
   }
 
   override channelReadComplete(): void {
+    this.reads++;
     this.#hasHeard = true;
     if (this.#isPongDue) {
       this.#isPongDue = false;
