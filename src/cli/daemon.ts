@@ -15,7 +15,7 @@ import { AdminServer, type Health } from './admin.js';
 import type { FileOutlet } from './alarms/file-outlet.js';
 import { brokerList } from './broker-list.js';
 import { logClockJumps } from './clock-jumps.js';
-import type { DaemonConfig } from './config.js';
+import { type DaemonConfig, otherNameServers } from './config.js';
 import { ExitCode } from './exit-codes.js';
 import { endByHangup, onHangup } from './hangup.js';
 import type { HttpApi } from './http/api.js';
@@ -132,9 +132,12 @@ export class Daemon {
       const keeper = cluster instanceof ClusterKeeper ? cluster : undefined;
       const early =
         config.brokers === undefined ? undefined : brokerList(config.brokers, options.advertise ?? config.listen);
-      if (keeper !== undefined && early !== undefined) await this.#invite(keeper, early.addresses[early.id - 1]!);
+      if (keeper !== undefined && early !== undefined) {
+        const own = early.addresses[early.id - 1]!;
+        await this.#invite(keeper, [own, ...otherNameServers(options.nameServers, own)]);
+      }
       this.#roles = await startRoles(runtime, options, this.#metrics);
-      if (keeper !== undefined && early === undefined) await this.#invite(keeper, this.#roles.address);
+      if (keeper !== undefined && early === undefined) await this.#invite(keeper, [this.#roles.address]);
     } catch (error) {
       const { line, exitCode } = explainStart(error, config);
       process.stderr.write(`taskd: ${line}\n`);
@@ -233,18 +236,18 @@ export class Daemon {
    * If the cluster is new, prints connection strings for other machines. The strings contain secrets, so they bypass
    * the logger.
    */
-  async #invite(keeper: ClusterKeeper, address: Address): Promise<void> {
+  async #invite(keeper: ClusterKeeper, servers: readonly Address[]): Promise<void> {
     if (!keeper.isNew) return;
     const rights = ['submit:*', 'work:*'];
     const lines = [
       'taskd: clients and workers on other machines connect with this line. Keep it secret.',
-      `  export TASKD_SERVER='${await keeper.invite(address, 'clients and workers', rights)}'`,
+      `  export TASKD_SERVER='${await keeper.invite(servers, 'clients and workers', rights)}'`,
     ];
     const { roles, brokers } = this.#config;
     if ((roles.length < roleNames.length || brokers !== undefined) && this.#kafka === undefined) {
       lines.push(
         'taskd: brokers, schedulers and name servers on other machines join with this line. Keep it secret.',
-        `  export TASKD_JOIN='${await keeper.invite(address, 'nodes', ['node'])}'`,
+        `  export TASKD_JOIN='${await keeper.invite(servers, 'nodes', ['node'])}'`,
       );
     }
     process.stdout.write(`${lines.join('\n')}\n`);

@@ -291,7 +291,7 @@ class RolesProcess implements RunningRoles {
     const { protection } = this.#options;
     protection?.register(server);
     protection?.addMetrics(metrics);
-    await protection?.inviteLocalAdmin(this.#listen);
+    await protection?.inviteLocalAdmin(this.#listen, brokers === undefined ? [] : this.nameServers.slice(1));
     await server.listen(this.#listen, this.#options.isProtected === false);
     protection?.start(this.#renew);
     if (this.#replicated !== undefined) {

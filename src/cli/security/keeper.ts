@@ -150,15 +150,15 @@ export class ClusterKeeper {
   }
 
   /** Issues a token and returns a connection string that contains it. */
-  async invite(server: Address, name: string, rights: readonly string[]): Promise<string> {
+  async invite(servers: Address | readonly Address[], name: string, rights: readonly string[]): Promise<string> {
     const { token } = await this.#issue(name, rights, undefined);
-    return formatConnectionString({ servers: [server], credentials: { ...this.credentials, token } });
+    return formatConnectionString({ servers: [servers].flat(), credentials: { ...this.credentials, token } });
   }
 
   /** Stores a connection string for `taskctl` on this machine. If that fails, the earlier string stays valid. */
-  async inviteLocalAdmin(server: Address): Promise<void> {
+  async inviteLocalAdmin(server: Address, others: readonly Address[] = []): Promise<void> {
     const { token } = await this.#issuer.issue('local administrator', ['admin'], this.#now());
-    const text = formatConnectionString({ servers: [server], credentials: { ...this.credentials, token } });
+    const text = formatConnectionString({ servers: [server, ...others], credentials: { ...this.credentials, token } });
     await optionalWrite(this.#logger, this.#folder.write('admin', `${text}\n`));
   }
 

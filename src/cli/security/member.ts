@@ -95,7 +95,8 @@ export class ClusterMember {
           );
           return create(kept);
         }
-        if (!isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE)) throw error;
+        const { NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING } = ErrorCode;
+        if (!isTaskdError(error, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING)) throw error;
         if (kept !== undefined) {
           runtime.logger.warn(
             { reason: error.message },

@@ -75,10 +75,11 @@ export class Protection {
 
   /**
    * Stores a connection string for `taskctl` on this machine. Call this method before the server accepts connections.
+   * The string also names the name servers `others`.
    */
-  async inviteLocalAdmin({ host, port }: Address): Promise<void> {
+  async inviteLocalAdmin({ host, port }: Address, others: readonly Address[] = []): Promise<void> {
     if (!(this.#cluster instanceof ClusterKeeper)) return;
-    await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port });
+    await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port }, others);
   }
 
   /** If this server created the cluster, registers the handlers that let other servers join and that manage tokens. */
