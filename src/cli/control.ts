@@ -13,6 +13,7 @@ import { parseAddress } from '../runtime/net.js';
 import { addAlarms } from './commands/alarms.js';
 import { addApps } from './commands/apps.js';
 import { addArtifacts } from './commands/artifacts.js';
+import { addBrokers } from './commands/brokers.js';
 import { addCalendars } from './commands/calendars.js';
 import { addCluster } from './commands/cluster.js';
 import { addConnections } from './commands/connections.js';
@@ -56,6 +57,7 @@ Examples:
   taskctl consume orders --from-beginning --max 10
   taskctl logs -f --file 'error*.log'
   taskctl groups describe billing
+  taskctl cluster health
   taskctl ns instances billing
   taskctl ns drain billing billing-1
   taskctl tokens add web --submit mail --expires 90d
@@ -178,6 +180,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addFileLogs(program, withSession);
   addGroups(program, withSession);
   addCluster(program, withSession);
+  addBrokers(program, withNameServers);
   addConnections(program, withNameServers);
   addApps(program, withSession);
   addNameServers(program, withNameServers);

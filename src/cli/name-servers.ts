@@ -23,6 +23,8 @@ import {
   type Method,
   setOverride,
 } from '../wire/methods.js';
+import { plainAddress } from './broker-list.js';
+import { BrokerClient, type BrokerManager, listedBrokers } from './broker-manager.js';
 import {
   addressOf,
   type InstanceOverride,
@@ -44,6 +46,8 @@ const dialMs = 2_000;
 const answerMs = 3_000;
 /** Maximum number of name servers that `nodes` asks, including those that it discovers. */
 const addressesMax = 32;
+/** The scope of taskd's own services. */
+const ownScope = { namespace: defaultNamespace, group: '', selector: '' };
 
 /** The result of querying one name server: `view` on success, `error` on failure. */
 export interface NodeAnswer {
@@ -85,6 +89,7 @@ export interface OpenWatch {
 /** The requests that taskctl sends to name servers. Tests substitute their own implementation. */
 export interface NameServers {
   readonly tokens: TokenManager;
+  readonly brokers: BrokerManager;
   /**
    * Asks every name server of the cluster, including those discovered through other name servers. Rejects if none
    * answers.
@@ -112,6 +117,7 @@ export interface NameServers {
  */
 export class NameServerClient implements NameServers {
   readonly tokens: TokenManager;
+  readonly brokers: BrokerManager;
   readonly #cluster: ClusterEntry;
   readonly #patience: Patience;
   readonly #runtime = nodeRuntime(silentLogger);
@@ -138,6 +144,10 @@ export class NameServerClient implements NameServers {
       cluster,
       (address, method, request) => this.#asked(address, method, request),
       () => this.#advertised(),
+    );
+    this.brokers = new BrokerClient(
+      (address, method, request) => this.#asked(address, method, request),
+      async () => (await this.instances(ownScope, brokerService)).items,
     );
     this.tokens = {
       issue: (...token) => patience(() => tokens.issue(...token)),
@@ -177,10 +187,9 @@ export class NameServerClient implements NameServers {
   }
 
   async connections(): Promise<readonly ServerConnections[]> {
-    const scope = { namespace: defaultNamespace, group: '', selector: '' };
     const all: RegisteredInstance[] = [];
     for (const service of [nameServerService, brokerService, schedulerService, artifactsService]) {
-      all.push(...(await this.instances(scope, service)).items);
+      all.push(...(await this.instances(ownScope, service)).items);
     }
     // Ask the given addresses first, because this machine may not reach the registered ones.
     const addresses = [...this.#servers, ...all.flatMap((instance) => instance.addresses.slice(0, 1))];
@@ -246,10 +255,16 @@ export class NameServerClient implements NameServers {
 
   /** Returns the addresses that the name servers have registered for themselves. */
   async #advertised(): Promise<readonly Address[]> {
-    const scope = { namespace: defaultNamespace, group: '', selector: '' };
-    const { items } = await this.instances(scope, nameServerService);
-    if (items.length > 0) return items.flatMap(({ addresses }) => addresses);
-    throw new TaskdError(ErrorCode.NOT_READY, 'no name server has registered yet: try again in a few seconds');
+    const { items } = await this.instances(ownScope, nameServerService);
+    if (items.length === 0) {
+      throw new TaskdError(ErrorCode.NOT_READY, 'no name server has registered yet: try again in a few seconds');
+    }
+    const addresses = items.flatMap((instance) => instance.addresses);
+    if (listedBrokers((await this.instances(ownScope, brokerService)).items).length === 0) return addresses;
+    // With several brokers, a client must be able to start while any one server is down. So add those that are down now.
+    const { peers } = await this.#first((address) => this.#call(address, listNodes, {}));
+    const all = [...addresses, ...peers.map(addressOf).filter(({ port }) => port > 0)];
+    return [...new Map(all.map((address) => [plainAddress(address), address])).values()];
   }
 
   /** Fetches all pages of a list from the same name server. */

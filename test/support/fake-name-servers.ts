@@ -1,3 +1,4 @@
+import { BrokerClient, type BrokerManager } from '../../src/cli/broker-manager.js';
 import type { InstanceOverride, NameServerView, RegisteredInstance } from '../../src/cli/name-server-views.js';
 import type { NameServers, NodeAnswer, OpenWatch } from '../../src/cli/name-servers.js';
 import type { TokenManager, TokenView } from '../../src/cli/token-manager.js';
@@ -51,6 +52,10 @@ export const tokens: readonly TokenView[] = [
 
 /** Returns fixed answers, and adds each request to `calls`. */
 export class FakeNameServers implements NameServers {
+  brokers: BrokerManager = new BrokerClient(
+    () => Promise.reject(new Error('no broker is registered')),
+    async () => [],
+  );
   readonly calls: unknown[][] = [];
   answers: readonly NodeAnswer[] = [];
   isFrozen = false;

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { StoredRecord } from '../../batch/record.js';
-import type { StoppedFolder } from '../../log/data-folder.js';
+import { brokersName, type StoppedFolder } from '../../log/data-folder.js';
 import { type Fault, goodBatches } from '../../log/examination.js';
 import { type Decision, planRepair, type RepairPlan, repairLog } from '../../log/repair.js';
 import type { Files } from '../../runtime/files.js';
@@ -288,6 +288,11 @@ async function repair(
   flags: { readonly partition: string; readonly keep?: true; readonly cut?: true },
 ): Promise<ExitCode> {
   const { output, files } = offline;
+  if (await files.exists(`${folder}/${brokersName}`)) {
+    const text = `${folder} belongs to one of several brokers, and a repair would make its log differ from theirs`;
+    const remedy = 'start the broker, and it copies a damaged log from the others; or start it with an empty folder';
+    throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
+  }
   const log = await one(offline, folder, stopped, flags.partition);
   const { examination } = log;
   if (examination === undefined) throw new TaskdError(ErrorCode.STORAGE_FAILED, log.error);

@@ -1,0 +1,129 @@
+/** Asks the brokers for their health, and moves the leadership, for `taskctl cluster`. */
+import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
+import { brokersKey, kafkaKey } from '../discovery/instance.js';
+import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
+import type { taskd } from '../wire/generated/messages.js';
+import { clusterHealth, moveLeader } from '../wire/methods.js';
+import type { RegisteredInstance } from './name-server-views.js';
+import type { AskServer } from './token-manager.js';
+
+export interface BrokerHealth {
+  readonly id: number;
+  readonly address: string;
+  readonly role: 'leader' | 'follower';
+  readonly isUp: boolean;
+  /** Empty if it is down, or could become the leader. */
+  readonly problem: string;
+}
+
+export interface ClusterHealth {
+  readonly kind: 'replicated' | 'single' | 'kafka';
+  readonly brokers: readonly BrokerHealth[];
+  /** Undefined unless there are several brokers. */
+  readonly partitions: number | undefined;
+  /** One sentence for each reason why the cluster is not healthy. */
+  readonly problems: readonly string[];
+}
+
+/** The requests of `taskctl cluster`. */
+export interface BrokerManager {
+  health(): Promise<ClusterHealth>;
+  /** `to` is a broker's id, or 0 for any other broker. Resolves with the id of the new leader. */
+  moveLeader(to: number): Promise<number>;
+}
+
+type Registered = Pick<RegisteredInstance, 'addresses' | 'metadata'>;
+
+interface Report {
+  readonly address: Address;
+  readonly health: taskd.ClusterHealthResponse;
+}
+
+/** The addresses in `--brokers`, as the registered brokers name them. Empty for a single broker, and on Kafka. */
+export function listedBrokers(registered: readonly Registered[]): Address[] {
+  const texts = new Set(registered.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));
+  return [...texts].flatMap((text) => parseAddress(text) ?? []);
+}
+
+export class BrokerClient implements BrokerManager {
+  readonly #ask: AskServer;
+  readonly #registered: () => Promise<readonly Registered[]>;
+
+  constructor(ask: AskServer, registered: () => Promise<readonly Registered[]>) {
+    this.#ask = ask;
+    this.#registered = registered;
+  }
+
+  async health(): Promise<ClusterHealth> {
+    const registered = await this.#registered();
+    const addresses = listedBrokers(registered);
+    return addresses.length === 0 ? withoutReplicas(registered) : judge((await this.#report(addresses)).health);
+  }
+
+  async moveLeader(to: number): Promise<number> {
+    const addresses = listedBrokers(await this.#registered());
+    if (addresses.length === 0) {
+      throw new TaskdError(ErrorCode.INVALID, 'there is no leader to move: no registered broker runs with --brokers');
+    }
+    const { address, health } = await this.#report(addresses);
+    if (health.leader === health.id) return (await this.#ask(address, moveLeader, { to })).leader;
+    throw new TaskdError(ErrorCode.NOT_LEADER, 'no leader answers; see "taskctl cluster health"');
+  }
+
+  /** Asks all brokers at once. Returns the report of the serving leader, or else the best one of the others. */
+  async #report(addresses: readonly Address[]): Promise<Report> {
+    const asked = addresses.map(async (address) => ({ address, health: await this.#ask(address, clusterHealth, {}) }));
+    const serving = asked.map(async (each) => ((await each).health.isServing ? each : Promise.reject()));
+    const leader = await Promise.any(serving).catch(() => undefined);
+    if (leader !== undefined) return leader;
+    const answers = await Promise.all(asked.map((each) => each.catch((error: TaskdError) => error)));
+    const reports = answers.flatMap((each) => (isTaskdError(each) ? [] : each));
+    const best = reports.find(({ health }) => health.leader === health.id) ?? reports[0];
+    if (best !== undefined) return best;
+    const refusal = answers.find((each) => isTaskdError(each, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED));
+    const where = addresses.map(formatAddress).join(', ');
+    throw refusal ?? new TaskdError(ErrorCode.NOT_SENT, `no broker answers at ${where}`, { cause: answers[0] });
+  }
+}
+
+function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
+  if (registered.some(({ metadata }) => metadata[kafkaKey] !== undefined)) {
+    return { kind: 'kafka', brokers: [], partitions: undefined, problems: [] };
+  }
+  const brokers = registered.map(
+    ({ addresses }): BrokerHealth => ({
+      id: 1,
+      address: addresses.map(formatAddress).join(' '),
+      role: 'leader',
+      isUp: true,
+      problem: '',
+    }),
+  );
+  const problems = brokers.length === 0 ? ['no broker is registered'] : [];
+  return { kind: 'single', brokers, partitions: undefined, problems };
+}
+
+function judge(health: taskd.ClusterHealthResponse): ClusterHealth {
+  const brokers = (health.brokers as taskd.ClusterHealthResponse.Broker[]).map(
+    ({ id, address, isUp, problem }): BrokerHealth => ({
+      id,
+      address: formatAddress({ host: address?.host ?? '', port: address?.port ?? 0 }),
+      role: id === health.leader ? 'leader' : 'follower',
+      isUp,
+      problem,
+    }),
+  );
+  const problems: string[] = [];
+  const { id, leader, isServing, unavailable, underReplicated, missingFiles, partitions } = health;
+  if (leader === 0) problems.push(`broker ${id} knows no leader: a majority must be running and connected`);
+  else if (leader !== id) problems.push(`the leader does not answer, so this is what broker ${id} knows`);
+  else if (!isServing) problems.push('the leader does not serve clients yet');
+  for (const each of brokers) {
+    if (!each.isUp) problems.push(`broker ${each.id} is down or cut off`);
+    else if (each.problem !== '') problems.push(`broker ${each.id}: ${each.problem}`);
+  }
+  if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
+  if (underReplicated > 0) problems.push(`partitions that some broker lacks: ${underReplicated} of ${partitions}`);
+  if (missingFiles > 0) problems.push(`artifacts and history files that some broker lacks: ${missingFiles}`);
+  return { kind: 'replicated', brokers, partitions, problems };
+}

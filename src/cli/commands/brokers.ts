@@ -1,0 +1,55 @@
+import type { Command } from 'commander';
+import type { BrokerHealth, ClusterHealth } from '../broker-manager.js';
+import { ExitCode } from '../exit-codes.js';
+import type { Column } from '../output.js';
+import { parseCount } from '../quantities.js';
+import type { WithNameServers } from './registry-session.js';
+
+const columns: readonly Column<BrokerHealth>[] = [
+  ['ID', ({ id }) => id],
+  ['ADDRESS', ({ address }) => address],
+  ['ROLE', ({ role, isUp }) => (isUp ? role : '-')],
+  ['STATE', ({ isUp, problem }) => (isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down')],
+];
+
+/** Adds the `taskctl cluster` commands, for brokers that keep replicas. */
+export function addBrokers(program: Command, withNameServers: WithNameServers): void {
+  const cluster = program.command('cluster').description('the brokers and their replicas');
+  cluster
+    .command('health')
+    .description('show the brokers and what is wrong with their replicas; exit with 1 if something is')
+    .addHelpText('after', '\nExamples:\n  taskctl cluster health\n  taskctl cluster health --json')
+    .action(() =>
+      withNameServers(async ({ names, output }) => {
+        const health = await names.brokers.health();
+        const { kind, brokers, partitions = null, problems } = health;
+        const healthy = problems.length === 0;
+        if (output.isJson) {
+          const rows = brokers.map(({ isUp, ...broker }) => ({ ...broker, up: isUp }));
+          output.one({ healthy, kind, partitions, brokers: rows, problems });
+        } else {
+          if (brokers.length > 0) output.list(brokers, columns, (broker) => broker, '');
+          output.lines(healthy ? [summary(health)] : problems.map((problem) => `not healthy: ${problem}`), '');
+        }
+        return healthy ? undefined : ExitCode.FAILED;
+      }),
+    );
+  cluster
+    .command('move-leader')
+    .description('make another broker the leader')
+    .argument('[id]', "the broker's position in --brokers, from 1 (default: any other broker)", parseCount(1, 5))
+    .addHelpText('after', '\nExamples:\n  taskctl cluster move-leader\n  taskctl cluster move-leader 2')
+    .action((id: number | undefined) =>
+      withNameServers(async ({ names, output }) => {
+        const leader = await names.brokers.moveLeader(id ?? 0);
+        output.done(`broker ${leader} is the leader`, { leader });
+        return undefined;
+      }),
+    );
+}
+
+function summary({ kind, brokers, partitions }: ClusterHealth): string {
+  if (kind === 'kafka') return "this cluster has no brokers of its own: check its replicas with Kafka's tools";
+  if (kind === 'single') return 'healthy: a single broker is registered; it has no replicas (see --brokers)';
+  return `healthy: each of ${brokers.length} brokers has all ${partitions} partitions`;
+}
