@@ -209,12 +209,11 @@ export class LeadingBroker {
         member.silent = reads !== undefined && reads === member.reads ? member.silent + 1 : 0;
         member.reads = reads;
         if (reads !== undefined) this.#watchLater();
-        if (member.silent >= probeAfter) this.#probe(member);
-        if (member.silent >= searchAfter) this.check();
-        if (member.silent >= abandonAfter && this.#leader !== undefined && this.#leader.probe === undefined) {
-          this.#connections.abandon(member.address);
-        }
+        const isOtherLeading = this.#round === undefined && (this.#leader ?? member) !== member;
+        if (member.silent >= abandonAfter && isOtherLeading) this.#connections.abandon(member.address);
+        else if (member.silent >= probeAfter) this.#probe(member);
       }
+      if (this.#members.some(({ silent }) => silent >= searchAfter)) this.check();
     });
   }
 }
