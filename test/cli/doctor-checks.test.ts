@@ -209,6 +209,14 @@ t.test('doctor: dirty limits, as ratios and as bytes', async (t) => {
   }
 });
 
+t.test('doctor: the folder of one of several brokers', async (t) => {
+  const file = '{"id":2,"count":3}';
+  expect(t, 'replicas', {}, 'ok', 'does not belong');
+  expect(t, 'replicas', { replica: { file, hasKeys: false } }, 'ok', 'broker 2 of 3');
+  expect(t, 'replicas', { replica: { file, hasKeys: true } }, 'note', 'keys of the cluster');
+  expect(t, 'replicas', { replica: { file: '', hasKeys: false } }, 'fix', 'damaged');
+});
+
 t.test('doctor: the data folder and its disk', async (t) => {
   expect(t, 'data-folder', onDisk({ folder: '/var/lib' }), 'ok', 'does not exist yet; /var/lib is on xfs');
   expect(t, 'data-folder', onDisk({ fileSystem: 'tmpfs', sync: undefined }), 'fix', 'a reboot deletes all data');
@@ -311,7 +319,7 @@ t.test('doctor: the report explains problems and prints them last', async (t) =>
     /\nn\/a +clock +not available here\n\nFIX +somaxconn +net.core.somaxconn is 128; the load needs 1,000\n/,
   );
   t.match(text, /\n +Why: .*\n(?:.*\n)* +Run: {2}sysctl -w net.core.somaxconn=4096\n +Then restart taskd/);
-  t.match(text, /\n1 problem to fix: somaxconn\. 20 ok, 0 notes, 1 not available here\.\n$/);
+  t.match(text, /\n1 problem to fix: somaxconn\. 21 ok, 0 notes, 1 not available here\.\n$/);
   t.equal(text.match(/Why:/g)?.length, 1);
   t.ok(text.split('\n').every((line) => line.length <= 100));
   t.equal(reportText(report, true, 100).match(/Why:/g)?.length, report.findings.length);

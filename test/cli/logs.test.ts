@@ -92,6 +92,15 @@ t.test('an intact folder is reported as good and is not changed', async (t) => {
   t.match(err, /there is nothing to repair: this log has lost no records/);
 });
 
+t.test('repair refuses the folder of one of several brokers', async (t) => {
+  const folder = await stopped('member', () => {});
+  writeFileSync(join(folder, 'brokers'), '{}');
+  t.match(await taskctl('log', 'repair', folder, '--partition', '7/0', '--cut'), {
+    code: 5,
+    err: /copies a damaged log/,
+  });
+});
+
 t.test('a last write that a crash has interrupted does not count as damage', async (t) => {
   const tear = (folder: string): void => {
     const path = join(folder, segments(folder).at(-1)!);

@@ -1,5 +1,6 @@
 /** Checks the data folder, its disk, and the kernel's limits for unwritten data. */
 import { writeGroupBytesMax } from '../../base/limits.js';
+import { brokersName } from '../../log/data-folder.js';
 import { defaultMinFreeBytes } from '../../log/disk-space.js';
 import { byteSize, duration } from '../quantities.js';
 import { type Check, count, counted, fix, note, ok, type Result, shellWord, sysctl, unavailable } from './check.js';
@@ -153,4 +154,26 @@ const dirtyPages: Check = {
   },
 };
 
-export const diskChecks: readonly Check[] = [dataFolder, diskSync, diskSpace, inodes, dirtyPages];
+const replicas: Check = {
+  id: 'replicas',
+  why:
+    'With --brokers, the data survives the loss of this disk, but the keys of the cluster have no replica. The doctor ' +
+    'sees only this folder; "taskctl cluster health" checks the running brokers.',
+  run({ disk, replica }, load) {
+    if (disk.state !== 'found') return withoutDisk(disk);
+    if (replica === undefined) return ok('the folder does not belong to one of several brokers');
+    const [id, brokers] = [/"id":(\d+)/, /"count":(\d+)/].map((field) => field.exec(replica.file)?.[1]);
+    if (id === undefined || brokers === undefined) {
+      const advice = 'Start this broker with an empty folder, and it copies everything from the others.';
+      return fix(`${load.dataFolder}/${brokersName} is damaged`, { advice });
+    }
+    const found = `the folder belongs to broker ${id} of ${brokers}`;
+    if (!replica.hasKeys) return ok(found);
+    return note(`${found}, and only it has the keys of the cluster`, {
+      advice: `Keep a copy of ${load.dataFolder}/security in a safe place.`,
+      inspect: 'taskctl cluster health',
+    });
+  },
+};
+
+export const diskChecks: readonly Check[] = [dataFolder, replicas, diskSync, diskSpace, inodes, dirtyPages];

@@ -1,7 +1,9 @@
 /** Takes the readings. `Machine` is the doctor's only access to the system, so that tests can replace it. */
+
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
+import { brokersName } from '../../log/data-folder.js';
 import { readDisk } from './disk-probe.js';
 import {
   locateCgroups,
@@ -46,6 +48,12 @@ export const realMachine: Machine = {
   disk: readDisk,
   wait: (ms) => setTimeout(ms),
 };
+
+function readReplica(dataFolder: string, machine: Machine): Readings['replica'] {
+  const file = machine.text(`${dataFolder}/${brokersName}`);
+  const hasKeys = machine.inode(`${dataFolder}/security/authority.pem`) !== undefined;
+  return file === undefined ? undefined : { file, hasKeys };
+}
 
 function attempt<T>(read: () => T): T | undefined {
   try {
@@ -118,6 +126,8 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
     systemFiles: open === undefined || max === undefined ? undefined : { open, max },
     totalMemoryBytes: totalMemoryKib === undefined ? undefined : totalMemoryKib * 1024,
     disk,
+    // A stalled file system would block these reads.
+    replica: disk.state === 'found' ? readReplica(load.dataFolder, machine) : undefined,
     clockErrorMs,
     cgroups: {
       memory: memory?.flatMap((cgroup) => readMemory(cgroup, machine, sampled) ?? []),

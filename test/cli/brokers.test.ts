@@ -1,0 +1,82 @@
+import t from 'tap';
+import { ErrorCode, TaskdError } from '../../src/base/errors.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { BrokerClient } from '../../src/cli/broker-manager.js';
+import { control } from '../../src/cli/control.js';
+import type { AskServer } from '../../src/cli/token-manager.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { taskd } from '../../src/wire/generated/messages.js';
+import { moveLeader } from '../../src/wire/methods.js';
+import { lines, nowMs } from '../support/fake-control-client.js';
+import { FakeNameServers } from '../support/fake-name-servers.js';
+
+type Report = taskd.ClusterHealthResponse.$Properties;
+
+const { files } = nodeRuntime(silentLogger);
+const three = { brokers: 'h:1,h:2,h:3' };
+
+function report(id: number, leader: number, down: readonly number[] = [], more: Report = {}): Report {
+  const brokers = [1, 2, 3].map((id) => ({
+    id,
+    address: { host: 'h', port: id },
+    isUp: !down.includes(id),
+    problem: '',
+  }));
+  return { id, leader, brokers, partitions: 7, isServing: id === leader, ...more };
+}
+
+/** Brokers without a report don't answer. Without `metadata`, no broker is registered. */
+async function taskctl(argv: string, metadata: Record<string, string> | undefined, ...reports: Report[]) {
+  const ask = async ({ port }: { port: number }, method: unknown, { to }: { to: number }): Promise<unknown> => {
+    const found = reports.find(({ id }) => id === port);
+    if (found === undefined) throw new TaskdError(ErrorCode.NOT_SENT, 'down');
+    return method === moveLeader ? { leader: to || (port % 3) + 1 } : new taskd.ClusterHealthResponse(found);
+  };
+  const names = new FakeNameServers();
+  const registered = metadata === undefined ? [] : [{ addresses: [{ host: 'h', port: 1 }], metadata }];
+  names.brokers = new BrokerClient(ask as AskServer, async () => registered);
+  const ended = { code: -1, out: '', err: '' };
+  ended.code = await control(['cluster', ...argv.split(' ')], {
+    ...{ nowMs, environment: {}, lines, files, onStop: () => {} },
+    sink: { out: (text) => void (ended.out += text), err: (text) => void (ended.err += text) },
+    connect: () => Promise.reject(new Error('a client was asked for')),
+    nameServers: () => names,
+  });
+  return ended;
+}
+
+t.test("cluster health shows the leader's view", async (t) => {
+  const healthy = await taskctl('health', three, report(1, 2, [3]), report(2, 2));
+  t.match(healthy, { code: 0, out: /2 +h:2 +leader +up\n.*\nhealthy: each of 3 brokers has all 7 partitions\n$/ });
+  const { code, out } = await taskctl(
+    'health --json',
+    three,
+    report(2, 2, [1], { underReplicated: 7, missingFiles: 2 }),
+  );
+  t.equal(code, 1);
+  t.match(JSON.parse(out), {
+    healthy: false,
+    brokers: [{ id: 1, up: false }, { role: 'leader' }],
+    problems: [/broker 1 is down/, /7 of 7/, /history files .*: 2/],
+  });
+});
+
+t.test('cluster health falls back to what another broker knows', async (t) => {
+  t.match(await taskctl('health', three, report(3, 0, [1, 2])), { code: 1, out: /broker 3 knows no leader/ });
+  t.match(await taskctl('health', three, report(3, 1)), { code: 1, out: /the leader does not answer/ });
+  t.match(await taskctl('health', three), { code: 4, err: /no broker answers at h:1, h:2, h:3/ });
+});
+
+t.test('cluster health without replicas', async (t) => {
+  t.match(await taskctl('health', {}), { code: 0, out: /a single broker .* no replicas/ });
+  t.match(await taskctl('health', { kafka: 'x' }), { code: 0, out: /Kafka's tools/ });
+  t.match(await taskctl('health', undefined), { code: 1, out: /no broker is registered/ });
+});
+
+t.test('cluster move-leader asks the leader', async (t) => {
+  t.match(await taskctl('move-leader', three, report(1, 2), report(2, 2)), { code: 0, out: 'broker 3 is the leader' });
+  t.match(await taskctl('move-leader 1', three, report(2, 2)), { code: 0, out: 'broker 1 is the leader' });
+  t.match(await taskctl('move-leader 0', three), { code: 2 });
+  t.match(await taskctl('move-leader', three, report(1, 0)), { err: /no leader answers/ });
+  t.match(await taskctl('move-leader', {}), { err: /no leader to move/ });
+});
