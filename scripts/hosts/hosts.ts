@@ -32,6 +32,11 @@ export class Hosts {
     return address;
   }
 
+  /** Drops all packets to and from a host, or lets them pass again. The host's own link stays up. */
+  cut(name: string, isCut: boolean): void {
+    run(`ip link set out${this.#names.indexOf(name) + 1} ${isCut ? 'nomaster' : 'master bridge'}`);
+  }
+
   /** Starts a program on a host. */
   start(host: string, script: string, argv: readonly string[], environment: Record<string, string> = {}): Program {
     return new Program(host, script, argv, environment, launcherFor(host));
