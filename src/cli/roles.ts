@@ -52,6 +52,7 @@ import { Scheduler, type SchedulerOptions } from '../scheduler/scheduler.js';
 import type { SchedulerDeps } from '../scheduler/scheduler-deps.js';
 import type { ShardAssignment } from '../scheduler/shard-assignment.js';
 import { listConnections } from '../wire/methods.js';
+import { refuseAbsentRoles } from './absent-roles.js';
 import { brokerList } from './broker-list.js';
 import { otherNameServers } from './config.js';
 import { ExitCode } from './exit-codes.js';
@@ -290,6 +291,7 @@ class RolesProcess implements RunningRoles {
     // All handlers are registered now, so requests get an answer, even if it is only NOT_READY.
     const { protection } = this.#options;
     protection?.register(server);
+    refuseAbsentRoles(server, this.#options.roles);
     protection?.addMetrics(metrics);
     await protection?.inviteLocalAdmin(this.#listen, brokers === undefined ? [] : this.nameServers.slice(1));
     await server.listen(this.#listen, this.#options.isProtected === false);

@@ -92,6 +92,10 @@ export class RpcServer implements ServiceRegistry {
     this.#routes.onSend(method, handler);
   }
 
+  serves({ id }: Pick<Method, 'id'>): boolean {
+    return this.#routes.find(id) !== undefined;
+  }
+
   /** Number of connections whose hello is complete. */
   get openConnections(): number {
     return this.#open.size;

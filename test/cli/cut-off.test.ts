@@ -1,10 +1,13 @@
 import t from 'tap';
 import { MetricSet } from '../../src/base/counters.js';
+import { ErrorCode, Retry, type TaskdError } from '../../src/base/errors.js';
 import { startRoles } from '../../src/cli/roles.js';
 import type { Role } from '../../src/cli/settings.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { Connections } from '../../src/rpc/connections.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import type { AlarmOutlet } from '../../src/scheduler/alarms/alarm-rules.js';
+import { describeTopics, joinGroup, resolveApp } from '../../src/wire/methods.js';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.js';
 
 const servers = ['127.0.0.1:7400'];
@@ -113,4 +116,20 @@ t.test('with offlineMs, a worker that is cut off aborts its attempts before thei
     t.equal(signals[0]!.aborted, offlineMs !== undefined);
   }
   t.throws(() => new Worker({ app: 'a', processors: { p: async () => {} }, offlineMs: 100 }), /at least 3000/);
+});
+
+t.test('a server without the role sends its caller elsewhere', async (t) => {
+  const cluster = new Cluster();
+  await cluster.pass(5_000);
+  const errors: unknown[] = [];
+  cluster.world.process('client').start(async (runtime) => {
+    const connections = new Connections(runtime, { clientId: 'c', kind: 'client' });
+    const at = (port: number) => connections.to({ host: '127.0.0.1', port });
+    const note = ({ code, retry }: TaskdError) => errors.push([code, retry]);
+    await at(7401).call(resolveApp, { app: 'a' }).catch(note);
+    await at(7402).call(describeTopics, {}).catch(note);
+    at(7400).open(joinGroup, { group: 'g' }, 1, { push: () => {}, end: (error) => note(error as TaskdError) });
+  });
+  await cluster.pass(5_000);
+  t.same(errors, new Array(3).fill([ErrorCode.WRONG_NODE, Retry.OTHER]));
 });

@@ -12,6 +12,7 @@ export class ArtifactServers implements BrokerSource {
   readonly #clock: Clock;
   readonly #known: (service: string) => Promise<readonly Instance[]>;
   #giveUpMs: number | undefined;
+  #last: readonly Address[] = [];
 
   constructor(clock: Clock, known: (service: string) => Promise<readonly Instance[]>) {
     this.#clock = clock;
@@ -23,8 +24,11 @@ export class ArtifactServers implements BrokerSource {
     const isOnKafka = brokers.some(({ metadata }) => metadata[kafkaKey] !== undefined);
     const servers = isOnKafka ? await this.#known(artifactsService) : brokers;
     if (!isOnKafka || servers.length > 0) {
-      if (servers.length > 0) this.#giveUpMs = Number.POSITIVE_INFINITY;
-      return servers.flatMap(({ addresses }) => addresses);
+      // A broker that is no longer listed may only have lost its way to the name servers.
+      if (servers.length === 0) return this.#last;
+      this.#giveUpMs = Number.POSITIVE_INFINITY;
+      this.#last = servers.flatMap(({ addresses }) => addresses);
+      return this.#last;
     }
     const nowMs = this.#clock.monotonicMs();
     this.#giveUpMs ??= nowMs + firstWaitMs;

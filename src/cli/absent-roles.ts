@@ -1,0 +1,32 @@
+/**
+ * Answers calls for roles that this process doesn't have. A client may have cached an address at which another server now
+ * runs, for example after containers were restarted. UNKNOWN_METHOD would tell it that the server is too old, which is
+ * final. WRONG_NODE tells it to look the server up again.
+ */
+import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import type { RpcServer } from '../rpc/server.js';
+import { methods } from '../wire/methods.js';
+import type { Role } from './settings.js';
+
+/** The role that serves each service. See wire/methods.ts. */
+const roleOf: Readonly<Record<number, Role>> = {
+  2: 'broker',
+  3: 'broker',
+  4: 'scheduler',
+  5: 'scheduler',
+  7: 'scheduler',
+  8: 'broker',
+  9: 'broker',
+};
+
+/** Call this when the roles have registered their handlers. */
+export function refuseAbsentRoles(server: RpcServer, roles: readonly Role[]): void {
+  for (const method of methods.values()) {
+    const role = roleOf[method.id >> 8];
+    if (role === undefined || roles.includes(role) || server.serves(method)) continue;
+    const message = `${method.name} needs a ${role}, but this server's roles are ${roles.join(', ')}: look the ${role} up again`;
+    const error = new TaskdError(ErrorCode.WRONG_NODE, message, { retry: Retry.OTHER });
+    if (method.shape === 'call') server.onCall(method, (_request, call) => call.fail(error));
+    else if (method.shape === 'stream') server.onStream(method, (_request, stream) => stream.end(error));
+  }
+}
