@@ -203,7 +203,10 @@ export class Replica {
     if (waiting === undefined || !isLeader || !raft.mayPropose || driver.committedEnd < raft.log.end) return;
     this.#waiting = undefined;
     this.#leading = new Leading(disk.log, raft.term, {
-      propose: (batch, isOwn) => driver.propose(batch, isOwn),
+      propose: (batch, isOwn) => {
+        this.#ticksLeft = leaderTicks;
+        return driver.propose(batch, isOwn);
+      },
       trim: (offset) => driver.trim(offset).then(() => this.wake()),
       snapshotSaved: () => this.wake(),
       foundDamage: (error) => this.#unreadable(error),
