@@ -7,6 +7,7 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { brokersName } from '../../log/data-folder.js';
+import { storageFailed } from '../../log/storage-error.js';
 import type { Files } from '../../runtime/files.js';
 import { readFile, replaceFile } from '../../runtime/whole-file.js';
 
@@ -82,7 +83,13 @@ export class Stamps {
   save(step: number): Promise<void> {
     const saved = this.#saving.then(async () => {
       const file = { ...this.#stored, stamp: this.#stored.stamp + step, seen: [...this.#seen] };
-      await replaceFile(this.#files, this.#path, Buffer.from(`${JSON.stringify(file)}\n`));
+      await replaceFile(this.#files, this.#path, Buffer.from(`${JSON.stringify(file)}\n`)).catch((error: unknown) => {
+        throw storageFailed(
+          `${this.#path} could not be written`,
+          'repair the disk or free some space, and try again',
+          error,
+        );
+      });
       this.#stored = file;
       this.#hasChanged = this.#seen.some((stamp, i) => stamp !== file.seen[i]);
     });
