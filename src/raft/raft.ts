@@ -120,7 +120,7 @@ export class Raft<T> {
     return this.#state.vote;
   }
 
-  get log(): Pick<RaftLog, 'start' | 'end' | 'committedEnd' | 'membership' | 'membershipAt'> {
+  get log(): Pick<RaftLog, 'start' | 'end' | 'committedEnd' | 'membership' | 'membershipAt' | 'termAt'> {
     return this.#log;
   }
 

@@ -7,6 +7,7 @@ import { runCheckpointsSeed, runPoliciesSeed } from './policies-scenario.js';
 import { runQueueSeed } from './queue-scenario.js';
 import { runRaftSeed } from './raft-scenario.js';
 import { runRegistrySeed } from './registry-scenario.js';
+import { runReplicasSeed } from './replicas-scenario.js';
 import { runCleanerSeed, runSeed, runTakeoverSeed } from './scenario.js';
 import { runSplitSeed } from './split-scenario.js';
 import { runTopicsSeed } from './topics-scenario.js';
@@ -34,4 +35,5 @@ export const worlds: readonly World[] = [
   { name: 'artifacts', run: runArtifactsSeed },
   { name: 'registry', run: runRegistrySeed },
   { name: 'raft', run: runRaftSeed },
+  { name: 'replicas', run: runReplicasSeed },
 ];

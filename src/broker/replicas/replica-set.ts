@@ -114,6 +114,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.#isEstablished && followers > voters.length / 2;
   }
 
+  /** The number of replicas that tick. That of `__cluster` always does. */
+  get awakeCount(): number {
+    return this.#awake.size;
+  }
+
   all(): Iterable<Replica> {
     return this.#replicas.values();
   }

@@ -106,6 +106,11 @@ export class ReplicatedBroker {
     return this.#store!.clusterId;
   }
 
+  /** For the simulator's checkers. Undefined until the replicas are open. */
+  get replicas(): ReplicaSet | undefined {
+    return this.#set;
+  }
+
   /** True if the cluster has a leader, and this broker could replace it. */
   get isReady(): boolean {
     const set = this.#set;

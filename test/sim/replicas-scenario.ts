@@ -1,0 +1,103 @@
+import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
+import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { addressesOf, lackOf, newBrokers, type SimBroker } from './replicas/brokers.js';
+import { Clients } from './replicas/clients.js';
+import { Faults } from './replicas/faults.js';
+import { Watch } from './replicas/watch.js';
+import type { ScenarioOptions, WorldResult } from './world-result.js';
+
+const faultsMsMax = 14_000;
+/** The time limit for each step outside the faults. */
+const stepMs = 60_000;
+/** The brokers are checked after this many events. */
+const lookEvents = 16;
+
+/**
+ * Runs 3 or 5 brokers with clients under one seed: first with faults. Then the cluster must heal, pass the audit, fall
+ * asleep, and stop without leaks.
+ */
+export async function runReplicasSeed(seed: number, options: ScenarioOptions = {}): Promise<WorldResult> {
+  const random = new SeededRandom(seed).fork();
+  const up = (from: number, doublings: number): number => from * 2 ** (random.unit() * doublings);
+  const speeds = {
+    network: { typicalMs: up(0.05, 5), slowMs: up(5, 4), slowChance: random.unit() * 0.01 },
+    disk: { typicalMs: up(0.02, 4), syncTypicalMs: up(0.2, 5), slowMs: up(10, 3), slowChance: random.unit() * 0.01 },
+  };
+  const world = new SimWorld(seed, { ...options, ...speeds });
+  const brokers = newBrokers(world, random.below(6) === 0 ? 5 : 3, {
+    segmentBytes: 4_096 * 2 ** random.below(5),
+    scrubBytesPerSecond: random.below(3) === 0 ? 1_000_000 : 0,
+    delay: { partitions: 1, trimBytes: 1_024 },
+    groups: { rewriteBytes: 1_024 },
+  });
+  const watch = new Watch(brokers, (error) => world.fail(error));
+  const clients = new Clients(world, addressesOf(brokers.length), watch);
+  const faults = new Faults(world, brokers, clients.processes);
+
+  const pass = (ms: number): Promise<boolean> => {
+    const until = (): boolean => {
+      if (world.events % lookEvents === 0) watch.look();
+      return false;
+    };
+    return world.run({ untilMs: world.nowMs + ms, until });
+  };
+  /** Runs until `lack` returns undefined. */
+  const reach = async (lack: () => string | undefined): Promise<void> => {
+    for (const endMs = world.nowMs + stepMs; lack() !== undefined; await pass(50))
+      if (world.nowMs > endMs) throw new Error(`seed ${seed}: still after ${stepMs} ms: ${lack()}`);
+  };
+  const stop = (stopped: readonly SimBroker[]): Promise<void> => {
+    for (const { process } of stopped) process.stop();
+    return reach(() => (stopped.every(({ isStopped }) => isStopped) ? undefined : 'a broker has not stopped'));
+  };
+  const lackOfTopics = (): string | undefined => (clients.hasTopics ? undefined : 'the topics do not exist');
+
+  let problem: Error | undefined;
+  try {
+    clients.start();
+    if (random.below(4) === 0) {
+      const single = brokers[random.below(brokers.length)]!;
+      single.list = undefined;
+      single.start();
+      await reach(lackOfTopics);
+      await pass(random.unit() * 2_000);
+      if (random.below(2) === 0) await stop([single]);
+      single.process.kill();
+      single.list = addressesOf(brokers.length);
+    }
+    for (const broker of brokers) broker.start();
+    if (random.below(5) > 0) {
+      await reach(() => lackOf(brokers) ?? lackOfTopics());
+      watch.needsMajority = true;
+    }
+    faults.start();
+    await pass(random.unit() * faultsMsMax);
+    faults.stop();
+    clients.settle();
+    await reach(() => lackOf(brokers) ?? (clients.awaited && `the audit waits for ${clients.awaited}`));
+    for (const process of clients.processes) process.kill();
+    await reach(() => lackOf(brokers) ?? watch.unrest());
+    watch.compareFiles(faults.rotten);
+    for (const broker of brokers) broker.exitsAfterStop = false;
+    await stop(brokers);
+    await pass(1_000);
+    for (const { name, planned, holdings } of brokers.map(({ process }) => process)) {
+      if (planned + holdings.length > 0)
+        throw new Error(`seed ${seed}: ${name} has stopped, but has ${planned} timers and holds [${holdings}]`);
+    }
+  } catch (error) {
+    problem = error as Error;
+  }
+  const { acknowledgedCount: records, unknownCount: unknown } = clients.records;
+  const lives = brokers.reduce((sum, { process }) => sum + process.lives, 0);
+  return {
+    seed,
+    problem,
+    counts: { records, unknown, lives, 'replaced logs': watch.replaced },
+    events: world.events,
+    virtualMs: world.nowMs,
+    digest: world.digest,
+    faults: faults.summary(),
+    log: world.log.lines,
+  };
+}

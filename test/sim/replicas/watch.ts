@@ -1,0 +1,146 @@
+import type { Replica } from '../../../src/broker/replicas/replica.js';
+import type { PartitionLog } from '../../../src/log/partition-log.js';
+import { replicaFolder } from '../../../src/log/replica-state.js';
+import type { Raft } from '../../../src/raft/raft.js';
+import { dataFolder, leaderOf, type SimBroker } from './brokers.js';
+import { batchesIn } from './disks.js';
+
+/** What is known about one partition. */
+interface Group {
+  readonly leaders: Map<number, number>;
+  /** The highest committed end, the term of its batch, and the term in which it was seen. */
+  committed: { readonly end: number; readonly term: number; readonly seenInTerm: number };
+  /** By broker: its latest log, and the highest end that any of its earlier logs had on disk. */
+  readonly disks: Map<number, { log: PartitionLog; formerEnd: number }>;
+}
+
+const nameOf = ({ topicId, partition }: Replica, { id }: SimBroker): string =>
+  `${topicId}/${partition} on broker ${id}`;
+
+/**
+ * Checkers that look into the brokers:
+ * - A term has one leader.
+ * - Each later leader has all committed batches, and no replica commits other ones.
+ * - The recovery point never passes a batch that is not committed.
+ * - A log is trimmed only up to its snapshot.
+ * - A record is acknowledged or read only when a majority has synced it.
+ * - At most one broker serves clients.
+ * - In the end, all replicas have the same batches, and sleep.
+ */
+export class Watch {
+  /** False while the first broker may be the only voter of its partitions. */
+  needsMajority = false;
+  /** Counts the logs that were replaced by empty ones. */
+  replaced = 0;
+  /** Ids of the topics that a client has tried to delete. */
+  readonly deleted: Set<number> = new Set();
+  readonly #brokers: readonly SimBroker[];
+  readonly #fail: (error: Error) => void;
+  readonly #groups = new Map<number, Group>();
+  readonly #firstPoints = new WeakMap<Raft<Uint8Array>, number>();
+
+  constructor(brokers: readonly SimBroker[], fail: (error: Error) => void) {
+    this.#brokers = brokers;
+    this.#fail = fail;
+  }
+
+  /** Call this often. */
+  look(): void {
+    for (const broker of this.#brokers) for (const replica of broker.set?.all() ?? []) this.#lookAt(broker, replica);
+    const holders = this.#brokers.filter(({ set, isReady }) => set?.hasLease && isReady);
+    if (holders.length > 1) this.#fail(new Error(`brokers ${holders.map(({ id }) => id)} serve clients`));
+  }
+
+  /** A client has learned that the records of a partition below `end` are committed. */
+  promised(key: number, end: number): void {
+    if (!this.needsMajority || this.#holders(key, end) > this.#brokers.length / 2) return;
+    this.look();
+    const count = this.#holders(key, end);
+    if (count < this.#brokers.length / 2) this.#fail(new Error(`offset ${end - 1} is promised, but on ${count} disks`));
+  }
+
+  /** Returns how a replica differs from the leader's, or undefined if all are the same and sleep. */
+  unrest(): string | undefined {
+    const leader = leaderOf(this.#brokers)!;
+    const leading = new Map(Array.from(leader.set!.all(), (replica) => [replica.key, replica]));
+    for (const broker of this.#brokers) {
+      const replicas = [...broker.set!.all()];
+      if (replicas.length !== leading.size) return `broker ${broker.id} has other partitions than the leader`;
+      for (const replica of replicas) {
+        const { log, raft, key } = replica;
+        const model = leading.get(key);
+        const name = nameOf(replica, broker);
+        if (model?.isLeading !== true) return `${name} is not served`;
+        if (log.syncedEnd !== model.log.logEnd) return `${name} ends at ${log.syncedEnd}, not ${model.log.logEnd}`;
+        if (raft!.log.committedEnd !== log.logEnd) return `${name} does not know what is committed`;
+        if (log.logStart < model.log.logStart) return `${name} starts at ${log.logStart}, not ${model.log.logStart}`;
+      }
+      if (broker.set!.awakeCount > 1) return `broker ${broker.id} has ${broker.set!.awakeCount} replicas awake`;
+    }
+    return undefined;
+  }
+
+  /** Compares the files. Brokers in `rotten` may lack batches. */
+  compareFiles(rotten: ReadonlySet<SimBroker>): void {
+    const known = new Map<string, string>();
+    for (const broker of this.#brokers) {
+      for (const replica of broker.set!.all()) {
+        const { log } = replica;
+        let end = log.logStart;
+        for (const { header } of batchesIn(broker.process.disk, `${dataFolder}/${replicaFolder(log)}`)) {
+          const { baseOffset, recordCount, term, appendTimestamp, bodyCrc } = header;
+          const place = `${replica.key}@${baseOffset}`;
+          const content = [recordCount, term, appendTimestamp, bodyCrc].join();
+          if ((known.get(place) ?? content) !== content)
+            throw new Error(`${nameOf(replica, broker)} has another batch at offset ${baseOffset}`);
+          known.set(place, content);
+          if (baseOffset <= end) end = Math.max(end, baseOffset + recordCount);
+        }
+        if (end < log.syncedEnd && !rotten.has(broker))
+          throw new Error(`${nameOf(replica, broker)} has no batch at offset ${end}`);
+      }
+    }
+  }
+
+  #holders(key: number, end: number): number {
+    const disks = [...(this.#groups.get(key)?.disks.values() ?? [])];
+    return disks.filter(({ log, formerEnd }) => Math.max(log.syncedEnd, formerEnd) >= end).length;
+  }
+
+  #lookAt(broker: SimBroker, replica: Replica): void {
+    const { key, log, raft } = replica;
+    let group = this.#groups.get(key);
+    if (group === undefined) {
+      group = { leaders: new Map(), committed: { end: 0, term: 0, seenInTerm: 0 }, disks: new Map() };
+      this.#groups.set(key, group);
+    }
+    const disk = group.disks.get(broker.id);
+    if (disk?.log !== log) {
+      if (disk?.log.runtime === log.runtime) this.replaced++;
+      group.disks.set(broker.id, { log, formerEnd: Math.max(disk?.formerEnd ?? 0, disk?.log.syncedEnd ?? 0) });
+    }
+    const problem = raft === undefined ? undefined : this.#problemOf(group, raft, log);
+    // The replicas of a deleted topic may be created again, empty, until each broker has learned of the deletion.
+    if (problem !== undefined && !this.deleted.has(replica.topicId))
+      this.#fail(new Error(`${nameOf(replica, broker)} ${problem}`));
+  }
+
+  #problemOf(group: Group, raft: Raft<Uint8Array>, log: PartitionLog): string | undefined {
+    const { committed, leaders } = group;
+    const { committedEnd, start } = raft.log;
+    const { recoveryPoint, logStart, snapshotEnd = 0 } = log.keeper.state;
+    const lacksCommitted = start.offset < committed.end && raft.log.termAt(committed.end) !== committed.term;
+    if (raft.role === 'leader') {
+      if ((leaders.get(raft.term) ?? raft.id) !== raft.id) return `is the second leader of term ${raft.term}`;
+      leaders.set(raft.term, raft.id);
+      if (lacksCommitted && raft.term >= committed.seenInTerm) return `leads without offset ${committed.end - 1}`;
+    }
+    if (lacksCommitted && committedEnd >= committed.end) return `has committed another offset ${committed.end - 1}`;
+    if (committedEnd > committed.end && committedEnd > start.offset)
+      group.committed = { end: committedEnd, term: raft.log.termAt(committedEnd)!, seenInTerm: raft.term };
+    if (!this.#firstPoints.has(raft)) this.#firstPoints.set(raft, recoveryPoint);
+    if (recoveryPoint > Math.max(committedEnd, this.#firstPoints.get(raft)!))
+      return `has the recovery point ${recoveryPoint}, but only ${committedEnd} is committed`;
+    return logStart > snapshotEnd ? `starts at ${logStart}, above its snapshot at ${snapshotEnd}` : undefined;
+  }
+}
