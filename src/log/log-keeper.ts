@@ -62,7 +62,7 @@ export class LogKeeper {
   #snapshots = 0;
   #segmentsRemoved = 0;
   #bytesRemoved = 0;
-  #saving: Promise<void> = Promise.resolve();
+  #saving: Promise<unknown> = Promise.resolve();
   #changing: Promise<void> = Promise.resolve();
   #removing: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -291,7 +291,14 @@ export class LogKeeper {
    * Returns the latest snapshot, or undefined if it is missing or damaged. Also returns undefined if the snapshot ends
    * before the log's start offset or after `syncedEnd`.
    */
-  async loadSnapshot(syncedEnd: number): Promise<LogSnapshot | undefined> {
+  loadSnapshot(syncedEnd: number): Promise<LogSnapshot | undefined> {
+    // A save removes the previous snapshot, so none may run meanwhile.
+    const load = this.#saving.then(() => this.#load(syncedEnd));
+    this.#saving = load.catch(() => {});
+    return load;
+  }
+
+  async #load(syncedEnd: number): Promise<LogSnapshot | undefined> {
     const end = this.#state.snapshotEnd;
     if (end === undefined) return undefined;
     const bytes = await readSnapshot(this.#runtime.files, this.#folder, end);
