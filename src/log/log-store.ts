@@ -354,6 +354,7 @@ export class LogStore {
       await files.syncFolder(`${this.#folder}/data`);
       await files.syncFolder(this.#folder);
     } catch (error) {
+      await files.removeFolder(path).catch(() => {});
       throw storageFailed(`${path} could not be created`, 'repair the disk or its permissions and try again', error);
     }
     const replaced = this.#find(topicId, partition);

@@ -13,6 +13,7 @@ import type { RaftState } from '../../log/replica-state.js';
 import type { HardState, LogStart, Message, Write } from '../../raft/messages.js';
 import type { Clock } from '../../runtime/clock.js';
 import { type BatchEntry, entriesIn, type Members, maskOf } from './entries.js';
+import { withRoom } from './with-room.js';
 
 /** Size of the entries in one append, unless a single batch is larger. */
 export const appendBytes: number = 1024 * 1024;
@@ -235,7 +236,9 @@ export class ReplicaLog {
     const { term, raft } = keeper.state;
     const snapshot = await keeper.loadSnapshot(Number.POSITIVE_INFINITY);
     const fresh = { ...raft!, startOffset: offset, startTerm, voters: maskOf(membership.voters) };
-    this.log = this.#listen(await this.#host.store.replace(this.log, offset, { term, raft: fresh, snapshot }));
+    const replace = (): Promise<PartitionLog> =>
+      this.#host.store.replace(this.log, offset, { term, raft: fresh, snapshot });
+    this.log = this.#listen(await withRoom(this.#host.clock, () => this.#isStopped, replace));
   }
 
   #release(): void {

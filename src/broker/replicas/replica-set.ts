@@ -22,6 +22,7 @@ import { notLeading } from './leading.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
 import { Replica, type ReplicaHost } from './replica.js';
+import { withRoom } from './with-room.js';
 
 const { Kind } = taskd.ReplicaMessage;
 
@@ -152,8 +153,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   async lead(topicId: number, partition: number): Promise<LeaderLog> {
     const use = this.#use;
-    const replica = await this.#ensure(topicId, partition);
-    if (use !== this.#use || !this.#isEstablished) throw notLeading();
+    const isOver = (): boolean => use !== this.#use || !this.#isEstablished;
+    const replica = await withRoom(this.clock, isOver, () => this.#ensure(topicId, partition));
+    if (isOver()) throw notLeading();
     return replica.lead();
   }
 

@@ -29,6 +29,7 @@ import { Leading, notLeading } from './leading.js';
 import { type DriverHost, RaftDriver } from './raft-driver.js';
 import type { Outgoing } from './raft-wire.js';
 import { readStored } from './stored-log.js';
+import { withRoom } from './with-room.js';
 
 const { Kind } = taskd.ReplicaMessage;
 
@@ -302,7 +303,8 @@ export class Replica {
       await this.#stopDriver();
       const { term, raft } = this.#log.keeper.state;
       const seed = { term, raft: { ...raft!, isDamaged: true, startOffset: 0, startTerm: 0 } };
-      this.#log = await this.#host.store.replace(this.#log, 0, seed);
+      const replace = (): Promise<PartitionLog> => this.#host.store.replace(this.#log, 0, seed);
+      this.#log = await withRoom(this.#host.clock, () => this.#isStopped, replace);
       this.#damage = undefined;
       await this.#load();
       for (const to of this.#host.peersUp) this.#send(to, { fields: { kind: Kind.ASK } });

@@ -1,0 +1,18 @@
+import { isTaskdError } from '../../base/errors.js';
+import { shortageOf } from '../../log/storage-error.js';
+import type { Clock } from '../../runtime/clock.js';
+
+/** Short, because a broker that stops waits for the pause to end. */
+const retryMs = 250;
+
+/** Calls `create` again while it fails for lack of disk space or file descriptors, until `isOver` returns true. */
+export async function withRoom<T>(clock: Clock, isOver: () => boolean, create: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await create();
+    } catch (error) {
+      if (!isTaskdError(error) || shortageOf(error.cause) === undefined || isOver()) throw error;
+    }
+    await new Promise<void>((resolve) => clock.timer(retryMs, resolve));
+  }
+}
