@@ -11,6 +11,7 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
 import type { LogStore } from '../../log/log-store.js';
+import type { PartitionLog } from '../../log/partition-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { maskOf } from './entries.js';
 import { batchStart } from './stored-log.js';
@@ -87,7 +88,7 @@ export async function createReplicas(store: LogStore, plan: Plan & { kind: 'join
 /** Throws unless the other brokers can copy each log from its start to its end. */
 export async function assertCopyable(store: LogStore): Promise<void> {
   for (const { topicId, partition } of store.replicas()) {
-    const { problem, gaps } = await store.open(topicId, partition);
+    const { problem, gaps } = await openRecovered(store, topicId, partition);
     if (problem === undefined && gaps.length === 0) continue;
     const text = `partition ${partition} of topic ${topicId} has lost records, so it can't be copied to other brokers`;
     const remedy = 'start without --brokers, and delete the topic or wait until its retention has removed the gap';
@@ -100,12 +101,19 @@ export async function adoptLogs(store: LogStore, id: number, founding: number): 
   const logs = store.replicas().map(({ topicId, partition }) => ({ topicId, partition }));
   const stored: Promise<void>[] = [];
   for (const { topicId, partition } of logs) {
-    const log = await store.open(topicId, partition);
-    if (log.keeper.state.raft?.founding === founding) continue;
+    if ((await store.open(topicId, partition)).keeper.state.raft?.founding === founding) continue;
+    const log = await openRecovered(store, topicId, partition);
     const startOffset = await batchStart(log, log.logStart);
     const raft = { founding, vote: 0, isDamaged: false, voters: maskOf([id]), startOffset, startTerm: 0 };
     log.committedEnd = log.syncedEnd;
     stored.push(log.keeper.store({ raft }));
   }
   await Promise.all(stored);
+}
+
+/** Rejects if the disk has failed during the recovery. The next start may succeed. */
+async function openRecovered(store: LogStore, topicId: number, partition: number): Promise<PartitionLog> {
+  const log = await store.open(topicId, partition);
+  if (!log.isReadable) throw new TaskdError(ErrorCode.STORAGE_FAILED, log.problem!);
+  return log;
 }
