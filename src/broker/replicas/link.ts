@@ -36,8 +36,9 @@ export class Link {
   readonly address: Address;
   /** The other broker's answer to `meet`. Undefined while there is no connection. */
   answer: taskd.MeetResponse | undefined;
-  /** The connection from that broker whose frames count, as `Peer.id`, and its client. */
+  /** The connection from that broker whose frames count, as `Peer.id`, its client and its process. */
   peerId: number | undefined;
+  process: number | undefined;
   clientId: string | undefined;
   /** `ReplicaFrame.followed_ms`: for the next frame to that broker, and the latest one from it. */
   followingMs = 0;

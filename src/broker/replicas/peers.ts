@@ -97,7 +97,9 @@ export class Peers implements LinkHost {
   header(link: Link): taskd.ReplicaFrame.$Properties {
     const { stamps, set } = this.#member!;
     const sentMs = this.#runtime.clock.monotonicMs();
-    return { stamp: stamps.file.stamp, sentMs, followedMs: link.followingMs, problem: set.problem };
+    // The time is on the clock of the process that sent the heartbeat. A later process would misread it.
+    const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
+    return { stamp: stamps.file.stamp, sentMs, followedMs, problem: set.problem };
   }
 
   met(link: Link, refusal: TaskdError | undefined): void {
@@ -165,6 +167,7 @@ export class Peers implements LinkHost {
     if (!seen[link.id - 1]) await stamps.save(0);
     if (link.peerId === peer.id) return;
     link.peerId = peer.id;
+    link.process = sender.process;
     link.clientId = peer.clientId;
     link.followingMs = 0;
     this.#member?.set.connected();

@@ -68,6 +68,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   isLeaving = false;
   readonly #links: readonly Link[];
   readonly #events: ReplicaSetEvents;
+  readonly #startedMs: number;
   readonly #replicas = new Map<number, Replica>();
   readonly #creating = new Map<number, Promise<Replica>>();
   /** Topics that this process has removed. A late message must not create them again. */
@@ -81,7 +82,6 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #use = 0;
   #ticks = 0;
   #timer: Timer | undefined;
-  #startedMs = 0;
   #ledMs = 0;
   #readsLeft = 0;
   #isStopped = false;
@@ -95,6 +95,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.count = members.ids.length;
     this.#links = links;
     this.#events = events;
+    this.#startedMs = this.clock.monotonicMs();
   }
 
   /** The replica of `__cluster`. */
@@ -136,7 +137,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   start(): void {
-    this.#startedMs = this.#ledMs = this.clock.monotonicMs();
+    this.#ledMs = this.clock.monotonicMs();
     this.#check();
     this.#planTick();
   }
