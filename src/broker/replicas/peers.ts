@@ -165,7 +165,8 @@ export class Peers implements LinkHost {
     stamps.saw(link.id, sender.stamp);
     // Before its first vote counts, it must be on disk that this broker has taken part. See joining.ts.
     if (!seen[link.id - 1]) await stamps.save(0);
-    if (link.peerId === peer.id) return;
+    // The introduction on an abandoned connection may arrive after that on its successor, which has a higher id.
+    if (peer.id <= (link.peerId ?? 0)) return;
     link.peerId = peer.id;
     link.process = sender.process;
     link.clientId = peer.clientId;
