@@ -35,7 +35,7 @@ const { Kind } = taskd.ReplicaMessage;
 
 /** A leader stays awake for so many ticks after its last work, so that the followers learn what is committed. */
 const leaderTicks = 6;
-/** A follower that has got a request for its vote stays awake for longer than an election timeout. */
+/** A follower that has got a request for its vote or for a leader stays awake for longer than an election timeout. */
 const followerTicks = 25;
 /** A damaged replica asks for a leader at this interval. */
 const askTicks = 10;
@@ -150,7 +150,8 @@ export class Replica {
     } else if (isFromLeader) {
       this.#ticksLeft = 0;
       this.#isBehind = kind === Kind.RESTART || fields.otherEnd > raft.log.committedEnd;
-    } else if (kind === Kind.VOTE || kind === Kind.PRE_VOTE) {
+    } else if (kind === Kind.ASK) this.#ticksLeft = followerTicks;
+    else if (kind === Kind.VOTE || kind === Kind.PRE_VOTE) {
       this.#ticksLeft = followerTicks;
       const isRefused = kind === Kind.VOTE && (raft.term !== term || raft.vote !== from);
       if (isRefused && from === this.#host.leader && !this.#isControl) this.wake(true);
