@@ -6,7 +6,7 @@
  * all writes before it are on disk.
  */
 import { readU64 } from '../../base/bytes.js';
-import { ErrorCode, isTaskdError, Retry } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { PartitionLog } from '../../log/partition-log.js';
 import type { RaftState } from '../../log/replica-state.js';
@@ -181,7 +181,7 @@ export class ReplicaLog {
       case 'state':
         return this.#afterSync(() => this.#storeState(step.state));
       case 'truncate':
-        return this.#afterSync(() => log.truncateTo(step.end));
+        return this.#afterSync(() => this.#truncate(step.end));
       case 'restart':
         return this.#afterSync(() => this.#restart(step.start));
       case 'task':
@@ -228,6 +228,16 @@ export class ReplicaLog {
   #storeState({ term, vote = 0, isDamaged }: HardState): Promise<void> {
     const { keeper } = this.log;
     return keeper.store({ term, raft: { ...keeper.state.raft!, vote, isDamaged } });
+  }
+
+  async #truncate(end: number): Promise<void> {
+    try {
+      await this.log.truncateTo(end);
+    } catch (error) {
+      // `end` is the end of a batch. The log can't find it only if a header before it is damaged.
+      if (!isTaskdError(error, ErrorCode.INVALID)) throw error;
+      throw new TaskdError(ErrorCode.DATA_LOSS, error.message, { cause: error });
+    }
   }
 
   /** The leader's snapshot is already stored, and is taken over. */

@@ -263,13 +263,17 @@ export class Replica {
       this.#driver = new RaftDriver(this.#host, log, stored, {
         send: (to, message) => this.#send(to, message),
         changed: () => this.#host.wake(this),
-        failed: (error) => this.#fail(error),
+        failed: (error) => this.#damagedOrFailed(error),
         unreadable: (error) => this.#unreadable(error),
       });
       this.maintain();
     } catch (error) {
-      if (!this.#unreadable(error)) this.#fail(error);
+      this.#damagedOrFailed(error);
     }
+  }
+
+  #damagedOrFailed(error: unknown): void {
+    if (!this.#unreadable(error)) this.#fail(error);
   }
 
   /** Returns true if the error means damage that another replica can repair. */
