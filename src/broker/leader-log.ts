@@ -30,6 +30,8 @@ export interface LeaderLog extends Pick<PartitionLog, 'append' | 'saveSnapshot' 
   readonly term: number;
   readonly committedEnd: number;
   listen(events: LeaderEvents): void;
+  /** Call this if damage hides some of the partition's state. Throws if another replica can take over. */
+  stateIsIncomplete(reason: string): void;
 }
 
 /** The log of a cluster's only broker. A record is committed as soon as it is synced. */
@@ -56,6 +58,8 @@ export class SoleReplica implements LeaderLog {
     this.log.onSynced = events.committed;
     this.log.onFailed = ({ message }) => events.failed(message);
   }
+
+  stateIsIncomplete(): void {}
 
   append(batch: Uint8Array, isOwn?: boolean): number {
     return this.log.append(batch, isOwn);

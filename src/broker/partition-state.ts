@@ -91,6 +91,9 @@ export class PartitionState {
         this.#recordsEnd = header.baseOffset + header.recordCount;
       }
     });
+    if (this.#log.gaps.length > 0) this.#leader.stateIsIncomplete("some batches can't be read");
+    if (snapshot === undefined && this.#log.keeper.state.snapshotEnd !== undefined)
+      this.#leader.stateIsIncomplete("its snapshot can't be read");
     this.#savedBytes = this.#log.bytesAppended - bytes;
     await this.finishTrim();
   }

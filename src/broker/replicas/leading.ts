@@ -56,6 +56,11 @@ export class Leading implements LeaderLog, ReadableLog {
     this.#events?.deposed();
   }
 
+  stateIsIncomplete(reason: string): void {
+    this.#assertLeading();
+    if (this.#commands.foundDamage(new TaskdError(ErrorCode.DATA_LOSS, reason))) throw notLeading();
+  }
+
   append(batch: Uint8Array, isOwn?: boolean): number {
     this.#assertLeading();
     return this.#commands.propose(batch, isOwn);

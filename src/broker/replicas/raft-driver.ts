@@ -40,7 +40,8 @@ export interface DriverEvents {
   /** `pump` must be called in this turn of the event loop. */
   changed(): void;
   failed(error: unknown): void;
-  unreadable(error: unknown): void;
+  /** Returns true if another replica can repair this one. */
+  unreadable(error: unknown): boolean;
 }
 
 export class RaftDriver {
@@ -168,7 +169,7 @@ export class RaftDriver {
     log.keeper.rollNext();
     const run = (): Promise<void> =>
       this.trim(offset)
-        .catch(this.#events.unreadable)
+        .catch((error: unknown) => void this.#events.unreadable(error))
         .finally(() => {
           this.#isTrimming = false;
         });
@@ -176,7 +177,7 @@ export class RaftDriver {
   }
 
   #sendSnapshot(to: number): void {
-    this.snapshot.partsFor(to).then((parts) => {
+    this.snapshot.partsFor(to, this.#events.unreadable).then((parts) => {
       for (const part of parts) this.#events.send(to, part);
     }, this.#events.unreadable);
   }

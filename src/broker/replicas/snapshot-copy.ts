@@ -5,6 +5,7 @@
  * A snapshot has only committed state. So a follower stores it at once, even if its own log is shorter. It can't become the
  * leader before its log has everything that is committed.
  */
+import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { snapshotBytesMax } from '../../log/snapshot-file.js';
 import type { Clock } from '../../runtime/clock.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -30,8 +31,11 @@ export class SnapshotCopy {
     return this.#disk.log.keeper.state.snapshotEnd ?? 0;
   }
 
-  /** Resolves with the messages for a follower that lacks the snapshot. With none if they were just sent. */
-  async partsFor(follower: number): Promise<Outgoing[]> {
+  /**
+   * Resolves with the messages for a follower that lacks the snapshot. With none if they were just sent. `damaged` returns
+   * true if another replica can take over.
+   */
+  async partsFor(follower: number, damaged: (error: TaskdError) => boolean): Promise<Outgoing[]> {
     const { end } = this;
     const atMs = this.#clock.monotonicMs();
     const last = this.#sent.get(follower);
@@ -39,7 +43,8 @@ export class SnapshotCopy {
     this.#sent.set(follower, { end, atMs });
     const snapshot = await this.#disk.log.keeper.loadSnapshot(Number.POSITIVE_INFINITY);
     if (end !== this.end) return [];
-    // A damaged snapshot is sent as an empty one, which each broker rejects when it loads it.
+    if (snapshot === undefined && damaged(new TaskdError(ErrorCode.DATA_LOSS, "its snapshot can't be read"))) return [];
+    // If the only copy is damaged, an empty one is sent. Each broker rejects it when it loads it.
     const bytes = snapshot?.bytes ?? new Uint8Array(0);
     return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
       fields: {
