@@ -58,6 +58,8 @@ export class Replica {
   readonly partition: number;
   readonly key: number;
   readonly #host: ReplicaHost;
+  /** On a leader: where the log of each follower starts. */
+  readonly #followerStarts = new Map<number, number>();
   #log: PartitionLog;
   /** Undefined while the log is being read or replaced, and if it can't be read. */
   #driver: RaftDriver | undefined;
@@ -145,6 +147,7 @@ export class Replica {
     const { raft } = driver;
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
+      this.#followerStarts.set(from, fields.logStart);
       if (kind !== Kind.ACCEPTED) this.#ticksLeft = leaderTicks;
       else if (raft.log.membership.learners.includes(from)) raft.change({ kind: 'promote', replica: from });
     } else if (isFromLeader) {
@@ -242,7 +245,8 @@ export class Replica {
   }
 
   #hasAll(raft: Raft<Uint8Array>, id: number): boolean {
-    return raft.matchedEnd(id) === raft.log.end && !raft.log.membership.learners.includes(id);
+    const hasTrimmed = (this.#followerStarts.get(id) ?? 0) >= this.log.logStart;
+    return hasTrimmed && raft.matchedEnd(id) === raft.log.end && !raft.log.membership.learners.includes(id);
   }
 
   /** A damaged leader hands over to any broker, and every other leader to the leading broker. */
