@@ -44,6 +44,7 @@ export class SoleReplica implements LeaderLog {
     this.log = this.readable = log;
     // The folder may have belonged to one of several brokers.
     log.committedEnd = Number.POSITIVE_INFINITY;
+    if (log.problem === undefined) log.keeper.forgetSnapshotAbove(log.syncedEnd);
   }
 
   get term(): number {

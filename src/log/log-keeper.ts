@@ -105,6 +105,17 @@ export class LogKeeper {
     return this.#host.journal.flush();
   }
 
+  /**
+   * A follower's snapshot may be ahead of its log. Call this when such a log continues without its cluster, because
+   * other records will then take those offsets. Durable after the next flush of the journal.
+   */
+  forgetSnapshotAbove(end: number): void {
+    const state = this.#state;
+    if (state.raft === undefined || (state.snapshotEnd ?? 0) <= end) return;
+    state.snapshotEnd = undefined;
+    this.#host.journal.put(state);
+  }
+
   /** Sets how long records are kept. */
   configure(retention: Retention): void {
     this.#retention = retention;

@@ -106,6 +106,7 @@ export async function adoptLogs(store: LogStore, id: number, founding: number): 
     const startOffset = await batchStart(log, log.logStart);
     const raft = { founding, vote: 0, isDamaged: false, voters: maskOf([id]), startOffset, startTerm: 0 };
     log.committedEnd = log.syncedEnd;
+    log.keeper.forgetSnapshotAbove(log.syncedEnd);
     stored.push(log.keeper.store({ raft }));
   }
   await Promise.all(stored);
