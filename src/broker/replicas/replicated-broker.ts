@@ -53,7 +53,7 @@ export class ReplicatedBroker {
   #stamps: Stamps | undefined;
   #set: ReplicaSet | undefined;
   #scrub: Scrub | undefined;
-  #stampedMs = 0;
+  #stampedMs = Number.NEGATIVE_INFINITY;
   /** The sum of all logs' ends and terms at that time. */
   #stampedSum = 0;
   #isStopped = false;
