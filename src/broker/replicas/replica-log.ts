@@ -243,8 +243,9 @@ export class ReplicaLog {
   /** The leader's snapshot is already stored, and is taken over. */
   async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
     const { keeper } = this.log;
-    const { term, raft } = keeper.state;
+    const { term, raft, snapshotEnd } = keeper.state;
     const snapshot = await keeper.loadSnapshot(Number.POSITIVE_INFINITY);
+    if (snapshot === undefined && snapshotEnd !== undefined) throw damagedSnapshot();
     const fresh = { ...raft!, startOffset: offset, startTerm, voters: maskOf(membership.voters) };
     const replace = (): Promise<PartitionLog> =>
       this.#host.store.replace(this.log, offset, { term, raft: fresh, snapshot });
@@ -262,3 +263,5 @@ export class ReplicaLog {
     if (!isTaskdError(error, ErrorCode.DRAINING)) this.#events.failed(error);
   }
 }
+
+export const damagedSnapshot = (): TaskdError => new TaskdError(ErrorCode.DATA_LOSS, "its snapshot can't be read");

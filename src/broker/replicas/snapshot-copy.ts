@@ -5,12 +5,12 @@
  * A snapshot has only committed state. So a follower stores it at once, even if its own log is shorter. It can't become the
  * leader before its log has everything that is committed.
  */
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import type { TaskdError } from '../../base/errors.js';
 import { snapshotBytesMax } from '../../log/snapshot-file.js';
 import type { Clock } from '../../runtime/clock.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { Outgoing } from './raft-wire.js';
-import { appendBytes, type ReplicaLog } from './replica-log.js';
+import { appendBytes, damagedSnapshot, type ReplicaLog } from './replica-log.js';
 
 const resendMs = 1_000;
 
@@ -43,7 +43,7 @@ export class SnapshotCopy {
     this.#sent.set(follower, { end, atMs });
     const snapshot = await this.#disk.log.keeper.loadSnapshot(Number.POSITIVE_INFINITY);
     if (end !== this.end) return [];
-    if (snapshot === undefined && damaged(new TaskdError(ErrorCode.DATA_LOSS, "its snapshot can't be read"))) return [];
+    if (snapshot === undefined && damaged(damagedSnapshot())) return [];
     // If the only copy is damaged, an empty one is sent. Each broker rejects it when it loads it.
     const bytes = snapshot?.bytes ?? new Uint8Array(0);
     return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
