@@ -32,7 +32,7 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
   });
   const watch = new Watch(brokers, (error) => world.fail(error));
   const clients = new Clients(world, addressesOf(brokers.length), watch);
-  const faults = new Faults(world, brokers, clients.processes);
+  const faults = new Faults(world, brokers, clients);
 
   const pass = (ms: number): Promise<boolean> => {
     const until = (): boolean => {

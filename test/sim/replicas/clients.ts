@@ -47,6 +47,8 @@ export class Clients {
   readonly processes: SimProcess[] = [];
   /** What the audit waits for. Undefined once it has ended. */
   awaited: string | undefined = 'its start';
+  /** Called when a client learns of a committed record that none knew before. */
+  onPromise: () => void = () => {};
   readonly #world: SimWorld;
   readonly #addresses: readonly Address[];
   readonly #watch: Watch;
@@ -118,6 +120,7 @@ export class Clients {
     if (end <= this.#knownEnds[topic]!) return;
     this.#knownEnds[topic] = end;
     this.#watch.promised(partitionKey(this.#topicIds[topic]!, 0), end);
+    this.onPromise();
   }
 
   async #produce(network: ClientNetwork, name: string): Promise<void> {

@@ -1,5 +1,7 @@
 /** Reads and changes the files of simulated brokers from outside. */
 import { type BatchHeader, readBatch } from '../../../src/batch/header.js';
+import type { ReplicaState } from '../../../src/log/replica-state.js';
+import { snapshotName } from '../../../src/log/snapshot-file.js';
 import type { Random } from '../../../src/runtime/random.js';
 import type { SimDisk } from '../../../src/runtime/sim/sim-disk.js';
 
@@ -67,10 +69,16 @@ export function batchesIn(disk: SimDisk, folder: string): StoredBatch[] {
 }
 
 /**
- * Flips a bit in a batch below `recoveryPoint`. Returns false if there is none. Above that point, bit rot may look like
- * a torn write.
+ * Flips a bit in a log's snapshot, or in a batch below its recovery point. Returns false if there is none. Above that
+ * point, bit rot may look like a torn write.
  */
-export function flipBit(disk: SimDisk, folder: string, recoveryPoint: number, random: Random): boolean {
+export function flipBit(disk: SimDisk, folder: string, state: ReplicaState, random: Random): boolean {
+  const { recoveryPoint, snapshotEnd } = state;
+  const snapshot = `${folder}/${snapshotName(snapshotEnd ?? 0)}`;
+  if (random.below(3) === 0 && disk.exists(snapshot) && disk.file(snapshot).size > 0) {
+    disk.file(snapshot).flipBit(random.below(disk.file(snapshot).size), random.below(8));
+    return true;
+  }
   const batches = batchesIn(disk, folder).filter(({ header }) => header.baseOffset < recoveryPoint);
   const victim = batches[batches.length - 1 - Math.floor(random.unit() ** 2 * batches.length)];
   if (victim === undefined) return false;

@@ -1,11 +1,11 @@
 import { ErrorCode, isTaskdError } from '../../../src/base/errors.js';
 import { replicaFolder } from '../../../src/log/replica-state.js';
 import type { Random } from '../../../src/runtime/random.js';
-import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { moveLeader } from '../../../src/wire/methods.js';
 import { FaultPlan, fillDisk, mendDisk } from '../fault-plan.js';
 import { dataFolder, lackOf, leaderOf, networkOf, type SimBroker } from './brokers.js';
+import type { Clients } from './clients.js';
 import { copyFolder, type FolderCopy, flipBit } from './disks.js';
 
 const kinds = [
@@ -13,6 +13,7 @@ const kinds = [
   'power loss',
   'crash at an operation',
   'power loss of all',
+  'power loss at a promise',
   'stop',
   'move',
   'pause',
@@ -43,7 +44,7 @@ export class Faults {
   readonly rotten: Set<SimBroker> = new Set();
   readonly #world: SimWorld;
   readonly #brokers: readonly SimBroker[];
-  readonly #clients: readonly SimProcess[];
+  readonly #clients: Clients;
   readonly #random: Random;
   readonly #plan: FaultPlan<Fault>;
   /** Brokers that have lost their disks since the cluster was last whole. */
@@ -53,15 +54,17 @@ export class Faults {
   readonly #startsMs = new Map<SimBroker, number>();
   #old: { readonly broker: SimBroker; readonly copy: FolderCopy; readonly stamp: number } | undefined;
   #wasWhole = false;
+  /** These lose their power when a client next learns of a committed record. */
+  #lurking: readonly SimBroker[] = [];
 
-  constructor(world: SimWorld, brokers: readonly SimBroker[], clients: readonly SimProcess[]) {
+  constructor(world: SimWorld, brokers: readonly SimBroker[], clients: Clients) {
     this.#world = world;
     this.#brokers = brokers;
     this.#clients = clients;
     const random = world.random.fork();
     this.#random = random;
     const weights = kinds.map((kind) => [kind, random.below(2) * (1 + random.below(4))] as const);
-    this.#plan = new FaultPlan(world, random, 200 * 2 ** (random.unit() * 3), weights);
+    this.#plan = new FaultPlan(world, random, 250 * 2 ** (random.unit() * 3), weights);
   }
 
   /** The number of faults of each kind, as text. */
@@ -79,6 +82,10 @@ export class Faults {
           .call(moveLeader, { to })
           .catch(() => {});
     });
+    this.#clients.onPromise = () => {
+      if (this.#plan.isOn) for (const { process } of this.#lurking) process.kill({ powerLoss: true });
+      this.#lurking = [];
+    };
     this.#keep();
     this.#plan.start((kind) => this.#strike(kind, this.#victim()));
   }
@@ -166,6 +173,9 @@ export class Faults {
       case 'power loss of all':
         for (const each of this.#brokers) each.process.kill({ powerLoss: true });
         break;
+      case 'power loss at a promise':
+        this.#lurking = this.#brokers.filter(() => random.below(3) > 0);
+        break;
       case 'stop':
         process.stop();
         break;
@@ -176,7 +186,7 @@ export class Faults {
         process.pause(forMs);
         break;
       case 'cut':
-        for (const other of [...others, ...this.#clients.map((client) => client.name)])
+        for (const other of [...others, ...this.#clients.processes.map((client) => client.name)])
           if (random.below(2) === 0) network.cut(name, other);
         break;
       case 'isolation':
@@ -232,7 +242,7 @@ export class Faults {
     for (const { log } of broker.set?.all() ?? []) {
       if (this.#random.below(4) > 0) continue;
       const folder = `${dataFolder}/${replicaFolder(log)}`;
-      if (flipBit(broker.process.disk, folder, log.keeper.state.recoveryPoint, this.#random)) this.rotten.add(broker);
+      if (flipBit(broker.process.disk, folder, log.keeper.state, this.#random)) this.rotten.add(broker);
     }
     if (this.#random.below(2) === 0) broker.process.kill();
   }
