@@ -89,14 +89,7 @@ export const jobsMutants: MutantList = {
     },
     {
       name: 'term not durable before use',
-      edits: [
-        [
-          'log/partition-log.js',
-          `        await this.#host.journal.flush();
-        this.#term =`,
-          '        this.#term =',
-        ],
-      ],
+      edits: [['log/partition-log.js', 'await this.keeper.store({ term });', 'this.keeper.change({ term });']],
     },
     {
       name: 'no dedupe',

@@ -37,8 +37,8 @@ export const keepMutants: MutantList = {
         [
           'broker/partition-state.js',
           `        await this.#saveNow();
-        await this.#log.trimTo(offset);`,
-          '        await this.#log.trimTo(offset);',
+        await this.#leader.trimTo(offset);`,
+          '        await this.#leader.trimTo(offset);',
         ],
       ],
     },

@@ -91,11 +91,7 @@ export const logMutants: MutantList = {
       name: 'the recovery point runs ahead of the sync',
       seeds: 800,
       edits: [
-        [
-          'log/partition-log.js',
-          'const point = Math.min(this.#syncedEnd, this.#truncationEnd);',
-          'const point = Math.min(this.#logEnd, this.#truncationEnd);',
-        ],
+        ['log/partition-log.js', 'const point = Math.min(this.#syncedEnd,', 'const point = Math.min(this.#logEnd,'],
       ],
     },
   ],
