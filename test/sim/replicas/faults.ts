@@ -28,6 +28,7 @@ const kinds = [
   'rot',
   'lost disk',
   'old disk',
+  'loss behind a lagging broker',
 ] as const;
 
 type Fault = (typeof kinds)[number];
@@ -234,7 +235,39 @@ export class Faults {
         break;
       case 'old disk':
         this.#keepOrReturnOldDisk(broker);
+        break;
+      case 'loss behind a lagging broker':
+        this.#loseBehindLagging();
     }
+  }
+
+  /**
+   * Some followers fall behind. Another one then loses data, and the leader dies before it has repaired that. Those that
+   * remain must not elect a leader.
+   */
+  #loseBehindLagging(): void {
+    const world = this.#world;
+    const leader = leaderOf(this.#brokers);
+    const victim = this.#any();
+    if (leader === undefined || leader === victim) return;
+    for (const other of this.#brokers.filter((each) => each !== leader && each !== victim).slice(-2))
+      world.network.block(leader.process.name, other.process.name, 2_500);
+    const endMs = world.nowMs + faultMsMax;
+    const lurk = (): void => {
+      if (!this.#plan.isOn || world.nowMs > endMs) return;
+      const isEmptied = [...(victim.set?.all() ?? [])].some(({ log }) => log.logEnd === 0 && log.keeper.state.term > 0);
+      if (!isEmptied) return world.after(1, lurk);
+      leader.process.kill();
+      this.#startsMs.set(leader, world.nowMs + faultMsMax);
+    };
+    world.after(1_000, () => {
+      if (!this.#plan.isOn || !this.#mayLoseData(victim)) return;
+      if (this.#random.below(2) === 0) this.#replaceFolder(victim, undefined);
+      else this.#rot(victim);
+      victim.process.kill();
+      this.#startsMs.set(victim, world.nowMs);
+      lurk();
+    });
   }
 
   #rot(broker: SimBroker): void {

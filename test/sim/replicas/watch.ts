@@ -5,13 +5,24 @@ import type { Raft } from '../../../src/raft/raft.js';
 import { dataFolder, leaderOf, type SimBroker } from './brokers.js';
 import { batchesIn } from './disks.js';
 
+/** What is known about one broker's replica, over all its processes and logs. */
+interface Disk {
+  log: PartitionLog;
+  raft: Raft<Uint8Array> | undefined;
+  /** The highest ends that its earlier logs had synced, and that it has known to be committed. */
+  formerEnd: number;
+  committedEnd: number;
+  /** True if this process has replaced the log. */
+  isReplaced: boolean;
+}
+
 /** What is known about one partition. */
 interface Group {
   readonly leaders: Map<number, number>;
   /** The highest committed end, the term of its batch, and the term in which it was seen. */
   committed: { readonly end: number; readonly term: number; readonly seenInTerm: number };
-  /** By broker: its latest log, and the highest end that any of its earlier logs had on disk. */
-  readonly disks: Map<number, { log: PartitionLog; formerEnd: number }>;
+  /** By broker. */
+  readonly disks: Map<number, Disk>;
 }
 
 const nameOf = ({ topicId, partition }: Replica, { id }: SimBroker): string =>
@@ -19,7 +30,8 @@ const nameOf = ({ topicId, partition }: Replica, { id }: SimBroker): string =>
 
 /**
  * Checkers that look into the brokers:
- * - A term has one leader.
+ * - A term has one leader, and a majority has stored its votes in that term.
+ * - A replica that was emptied doesn't vote before it has its committed batches again.
  * - Each later leader has all committed batches, and no replica commits other ones.
  * - The recovery point never passes a batch that is not committed.
  * - A log is trimmed only up to its snapshot.
@@ -37,7 +49,6 @@ export class Watch {
   readonly #brokers: readonly SimBroker[];
   readonly #fail: (error: Error) => void;
   readonly #groups = new Map<number, Group>();
-  readonly #firstPoints = new WeakMap<Raft<Uint8Array>, number>();
 
   constructor(brokers: readonly SimBroker[], fail: (error: Error) => void) {
     this.#brokers = brokers;
@@ -114,33 +125,52 @@ export class Watch {
       group = { leaders: new Map(), committed: { end: 0, term: 0, seenInTerm: 0 }, disks: new Map() };
       this.#groups.set(key, group);
     }
-    const disk = group.disks.get(broker.id);
-    if (disk?.log !== log) {
-      if (disk?.log.runtime === log.runtime) this.replaced++;
-      group.disks.set(broker.id, { log, formerEnd: Math.max(disk?.formerEnd ?? 0, disk?.log.syncedEnd ?? 0) });
+    let disk = group.disks.get(broker.id);
+    if (disk === undefined) {
+      disk = { log, raft, formerEnd: 0, committedEnd: log.keeper.state.recoveryPoint, isReplaced: false };
+      group.disks.set(broker.id, disk);
+    } else if (disk.log !== log) {
+      disk.isReplaced = disk.log.runtime === log.runtime;
+      if (disk.isReplaced) this.replaced++;
+      disk.formerEnd = Math.max(disk.formerEnd, disk.log.syncedEnd);
+      disk.log = log;
     }
-    const problem = raft === undefined ? undefined : this.#problemOf(group, raft, log);
+    disk.committedEnd = Math.max(disk.committedEnd, disk.raft?.log.committedEnd ?? 0, raft?.log.committedEnd ?? 0);
+    disk.raft = raft;
+    const problem = raft === undefined ? undefined : (this.#raftProblem(group, raft) ?? diskProblem(disk, raft));
     // The replicas of a deleted topic may be created again, empty, until each broker has learned of the deletion.
     if (problem !== undefined && !this.deleted.has(replica.topicId))
       this.#fail(new Error(`${nameOf(replica, broker)} ${problem}`));
   }
 
-  #problemOf(group: Group, raft: Raft<Uint8Array>, log: PartitionLog): string | undefined {
+  #raftProblem(group: Group, raft: Raft<Uint8Array>): string | undefined {
     const { committed, leaders } = group;
     const { committedEnd, start } = raft.log;
-    const { recoveryPoint, logStart, snapshotEnd = 0 } = log.keeper.state;
     const lacksCommitted = start.offset < committed.end && raft.log.termAt(committed.end) !== committed.term;
     if (raft.role === 'leader') {
       if ((leaders.get(raft.term) ?? raft.id) !== raft.id) return `is the second leader of term ${raft.term}`;
+      if (!leaders.has(raft.term) && this.needsMajority) {
+        const states = Array.from(group.disks.values(), ({ log }) => log.keeper.state);
+        const votes = states.filter(
+          ({ term, raft: own }) => term > raft.term || (term === raft.term && own!.vote !== 0),
+        );
+        if (votes.length < this.#brokers.length / 2) return `leads with ${votes.length} stored votes`;
+      }
       leaders.set(raft.term, raft.id);
       if (lacksCommitted && raft.term >= committed.seenInTerm) return `leads without offset ${committed.end - 1}`;
     }
     if (lacksCommitted && committedEnd >= committed.end) return `has committed another offset ${committed.end - 1}`;
     if (committedEnd > committed.end && committedEnd > start.offset)
       group.committed = { end: committedEnd, term: raft.log.termAt(committedEnd)!, seenInTerm: raft.term };
-    if (!this.#firstPoints.has(raft)) this.#firstPoints.set(raft, recoveryPoint);
-    if (recoveryPoint > Math.max(committedEnd, this.#firstPoints.get(raft)!))
-      return `has the recovery point ${recoveryPoint}, but only ${committedEnd} is committed`;
-    return logStart > snapshotEnd ? `starts at ${logStart}, above its snapshot at ${snapshotEnd}` : undefined;
+    return undefined;
   }
+}
+
+function diskProblem({ log, committedEnd, isReplaced }: Disk, raft: Raft<Uint8Array>): string | undefined {
+  const { recoveryPoint, logStart, snapshotEnd = 0, raft: state } = log.keeper.state;
+  if (recoveryPoint > committedEnd)
+    return `has the recovery point ${recoveryPoint}, but only ${committedEnd} is committed`;
+  if (isReplaced && raft.log.end < committedEnd && !state!.isDamaged)
+    return `may vote without offset ${committedEnd - 1}`;
+  return logStart > snapshotEnd ? `starts at ${logStart}, above its snapshot at ${snapshotEnd}` : undefined;
 }
