@@ -27,6 +27,7 @@ import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
 import { registryMutants } from './registry.js';
+import { replicasMutants } from './replicas.js';
 import { schedulerCoreMutants } from './scheduler-core.js';
 import { schedulerOutagesMutants } from './scheduler-outages.js';
 import { simulations } from './simulations.js';
@@ -54,6 +55,7 @@ const lists: readonly MutantList[] = [
   cleanerMutants,
   clockMutants,
   raftMutants,
+  replicasMutants,
 ];
 
 const root = resolve(import.meta.dirname, '../../..');
