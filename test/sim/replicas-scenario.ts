@@ -74,7 +74,7 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
     await pass(random.unit() * faultsMsMax);
     faults.stop();
     clients.settle();
-    await reach(() => lackOf(brokers) ?? (clients.awaited && `the audit waits for ${clients.awaited}`));
+    await reach(() => faults.lack ?? lackOf(brokers) ?? (clients.awaited && `the audit waits for ${clients.awaited}`));
     for (const process of clients.processes) process.kill();
     await reach(() => lackOf(brokers) ?? watch.unrest());
     watch.compareFiles(faults.rotten);

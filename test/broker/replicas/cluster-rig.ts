@@ -2,6 +2,7 @@ import { BatchClass } from '../../../src/batch/header.js';
 import type { Replica } from '../../../src/broker/replicas/replica.js';
 import { type Delivered, Producer } from '../../../src/client/producer.js';
 import { replicaFolder } from '../../../src/log/replica-state.js';
+import type { Address } from '../../../src/runtime/net.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { trimLog } from '../../../src/wire/methods.js';
 import {
@@ -91,7 +92,10 @@ export class ClusterRig {
   }
 
   /** Runs `work` in a new client. */
-  async call<T>(work: (network: ClientNetwork) => Promise<T>, addresses = addressesOf(3)): Promise<T> {
+  async call<T>(
+    work: (network: ClientNetwork) => Promise<T>,
+    addresses: readonly Address[] = addressesOf(3),
+  ): Promise<T> {
     const client = this.world.process(`client-${++this.#clients}`);
     const results: T[] = [];
     client.start(async (runtime) => void results.push(await work(networkOf(runtime, addresses))));
@@ -100,7 +104,7 @@ export class ClusterRig {
     return results[0]!;
   }
 
-  send(text: string, addresses?: ReturnType<typeof addressesOf>): Promise<Delivered> {
+  send(text: string, addresses?: readonly Address[]): Promise<Delivered> {
     return this.call(async ({ runtime, callers, topics }) => {
       this.topicId = (await topics.create(topicName, 1, true)).topicId;
       const producer = new Producer(runtime, callers, topics, {});

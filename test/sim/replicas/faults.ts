@@ -54,6 +54,8 @@ export class Faults {
   readonly #failing = new Set<SimBroker>();
   readonly #startsMs = new Map<SimBroker, number>();
   #old: { readonly broker: SimBroker; readonly copy: FolderCopy; readonly stamp: number } | undefined;
+  /** The broker that has the old copy now. */
+  #outdated: SimBroker | undefined;
   #wasWhole = false;
   /** These lose their power when a client next learns of a committed record. */
   #lurking: readonly SimBroker[] = [];
@@ -71,6 +73,11 @@ export class Faults {
   /** The number of faults of each kind, as text. */
   summary(): string {
     return this.#plan.summary();
+  }
+
+  /** Undefined unless a broker still has an outdated folder. */
+  get lack(): string | undefined {
+    return this.#outdated && `the old disk of broker ${this.#outdated.id} is not refused`;
   }
 
   start(): void {
@@ -106,7 +113,7 @@ export class Faults {
 
   #keep(): void {
     const { nowMs } = this.#world;
-    if ((this.#emptied.size > 0 || !this.#wasWhole) && lackOf(this.#brokers) === undefined) {
+    if ((this.#emptied.size > 0 || !this.#wasWhole) && (this.lack ?? lackOf(this.#brokers)) === undefined) {
       this.#emptied.clear();
       this.#wasWhole = true;
     }
@@ -127,7 +134,8 @@ export class Faults {
   #restart(broker: SimBroker): void {
     const { error } = broker;
     this.#startsMs.delete(broker);
-    if (isTaskdError(error?.cause, ErrorCode.DATA_REPLACED) && this.#emptied.has(broker)) broker.replaceFolder();
+    if (isTaskdError(error?.cause, ErrorCode.DATA_REPLACED) && this.#outdated === broker)
+      this.#replaceFolder(broker, undefined);
     else if (error !== undefined && !isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL))
       this.#world.fail(error);
     broker.start();
@@ -256,9 +264,10 @@ export class Faults {
     const lurk = (): void => {
       if (!this.#plan.isOn || world.nowMs > endMs) return;
       const isEmptied = [...(victim.set?.all() ?? [])].some(({ log }) => log.logEnd === 0 && log.keeper.state.term > 0);
-      if (!isEmptied) return world.after(1, lurk);
-      leader.process.kill();
-      this.#startsMs.set(leader, world.nowMs + faultMsMax);
+      if (isEmptied) {
+        leader.process.kill();
+        this.#startsMs.set(leader, world.nowMs + faultMsMax);
+      } else world.after(1, lurk);
     };
     world.after(1_000, () => {
       if (!this.#plan.isOn || !this.#mayLoseData(victim)) return;
@@ -284,6 +293,8 @@ export class Faults {
     if (!this.#mayLoseData(broker)) return;
     this.#world.log.add('fault', broker.process.name, {}, 'the folder is replaced');
     this.#emptied.add(broker);
+    if (copy !== undefined) this.#outdated = broker;
+    else if (this.#outdated === broker) this.#outdated = undefined;
     broker.replaceFolder(copy);
   }
 
