@@ -17,6 +17,7 @@ const kinds = [
   'stop',
   'move',
   'pause',
+  'pause of the leader',
   'cut',
   'isolation',
   'one-way block',
@@ -194,6 +195,9 @@ export class Faults {
       case 'pause':
         process.pause(forMs);
         break;
+      case 'pause of the leader':
+        this.#pauseLeader(1_500 + forMs / 2);
+        break;
       case 'cut':
         for (const other of [...others, ...this.#clients.processes.map((client) => client.name)])
           if (random.below(2) === 0) network.cut(name, other);
@@ -247,6 +251,14 @@ export class Faults {
       case 'loss behind a lagging broker':
         this.#loseBehindLagging();
     }
+  }
+
+  /** When it wakes, it gets the requests of clients before it hears of its successor. */
+  #pauseLeader(forMs: number): void {
+    const leader = leaderOf(this.#brokers)?.process;
+    if (leader === undefined) return;
+    leader.pause(forMs);
+    for (const { process } of this.#brokers) this.#world.network.block(process.name, leader.name, forMs + 100);
   }
 
   /**

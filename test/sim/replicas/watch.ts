@@ -21,6 +21,8 @@ interface Group {
   readonly leaders: Map<number, number>;
   /** The highest committed end, the term of its batch, and the term in which it was seen. */
   committed: { readonly end: number; readonly term: number; readonly seenInTerm: number };
+  /** By offset: the term of the batch before a log's start. */
+  readonly startTerms: Map<number, number>;
   /** By broker. */
   readonly disks: Map<number, Disk>;
 }
@@ -122,7 +124,12 @@ export class Watch {
     const { key, log, raft } = replica;
     let group = this.#groups.get(key);
     if (group === undefined) {
-      group = { leaders: new Map(), committed: { end: 0, term: 0, seenInTerm: 0 }, disks: new Map() };
+      group = {
+        leaders: new Map(),
+        startTerms: new Map(),
+        committed: { end: 0, term: 0, seenInTerm: 0 },
+        disks: new Map(),
+      };
       this.#groups.set(key, group);
     }
     let disk = group.disks.get(broker.id);
@@ -137,17 +144,21 @@ export class Watch {
     }
     disk.committedEnd = Math.max(disk.committedEnd, disk.raft?.log.committedEnd ?? 0, raft?.log.committedEnd ?? 0);
     disk.raft = raft;
-    const problem = raft === undefined ? undefined : (this.#raftProblem(group, raft) ?? diskProblem(disk, raft));
+    const problem =
+      raft === undefined ? undefined : (this.#raftProblem(group, raft, replica.isLeading) ?? diskProblem(disk, raft));
     // The replicas of a deleted topic may be created again, empty, until each broker has learned of the deletion.
     if (problem !== undefined && !this.deleted.has(replica.topicId))
       this.#fail(new Error(`${nameOf(replica, broker)} ${problem}`));
   }
 
-  #raftProblem(group: Group, raft: Raft<Uint8Array>): string | undefined {
-    const { committed, leaders } = group;
+  #raftProblem(group: Group, raft: Raft<Uint8Array>, isServed: boolean): string | undefined {
+    const { committed, leaders, startTerms } = group;
     const { committedEnd, start } = raft.log;
     const lacksCommitted = start.offset < committed.end && raft.log.termAt(committed.end) !== committed.term;
+    if ((startTerms.get(start.offset) ?? start.term) !== start.term) return `has a wrong term before ${start.offset}`;
+    startTerms.set(start.offset, start.term);
     if (raft.role === 'leader') {
+      if (isServed && !raft.isEstablished) return 'is served before it knows what is committed';
       if ((leaders.get(raft.term) ?? raft.id) !== raft.id) return `is the second leader of term ${raft.term}`;
       if (!leaders.has(raft.term) && this.needsMajority) {
         const states = Array.from(group.disks.values(), ({ log }) => log.keeper.state);
