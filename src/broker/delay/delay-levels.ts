@@ -17,6 +17,7 @@ import type { BatchHeader } from '../../batch/header.js';
 import type { StoredRecord } from '../../batch/record.js';
 import type { Principal } from '../../rpc/access.js';
 import type { ServerCall } from '../../rpc/service.js';
+import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import type { Cluster } from '../cluster.js';
@@ -62,6 +63,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   readonly lateness: Lateness = new Lateness();
   readonly stuck: StuckTargets;
   readonly #partitions: Partitions;
+  readonly #retries = new Set<Timer>();
   readonly #cluster: Cluster;
   readonly #topics: TopicService;
   readonly #newPartitions: number;
@@ -108,6 +110,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   stop(): void {
     this.#isStopped = true;
+    for (const timer of this.#retries) timer.cancel();
     for (const movers of this.#movers) for (const mover of movers ?? []) mover?.stop();
     for (const last of this.#lastLevels) last?.stop();
   }
@@ -289,7 +292,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
       const fields = { topic: topic.name, partition: number };
       const message = 'a partition of a delay level is not active, so its delayed records wait';
       if (tries === 0) this.runtime.logger.error(fields, message);
-      this.runtime.clock.timer(serveRetryMs, () => this.#move(level, topic, number, tries + 1));
+      this.#later(serveRetryMs, () => this.#move(level, topic, number, tries + 1));
     } else if (level === lastDelayLevel) {
       const last = new LastLevel(this, partition);
       this.#lastLevels[number] = last;
@@ -309,9 +312,18 @@ export class DelayLevels implements MoverHost, LastLevelHost {
       () => this.#making.delete(name),
       (error) => {
         this.runtime.logger.warn({ topic: name, error }, 'a topic for delayed records could not be created');
-        this.runtime.clock.timer(createRetryMs, () => this.#making.delete(name));
+        this.#later(createRetryMs, () => this.#making.delete(name));
       },
     );
+  }
+
+  #later(delayMs: number, retry: () => void): void {
+    if (this.#isStopped) return;
+    const timer = this.runtime.clock.timer(delayMs, () => {
+      this.#retries.delete(timer);
+      retry();
+    });
+    this.#retries.add(timer);
   }
 
   #deadLetters(): number | undefined {
