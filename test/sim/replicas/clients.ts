@@ -244,11 +244,13 @@ export class Clients {
   }
 
   async #delay(network: ClientNetwork): Promise<void> {
-    const { random } = network.runtime;
+    const { random, clock } = network.runtime;
     const producer = new TopicProducer(network);
     const send = async (value: string): Promise<void> => {
       this.#open++;
-      const stored = await attempt(producer.send(topicNames[later]!, { value, delayMs: 1 + random.below(4_000) }));
+      // A relative delay would count from the broker's clock, which may be hours ahead.
+      const deliverAtMs = clock.wallMs() + random.below(4_000);
+      const stored = await attempt(producer.send(topicNames[later]!, { value, deliverAtMs }));
       if (stored !== undefined && !this.#delayed.has(value)) this.#delayed.set(value, undefined);
       this.#open--;
     };

@@ -104,6 +104,7 @@ export class Faults {
     this.#plan.stop();
     this.#world.network.heal();
     for (const { process } of this.#failing) process.kill();
+    this.#failing.clear();
     for (const { process } of this.#brokers) {
       mendDisk(process.disk);
       process.killAfterOperations(Number.POSITIVE_INFINITY);
@@ -222,6 +223,7 @@ export class Faults {
         break;
       case 'clock step': {
         const byMs = (random.unit() - 0.5) * 2 ** random.below(24);
+        world.log.add('fault', name, { byMs }, 'the clock is set');
         process.stepWall(byMs);
         world.after(forMs, () => process.stepWall(-byMs));
         break;

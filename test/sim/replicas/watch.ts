@@ -12,8 +12,8 @@ interface Disk {
   /** The highest ends that its earlier logs had synced, and that it has known to be committed. */
   formerEnd: number;
   committedEnd: number;
-  /** True if this process has replaced the log. */
-  isReplaced: boolean;
+  /** The recovery point of the log that this process has replaced, or 0. */
+  replacedPoint: number;
 }
 
 /** What is known about one partition. */
@@ -134,11 +134,12 @@ export class Watch {
     }
     let disk = group.disks.get(broker.id);
     if (disk === undefined) {
-      disk = { log, raft, formerEnd: 0, committedEnd: log.keeper.state.recoveryPoint, isReplaced: false };
+      disk = { log, raft, formerEnd: 0, committedEnd: log.keeper.state.recoveryPoint, replacedPoint: 0 };
       group.disks.set(broker.id, disk);
     } else if (disk.log !== log) {
-      disk.isReplaced = disk.log.runtime === log.runtime;
-      if (disk.isReplaced) this.replaced++;
+      const isReplaced = disk.log.runtime === log.runtime;
+      if (isReplaced) this.replaced++;
+      disk.replacedPoint = isReplaced ? disk.log.keeper.state.recoveryPoint : 0;
       disk.formerEnd = Math.max(disk.formerEnd, disk.log.syncedEnd);
       disk.log = log;
     }
@@ -165,7 +166,8 @@ export class Watch {
         const votes = states.filter(
           ({ term, raft: own }) => term > raft.term || (term === raft.term && own!.vote !== 0),
         );
-        if (votes.length < this.#brokers.length / 2) return `leads with ${votes.length} stored votes`;
+        // A replica that was just created may not have been looked at yet.
+        if (states.length - votes.length > this.#brokers.length / 2) return `leads with ${votes.length} stored votes`;
       }
       leaders.set(raft.term, raft.id);
       if (lacksCommitted && raft.term >= committed.seenInTerm) return `leads without offset ${committed.end - 1}`;
@@ -177,11 +179,10 @@ export class Watch {
   }
 }
 
-function diskProblem({ log, committedEnd, isReplaced }: Disk, raft: Raft<Uint8Array>): string | undefined {
+function diskProblem({ log, committedEnd, replacedPoint }: Disk, raft: Raft<Uint8Array>): string | undefined {
   const { recoveryPoint, logStart, snapshotEnd = 0, raft: state } = log.keeper.state;
   if (recoveryPoint > committedEnd)
     return `has the recovery point ${recoveryPoint}, but only ${committedEnd} is committed`;
-  if (isReplaced && raft.log.end < committedEnd && !state!.isDamaged)
-    return `may vote without offset ${committedEnd - 1}`;
+  if (raft.log.end < replacedPoint && !state!.isDamaged) return `may vote without offset ${replacedPoint - 1}`;
   return logStart > snapshotEnd ? `starts at ${logStart}, above its snapshot at ${snapshotEnd}` : undefined;
 }
