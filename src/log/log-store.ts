@@ -249,6 +249,12 @@ export class LogStore {
     await this.#journal.flush();
   }
 
+  /** Finishes each `remove` that a crash has interrupted after the topic's folder was moved. */
+  async finishRemovals(): Promise<void> {
+    for (const topicId of new Set(this.replicas().map((replica) => replica.topicId)))
+      if (await this.#trash.has(topicId)) await this.remove(topicId);
+  }
+
   /** For metrics: number of segment files that are open for reading. */
   get readHandles(): number {
     return this.#host.handles.size;

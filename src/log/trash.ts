@@ -41,6 +41,14 @@ export class Trash {
     await files.syncFolder(this.#folder);
   }
 
+  /** True if a topic's folder has been moved to the trash. */
+  async has(topicId: number): Promise<boolean> {
+    const { files } = this.#runtime;
+    const folder = `${this.#folder}/trash`;
+    if ((await files.exists(`${this.#folder}/data/${topicId}`)) || !(await files.exists(folder))) return false;
+    return (await files.list(folder)).some(({ name }) => name.startsWith(`${topicId}-`));
+  }
+
   /** Renames the folder at the path `from` to `trash/<topicId>-<current time in ms>`. */
   async #name(from: string, topicId: number): Promise<void> {
     const { files, clock } = this.#runtime;

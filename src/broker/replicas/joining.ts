@@ -87,6 +87,7 @@ export async function createReplicas(store: LogStore, plan: Plan & { kind: 'join
 
 /** Throws unless the other brokers can copy each log from its start to its end. */
 export async function assertCopyable(store: LogStore): Promise<void> {
+  await store.finishRemovals();
   for (const { topicId, partition } of store.replicas()) {
     const { problem, gaps } = await openRecovered(store, topicId, partition);
     if (problem === undefined && gaps.length === 0) continue;

@@ -1,5 +1,6 @@
 import t from 'tap';
-import { addressesOf, dataFolder, leaderOf, SimBroker } from '../../sim/replicas/brokers.js';
+import { deleteTopic } from '../../../src/wire/methods.js';
+import { addressesOf, dataFolder, leaderOf, networkOf, SimBroker } from '../../sim/replicas/brokers.js';
 import { ClusterRig } from './cluster-rig.js';
 
 /** Runs a broker without `--brokers`, and stores a record in it. */
@@ -97,6 +98,26 @@ await t.test('a failed sync during the founding is not reported as lost records'
   await runAlone(rig, broker);
   Object.assign(broker.process.disk, { failingSyncs: 1, failingUnder: `${dataFolder}/data/${rig.topicId}/` });
   t.match(await rig.refusalOf(broker), /could not be recovered.*repair the disk/);
+  await rig.heal();
+  t.strictSame(await rig.read(), ['alone']);
+});
+
+await t.test('a folder founds a cluster although a crash has interrupted the deletion of a topic', async (t) => {
+  const rig = new ClusterRig();
+  const broker = rig.brokers[0]!;
+  await runAlone(rig, broker);
+  const { disk } = broker.process;
+  broker.list = undefined;
+  broker.start();
+  const { topicId } = await rig.call(({ topics }) => topics.create('doomed', 1, false));
+  const client = rig.world.process('deleter');
+  client.start(async (runtime) => {
+    await networkOf(runtime, [broker.address]).topics.ask(deleteTopic, { name: 'doomed' });
+  });
+  await rig.until(() => !disk.exists(`${dataFolder}/data/${topicId}`));
+  client.kill();
+  broker.process.kill();
+  broker.list = addressesOf(3);
   await rig.heal();
   t.strictSame(await rig.read(), ['alone']);
 });
