@@ -95,9 +95,10 @@ export class TailCache {
   #syncedEnd: number;
   #nextSlabBytes = slabBytesMin;
 
-  /** The result of `budget` must not change after the first append. */
+  /** `budget` is called once, at the first use. A replica may learn only later that its topic is internal. */
   constructor(budget: () => TailCacheBudget, syncedEnd: number) {
-    this.#budget = budget;
+    let chosen: TailCacheBudget | undefined;
+    this.#budget = () => (chosen ??= budget());
     this.#syncedEnd = syncedEnd;
   }
 

@@ -12,6 +12,7 @@ import type { PartitionLog } from '../../log/partition-log.js';
 import type { RaftState } from '../../log/replica-state.js';
 import type { HardState, LogStart, Message, Write } from '../../raft/messages.js';
 import type { Clock } from '../../runtime/clock.js';
+import { clusterTopic } from '../cluster-shard.js';
 import { type BatchEntry, entriesIn, type Members, maskOf } from './entries.js';
 import { withRoom } from './with-room.js';
 
@@ -142,6 +143,8 @@ export class ReplicaLog {
   }
 
   #listen(log: PartitionLog): PartitionLog {
+    // On a full disk, a follower too must be able to store the deletion of a topic.
+    if (log.topicId === clusterTopic.topicId) log.isInternal = log.isUrgent = true;
     log.onSynced = (end) => {
       if (this.#unsynced.length > 0) this.#unsynced = this.#unsynced.filter((entry) => entry.end > end);
       this.#release();
