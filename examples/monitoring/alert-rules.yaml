@@ -58,6 +58,16 @@ groups:
         for: 1m
         annotations:
           summary: "The disk of {{ $labels.instance }} completes no writes"
+      - alert: TaskdBrokersHaveNoLeader
+        expr: taskd_replicas_has_leader == 0
+        for: 1m
+        annotations:
+          summary: "The broker {{ $labels.instance }} knows no leader: run taskctl cluster health"
+      - alert: TaskdReplicasIncomplete
+        expr: taskd_replicas_has_problem + taskd_replicas_brokers_down + taskd_replicas_under_replicated > 0
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} sees a broker that could not take over: run taskctl cluster health"
       - alert: TaskdPartitionsRefuse
         expr: taskd_broker_partitions_refusing > 0
         for: 5m

@@ -59,7 +59,7 @@ export const replicasMutants: MutantList = {
     },
     {
       name: 'a follower restarts its log without a snapshot',
-      edits: [edit('raft-driver', 'kind === Kind.RESTART && snapshot.end < snapshotEnd', 'false')],
+      edits: [edit('raft-driver', 'kind === Kind.REPLICA_RESTART && snapshot.end < snapshotEnd', 'false')],
     },
     {
       name: "the term at a trimmed log's start is not stored",

@@ -104,7 +104,7 @@ function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
 }
 
 function judge(health: taskd.ClusterHealthResponse): ClusterHealth {
-  const brokers = (health.brokers as taskd.ClusterHealthResponse.Broker[]).map(
+  const brokers = (health.brokers as taskd.BrokerHealth[]).map(
     ({ id, address, isUp, problem }): BrokerHealth => ({
       id,
       address: formatAddress({ host: address?.host ?? '', port: address?.port ?? 0 }),
@@ -115,7 +115,12 @@ function judge(health: taskd.ClusterHealthResponse): ClusterHealth {
   );
   const problems: string[] = [];
   const { id, leader, isServing, unavailable, underReplicated, missingFiles, partitions } = health;
-  if (leader === 0) problems.push(`broker ${id} knows no leader: a majority must be running and connected`);
+  const emptied = brokers.filter(({ isUp, problem }) => isUp && problem.includes('is catching up'));
+  if (leader === 0 && emptied.length > brokers.length / 2) {
+    const remedy =
+      'if their disks were emptied, this does not heal: restore the cluster from the folder of another broker';
+    problems.push(`there is no leader, because most brokers lack records; ${remedy} (see docs/replicas.md)`);
+  } else if (leader === 0) problems.push(`broker ${id} knows no leader: a majority must be running and connected`);
   else if (leader !== id) problems.push(`the leader does not answer, so this is what broker ${id} knows`);
   else if (!isServing) problems.push('the leader does not serve clients yet');
   for (const each of brokers) {

@@ -16,7 +16,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import { maskOf } from './entries.js';
 import { batchStart } from './stored-log.js';
 
-const { Folder } = taskd.BrokerIdentity;
+const { BrokerFolder } = taskd;
 
 /** Stands for a vote whose receiver is unknown. No broker has this id. */
 const unknownVote = 0xffff;
@@ -36,8 +36,8 @@ export type Plan =
 /** `answers` are those of all other brokers. Throws CONFLICT if the folders don't fit together. */
 export function planJoining(id: number, hasData: boolean, answers: readonly taskd.MeetResponse[]): Plan {
   const others = answers.map(({ receiver }) => receiver as taskd.BrokerIdentity);
-  const members = others.filter(({ folder }) => folder === Folder.MEMBER);
-  const rival = members[0] ?? others.find(({ folder }) => folder === Folder.SINGLE);
+  const members = others.filter(({ folder }) => folder === BrokerFolder.FOLDER_MEMBER);
+  const rival = members[0] ?? others.find(({ folder }) => folder === BrokerFolder.FOLDER_SINGLE);
   if (hasData && rival !== undefined) {
     const text = `this broker's folder has data, but so has that of broker ${rival.id}, and they can't be merged`;
     throw new TaskdError(

@@ -45,6 +45,8 @@ export class Link {
   followedMs = 0;
   /** See `ReplicaFrame.problem`. */
   problem = '';
+  /** How far that broker's wall clock is ahead of this one's. */
+  clockAheadMs = 0;
   /** True once the first attempt to connect has ended. */
   wasTried = false;
   readonly #runtime: Runtime;

@@ -14,7 +14,7 @@ import { emptyFolder, type Stamps } from './brokers-file.js';
 import { Link, type LinkHost } from './link.js';
 import type { ReplicaSet } from './replica-set.js';
 
-const { Folder } = taskd.BrokerIdentity;
+const { BrokerFolder } = taskd;
 
 /** The brokers of a cluster. */
 export interface BrokerList {
@@ -26,7 +26,7 @@ export interface BrokerList {
 export class Peers implements LinkHost {
   readonly links: readonly Link[];
   /** Undefined until the data folder has been looked at. A MEMBER's is set by `attach`. */
-  folder: taskd.BrokerIdentity.Folder | undefined;
+  folder: taskd.BrokerFolder | undefined;
   /** Called after each attempt to connect. */
   onMet: () => void = () => {};
   /** Called if another broker has seen a newer state of this broker's folder. */
@@ -66,7 +66,7 @@ export class Peers implements LinkHost {
 
   /** Makes this broker a MEMBER. */
   attach(stamps: Stamps, set: ReplicaSet): void {
-    this.folder = Folder.MEMBER;
+    this.folder = BrokerFolder.FOLDER_MEMBER;
     this.#member = { stamps, set };
     this.connect();
   }
@@ -90,7 +90,7 @@ export class Peers implements LinkHost {
   identity(): taskd.BrokerIdentity.$Properties {
     const { id, addresses } = this.#list;
     const { clusterId = '', founding = 0, stamp = 0 } = this.#member?.stamps.file ?? {};
-    const folder = this.folder ?? Folder.EMPTY;
+    const folder = this.folder ?? BrokerFolder.FOLDER_EMPTY;
     return { id, count: addresses.length, process: this.#process, folder, clusterId, founding, stamp };
   }
 
@@ -99,7 +99,7 @@ export class Peers implements LinkHost {
     const sentMs = this.#runtime.clock.monotonicMs();
     // The time is on the clock of the process that sent the heartbeat. A later process would misread it.
     const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
-    return { stamp: stamps.file.stamp, sentMs, followedMs, problem: set.problem };
+    return { stamp: stamps.file.stamp, sentMs, wallMs: this.#runtime.clock.wallMs(), followedMs, problem: set.problem };
   }
 
   met(link: Link, refusal: TaskdError | undefined): void {
@@ -128,7 +128,7 @@ export class Peers implements LinkHost {
     }
     const member = this.#member;
     const seenStamp = member?.stamps.seenOf(link.id) ?? 0;
-    const isMember = sender.folder === Folder.MEMBER;
+    const isMember = sender.folder === BrokerFolder.FOLDER_MEMBER;
     if (member !== undefined && isMember) await this.#admit(member.stamps, link, sender, peer);
     // Learn at once that the other broker has restarted or joined.
     if (known?.process !== sender.process || known.folder !== sender.folder) link.reconnect();

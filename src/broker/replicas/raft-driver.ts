@@ -24,7 +24,7 @@ import { ReplicaLog, type ReplicaLogHost, type Step } from './replica-log.js';
 import { SnapshotCopy } from './snapshot-copy.js';
 import { batchStart } from './stored-log.js';
 
-const { Kind } = taskd.ReplicaMessage;
+const { ReplicaKind: Kind } = taskd;
 
 /** A follower whose disk is stuck ignores the leader while it has so many steps to do. */
 const backlogMax = 1_000;
@@ -109,17 +109,17 @@ export class RaftDriver {
     if (raft.role === 'leader') {
       if (snapshotEnd < snapshot.end) this.#sendSnapshot(from);
     } else if (this.disk.backlog > backlogMax) return;
-    else if (kind === Kind.SNAPSHOT) snapshot.receive(fields, payload);
-    if (kind === Kind.RESTART && snapshot.end < snapshotEnd) {
-      this.#send(from, { fields: { kind: Kind.ASK } });
+    else if (kind === Kind.REPLICA_SNAPSHOT) snapshot.receive(fields, payload);
+    if (kind === Kind.REPLICA_RESTART && snapshot.end < snapshotEnd) {
+      this.#send(from, { fields: { kind: Kind.REPLICA_ASK } });
       return;
     }
-    const isReply = kind === Kind.ACCEPTED || kind === Kind.REJECTED;
+    const isReply = kind === Kind.REPLICA_ACCEPTED || kind === Kind.REPLICA_REJECTED;
     const boot = isReply ? this.#bootNumber(from, fields.boot) : fields.boot;
     const message = decodeMessage(this.#host.members, from, fields, boot, payload);
     if (message === undefined || (message.kind === 'takeOver' && !this.mayCampaign)) return;
     raft.step(message);
-    if (kind === Kind.APPEND && snapshot.end >= snapshotEnd) this.#followTrim(fields.logStart);
+    if (kind === Kind.REPLICA_APPEND && snapshot.end >= snapshotEnd) this.#followTrim(fields.logStart);
     this.#events.changed();
   }
 

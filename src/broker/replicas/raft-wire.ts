@@ -4,7 +4,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import { type BatchEntry, checkedEntries, type Members, maskOf, membershipOf } from './entries.js';
 import { appendBytes } from './replica-log.js';
 
-const { Kind } = taskd.ReplicaMessage;
+const { ReplicaKind: Kind } = taskd;
 
 export type Fields = taskd.ReplicaMessage.$Properties;
 
@@ -14,16 +14,16 @@ export interface Outgoing {
 }
 
 const kinds = {
-  preVote: Kind.PRE_VOTE,
-  vote: Kind.VOTE,
-  preVoteReply: Kind.PRE_VOTE_REPLY,
-  voteReply: Kind.VOTE_REPLY,
-  append: Kind.APPEND,
-  restart: Kind.RESTART,
-  accepted: Kind.ACCEPTED,
-  rejected: Kind.REJECTED,
-  takeOver: Kind.TAKE_OVER,
-  resign: Kind.RESIGN,
+  preVote: Kind.REPLICA_PRE_VOTE,
+  vote: Kind.REPLICA_VOTE,
+  preVoteReply: Kind.REPLICA_PRE_VOTE_REPLY,
+  voteReply: Kind.REPLICA_VOTE_REPLY,
+  append: Kind.REPLICA_APPEND,
+  restart: Kind.REPLICA_RESTART,
+  accepted: Kind.REPLICA_ACCEPTED,
+  rejected: Kind.REPLICA_REJECTED,
+  takeOver: Kind.REPLICA_TAKE_OVER,
+  resign: Kind.REPLICA_RESIGN,
 } as const;
 
 /** A large append becomes several. `batchOf` returns the bytes of an entry. */
@@ -68,7 +68,7 @@ function encodeAppend(
   batchOf: (entry: BatchEntry) => Uint8Array,
 ): Outgoing[] {
   const part = (end: number, endTerm: number): { fields: Fields; payload: Uint8Array[] } => ({
-    fields: { kind: Kind.APPEND, term, end, endTerm, otherEnd: committedEnd, boot, endAtBoot },
+    fields: { kind: Kind.REPLICA_APPEND, term, end, endTerm, otherEnd: committedEnd, boot, endAtBoot },
     payload: [],
   });
   const parts = [part(prevEnd, prevTerm)];
@@ -96,32 +96,32 @@ export function decodeMessage(
   const { kind, term, end, endTerm, otherEnd, flag, endAtBoot, voters } = fields;
   const to = members.self;
   switch (kind) {
-    case Kind.APPEND: {
+    case Kind.REPLICA_APPEND: {
       // The payload is a view of the receive buffer.
       const entries = payload.length === 0 ? [] : checkedEntries(members, Buffer.from(payload));
       if (entries === undefined) return undefined;
       const [prevEnd, prevTerm, committedEnd] = [end, endTerm, otherEnd];
       return { kind: 'append', from, to, term, prevEnd, prevTerm, entries, committedEnd, boot, endAtBoot };
     }
-    case Kind.ACCEPTED:
+    case Kind.REPLICA_ACCEPTED:
       return { kind: 'accepted', from, to, term, end, boot };
-    case Kind.REJECTED:
+    case Kind.REPLICA_REJECTED:
       return { kind: 'rejected', from, to, term, prevEnd: flag ? -1 : end, hintEnd: otherEnd, hintTerm: endTerm, boot };
-    case Kind.VOTE:
-    case Kind.PRE_VOTE: {
+    case Kind.REPLICA_VOTE:
+    case Kind.REPLICA_PRE_VOTE: {
       const request = { lastTerm: endTerm, logEnd: end, isTransfer: flag };
-      return { kind: kind === Kind.VOTE ? 'vote' : 'preVote', from, to, term, ...request };
+      return { kind: kind === Kind.REPLICA_VOTE ? 'vote' : 'preVote', from, to, term, ...request };
     }
-    case Kind.VOTE_REPLY:
-    case Kind.PRE_VOTE_REPLY:
-      return { kind: kind === Kind.VOTE_REPLY ? 'voteReply' : 'preVoteReply', from, to, term, isGranted: flag };
-    case Kind.RESTART: {
+    case Kind.REPLICA_VOTE_REPLY:
+    case Kind.REPLICA_PRE_VOTE_REPLY:
+      return { kind: kind === Kind.REPLICA_VOTE_REPLY ? 'voteReply' : 'preVoteReply', from, to, term, isGranted: flag };
+    case Kind.REPLICA_RESTART: {
       const start = { offset: end, term: endTerm, membership: membershipOf(members, voters) };
       return { kind: 'restart', from, to, term, start };
     }
-    case Kind.TAKE_OVER:
-    case Kind.RESIGN:
-      return { kind: kind === Kind.RESIGN ? 'resign' : 'takeOver', from, to, term };
+    case Kind.REPLICA_TAKE_OVER:
+    case Kind.REPLICA_RESIGN:
+      return { kind: kind === Kind.REPLICA_RESIGN ? 'resign' : 'takeOver', from, to, term };
     default:
       return undefined;
   }

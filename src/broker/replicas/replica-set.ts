@@ -21,10 +21,10 @@ import { type Members, maskOf } from './entries.js';
 import { notLeading } from './leading.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
-import { Replica, type ReplicaHost } from './replica.js';
+import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
 import { withRoom } from './with-room.js';
 
-const { Kind } = taskd.ReplicaMessage;
+const { ReplicaKind: Kind } = taskd;
 
 /** Below the 450 ms for which a follower ignores requests for votes after a heartbeat. */
 const leaseMs = 400;
@@ -41,6 +41,8 @@ const problemWaitMs = 2_000;
 const readsPerTick = 4;
 const congestedBytes = 16 * 1024 * 1024;
 const openingMax = 16;
+/** The leader's clock decides when delayed records are due, and when records expire. */
+const clockErrorMsMax = 30_000;
 
 export interface ReplicaSetEvents {
   /** The leading broker has changed, or has established its term. */
@@ -64,6 +66,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   peersUp: readonly number[] = [];
   /** Why this broker should not lead, or empty. */
   problem = '';
+  /** True if each replica has all committed records. */
+  isComplete = false;
   /** Set while the broker stops. */
   isLeaving = false;
   readonly #links: readonly Link[];
@@ -204,6 +208,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     if (this.#isStopped) return;
     link.heard();
     link.problem = frame.problem;
+    link.clockAheadMs = frame.wallMs - this.clock.wallMs();
     link.followedMs = Math.max(link.followedMs, frame.followedMs);
     let at = 0;
     for (const fields of frame.messages as taskd.ReplicaMessage[]) {
@@ -220,11 +225,12 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
     // Before its restart, this broker may have followed a leader whose lease is still valid.
-    const isVote = fields.kind === Kind.VOTE || fields.kind === Kind.PRE_VOTE;
+    const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
     this.#control.receive(link.id, fields, payload);
     const { raft } = this.#control;
-    if (fields.kind === Kind.APPEND && raft?.leader === link.id && raft.term === fields.term) link.followingMs = sentMs;
+    if (fields.kind === Kind.REPLICA_APPEND && raft?.leader === link.id && raft.term === fields.term)
+      link.followingMs = sentMs;
     this.#noteLeader();
   }
 
@@ -265,6 +271,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     const { leader, isEstablished = false } = this.#control.raft ?? {};
     if (leader === this.leader && isEstablished === this.#isEstablished) return;
     const isNew = leader !== this.leader;
+    if (this.#isEstablished && leader === undefined && !this.hasLease) {
+      this.logger.warn({}, 'this broker has stopped leading: check that the other brokers run and can be reached');
+    }
     this.leader = leader;
     this.#isEstablished = isEstablished;
     if (isNew && leader !== undefined) {
@@ -305,16 +314,29 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #check(): void {
     let count = 0;
     let first = '';
+    this.isComplete = true;
     for (const { topicId, partition, problem } of this.#replicas.values()) {
       if (problem === undefined) continue;
+      if (problem !== onFullDisk) this.isComplete = false;
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
     if (count > 1) first += `, and ${count - 1} more have problems`;
     if (count === 0 && this.store.space.isLow) first = 'its disk is almost full';
+    if (first === '') first = this.#clockProblem();
     if (this.store.hangWatch.isHanging) first = 'its disk completes no writes';
+    if (first.startsWith('its ') && first !== this.problem)
+      this.logger.warn({ problem: first }, 'this broker avoids leading');
     this.problem = this.isLeaving ? 'it is stopping' : first;
     for (const link of this.#links) link.check();
     this.#events.checked();
+  }
+
+  #clockProblem(): string {
+    const offsets = this.#links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
+    const isMost = (sign: number): boolean =>
+      offsets.filter((ms) => sign * ms > clockErrorMsMax).length > this.count / 2;
+    if (!isMost(1) && !isMost(-1)) return '';
+    return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
   }
 
   #maintain(): void {

@@ -31,7 +31,7 @@ import type { Outgoing } from './raft-wire.js';
 import { readStored } from './stored-log.js';
 import { withRoom } from './with-room.js';
 
-const { Kind } = taskd.ReplicaMessage;
+const { ReplicaKind: Kind } = taskd;
 
 /** A leader stays awake for so many ticks after its last work, so that the followers learn what is committed. */
 const leaderTicks = 6;
@@ -39,6 +39,8 @@ const leaderTicks = 6;
 const followerTicks = 25;
 /** A damaged replica asks for a leader at this interval. */
 const askTicks = 10;
+
+export const onFullDisk = 'is on a full disk';
 
 export interface ReplicaHost extends DriverHost {
   readonly logger: Logger;
@@ -106,7 +108,7 @@ export class Replica {
     if (this.#damage !== undefined) return 'is damaged';
     if (raft === undefined || this.#isBehind || log.keeper.state.raft!.isDamaged) return 'is catching up';
     if (!raft.log.membership.voters.includes(raft.id)) return 'is catching up';
-    return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? 'is on a full disk' : undefined;
+    return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? onFullDisk : undefined;
   }
 
   /** See `RaftDriver.mayCampaign`. */
@@ -140,7 +142,8 @@ export class Replica {
 
   receive(from: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
     const { kind, term } = fields;
-    const isFromLeader = (kind === Kind.APPEND || kind === Kind.RESTART) && term >= this.log.keeper.state.term;
+    const isFromLeader =
+      (kind === Kind.REPLICA_APPEND || kind === Kind.REPLICA_RESTART) && term >= this.log.keeper.state.term;
     if (isFromLeader && this.#damage !== undefined) this.#repairing ??= this.#repair();
     const driver = this.#driver;
     if (driver === undefined) return;
@@ -148,15 +151,15 @@ export class Replica {
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
       this.#followerStarts.set(from, fields.logStart);
-      if (kind !== Kind.ACCEPTED) this.#ticksLeft = leaderTicks;
+      if (kind !== Kind.REPLICA_ACCEPTED) this.#ticksLeft = leaderTicks;
       else if (raft.log.membership.learners.includes(from)) raft.change({ kind: 'promote', replica: from });
     } else if (isFromLeader) {
       this.#ticksLeft = 0;
-      this.#isBehind = kind === Kind.RESTART || fields.otherEnd > raft.log.committedEnd;
-    } else if (kind === Kind.ASK) this.#ticksLeft = followerTicks;
-    else if (kind === Kind.VOTE || kind === Kind.PRE_VOTE) {
+      this.#isBehind = kind === Kind.REPLICA_RESTART || fields.otherEnd > raft.log.committedEnd;
+    } else if (kind === Kind.REPLICA_ASK) this.#ticksLeft = followerTicks;
+    else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;
-      const isRefused = kind === Kind.VOTE && (raft.term !== term || raft.vote !== from);
+      const isRefused = kind === Kind.REPLICA_VOTE && (raft.term !== term || raft.vote !== from);
       if (isRefused && from === this.#host.leader && !this.#isControl) this.wake(true);
     }
     this.#host.wake(this);
@@ -167,7 +170,7 @@ export class Replica {
     const { leader, peersUp, members } = this.#host;
     if (this.#isStopped || this.#failure !== undefined) return false;
     if (this.#damage !== undefined && this.#host.random.below(askTicks) === 0) {
-      for (const to of peersUp) this.#send(to, { fields: { kind: Kind.ASK } });
+      for (const to of peersUp) this.#send(to, { fields: { kind: Kind.REPLICA_ASK } });
     }
     const driver = this.#driver;
     if (driver === undefined) return true;
@@ -316,7 +319,7 @@ export class Replica {
       this.#log = await withRoom(this.#host.clock, () => this.#isStopped, replace);
       this.#damage = undefined;
       await this.#load();
-      for (const to of this.#host.peersUp) this.#send(to, { fields: { kind: Kind.ASK } });
+      for (const to of this.#host.peersUp) this.#send(to, { fields: { kind: Kind.REPLICA_ASK } });
     } catch (error) {
       this.#fail(error);
     }

@@ -27,7 +27,7 @@ import { type BrokerList, Peers } from './peers.js';
 import { ReplicaSet } from './replica-set.js';
 import { canLead, Terms } from './terms.js';
 
-const { Folder } = taskd.BrokerIdentity;
+const { BrokerFolder } = taskd;
 
 /** How often the stamps are stored while they change. */
 const stampMs = 5_000;
@@ -111,11 +111,11 @@ export class ReplicatedBroker {
     return this.#set;
   }
 
-  /** True if the cluster has a leader, and this broker could replace it. */
+  /** True if the cluster has a leader, and this broker has all records. */
   get isReady(): boolean {
     const set = this.#set;
     if (set?.leader === undefined) return false;
-    return set.isLeading ? this.#terms.isServing : set.problem === '';
+    return set.isLeading ? this.#terms.isServing : set.isComplete;
   }
 
   /** Rejects if the data folder can't be this broker's. Changes nothing. */
@@ -165,7 +165,7 @@ export class ReplicatedBroker {
     peers.attach(stamps, set);
     await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
     // If one broker accepts this one, the fault lies with the one that refuses.
-    const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === Folder.MEMBER);
+    const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
     const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
     if (refusal !== undefined) throw refusal;
     peers.onOutdated = this.#options.onOutdated;
@@ -207,7 +207,7 @@ export class ReplicatedBroker {
     const { dataFolder, brokers } = this.#options;
     const hasData = !hasBegun && (await files.exists(`${dataFolder}/meta`));
     if (hasData) await assertCopyable(await this.#openStore(undefined));
-    this.#peers.folder = hasData ? Folder.SINGLE : Folder.EMPTY;
+    this.#peers.folder = hasData ? BrokerFolder.FOLDER_SINGLE : BrokerFolder.FOLDER_EMPTY;
     const plan = await this.#plan(hasData);
     const file = { id: brokers.id, count: brokers.addresses.length, stamp: 0, seen: brokers.addresses.map(() => 0) };
     if (plan.kind !== 'join') {

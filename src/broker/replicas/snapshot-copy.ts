@@ -48,7 +48,7 @@ export class SnapshotCopy {
     const bytes = snapshot?.bytes ?? new Uint8Array(0);
     return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
       fields: {
-        kind: taskd.ReplicaMessage.Kind.SNAPSHOT,
+        kind: taskd.ReplicaKind.REPLICA_SNAPSHOT,
         snapshotEnd: end,
         end: i * appendBytes,
         otherEnd: bytes.length,

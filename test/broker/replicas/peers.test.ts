@@ -9,7 +9,7 @@ import { addressesOf, dataFolder } from '../../sim/replicas/brokers.js';
 
 const cluster = { count: 3, clusterId: 'c', founding: 1, stamp: 1 };
 const identityOf = (process: number): taskd.BrokerIdentity =>
-  new taskd.BrokerIdentity({ ...cluster, id: 2, process, folder: taskd.BrokerIdentity.Folder.MEMBER });
+  new taskd.BrokerIdentity({ ...cluster, id: 2, process, folder: taskd.BrokerFolder.FOLDER_MEMBER });
 
 /** The peers of broker 1. `meet` introduces a process of broker 2 on the connection `peerId`. */
 function newPeers(): { peers: Peers; meet(process: number, peerId: number): Promise<unknown> } {

@@ -124,3 +124,13 @@ await t.test('the leading broker is repaired although no other one can take over
   t.strictSame(await rig.read(), ['first']);
   t.equal(rig.leader, leader);
 });
+
+await t.test('a leader whose clock is far from the others hands over', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader } = rig;
+  leader.process.stepWall(3_600_000);
+  await rig.pass(3_000);
+  t.equal(leader.set!.problem, 'its clock is more than 30 s ahead of the others');
+  t.not(rig.leader, leader);
+  t.same([rig.leader.set!.problem, leader.set!.isComplete], ['', true]);
+});
