@@ -47,3 +47,14 @@ t.test("batches that aren't synced are never dropped, whatever the budget", (t) 
   t.equal(cache.read(0, 1), undefined, 'once it is synced, it is dropped');
   t.end();
 });
+
+t.test('a cache stays in the budget that it has used first', (t) => {
+  const [first, second] = [new TailCacheBudget(1 << 30), new TailCacheBudget(1 << 30)];
+  let budget = first;
+  const cache = new TailCache(() => budget, 0);
+  fill(cache, 0, 3);
+  budget = second;
+  while (cache.dropFirst()) {}
+  t.same([first.bytes, second.bytes], [0, 0]);
+  t.end();
+});

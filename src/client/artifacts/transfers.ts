@@ -191,8 +191,12 @@ export class Transfers {
   /** Rejects if the digests differ. The broker then checks its copy, so that the next upload replaces a damaged one. */
   async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
     if (Buffer.compare(wanted, found) === 0) return;
-    await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => {});
-    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: upload it again`);
+    const answer = await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => undefined);
+    const remedy =
+      answer?.checked === 1 && answer.damaged.length === 0
+        ? 'the server now has an intact copy, so read it again'
+        : 'upload it again';
+    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: ${remedy}`);
   }
 
   async #putWhole(app: string, group: readonly Source[], keepMs: number): Promise<number> {
