@@ -40,19 +40,27 @@ export function healthOf(
 
 export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms: Terms, store: LogStore): void {
   const gauge = (name: string, help: string, value: (health: Health) => number | boolean | null | undefined): void =>
-    metrics.gauge(`replicas_${name}`, help, () => Number(value(read()) ?? 0));
-  gauge('is_leader', '1 on the broker that serves clients', ({ isServing }) => isServing);
-  gauge('has_leader', '1 while this broker knows a leader', ({ leader }) => leader !== 0);
+    metrics.gauge(name, help, () => Number(value(read()) ?? 0));
+  gauge('replicas_is_leader', '1 on the broker that serves clients', ({ isServing }) => isServing);
+  gauge('replicas_has_leader', '1 while this broker knows a leader', ({ leader }) => leader !== 0);
   gauge(
-    'brokers_down',
+    'replicas_brokers_down',
     'Brokers from which no heartbeat arrives',
     ({ brokers }) => brokers!.filter(({ isUp }) => !isUp).length,
   );
-  gauge('has_problem', '1 while this broker could not lead', ({ id, brokers }) => brokers![id! - 1]!.problem !== '');
-  gauge('under_replicated', 'On the leader: partitions that some broker lacks', (health) => health.underReplicated);
-  gauge('unavailable', 'On the leader: partitions that cannot be used', (health) => health.unavailable);
   gauge(
-    'missing_files',
+    'replicas_has_problem',
+    '1 while this broker could not lead',
+    ({ id, brokers }) => brokers![id! - 1]!.problem !== '',
+  );
+  gauge(
+    'replicas_under_replicated',
+    'On the leader: partitions that some broker lacks',
+    (health) => health.underReplicated,
+  );
+  gauge('replicas_unavailable', 'On the leader: partitions that cannot be used', (health) => health.unavailable);
+  gauge(
+    'replicas_missing_files',
     'On the leader: artifacts and history files that some broker lacks',
     (health) => health.missingFiles,
   );
