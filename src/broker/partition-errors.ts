@@ -23,6 +23,10 @@ export function deposed(name: string): TaskdError {
 }
 
 export function stopped(hasFollowers: boolean): TaskdError {
-  if (!hasFollowers) return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping', { retry: Retry.OTHER });
+  if (hasFollowers) return notLeading();
+  return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping', { retry: Retry.OTHER });
+}
+
+export function notLeading(): TaskdError {
   return new TaskdError(ErrorCode.NOT_LEADER, 'this broker no longer leads; ask another one', { retry: Retry.OTHER });
 }

@@ -2,7 +2,8 @@ import t from 'tap';
 import { runReplicasSeed } from './replicas-scenario.js';
 
 await t.test('several brokers keep every acknowledged record under faults, and heal', async (t) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  // In 33, the founder's log is damaged before it has stored that the others have become voters.
+  for (const seed of [1, 2, 3, 4, 33]) {
     const again = `npm run sim -- --world replicas --seed ${seed} --print`;
     t.equal((await runReplicasSeed(seed)).problem?.message, undefined, again);
   }

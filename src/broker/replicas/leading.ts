@@ -8,6 +8,7 @@ import type { LogRegion } from '../../log/log-region.js';
 import type { PartitionLog } from '../../log/partition-log.js';
 import { type Piece, releasePieces } from '../../runtime/file-region.js';
 import type { LeaderEvents, LeaderLog, ReadableLog } from '../leader-log.js';
+import { notLeading } from '../partition-errors.js';
 
 /** What the replica does for its partition. */
 export interface LeaderCommands {
@@ -145,8 +146,4 @@ export class Leading implements LeaderLog, ReadableLog {
   #assertLeading(): void {
     if (this.#isOver) throw notLeading();
   }
-}
-
-export function notLeading(): TaskdError {
-  return new TaskdError(ErrorCode.NOT_LEADER, 'this broker no longer leads; ask another one', { retry: Retry.OTHER });
 }

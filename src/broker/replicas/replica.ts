@@ -24,8 +24,10 @@ import { describe } from '../../log/storage-error.js';
 import type { Raft } from '../../raft/raft.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { clusterTopic } from '../cluster-shard.js';
+import { notLeading } from '../partition-errors.js';
 import { newGaps } from '../scrub.js';
-import { Leading, notLeading } from './leading.js';
+import { maskOf } from './entries.js';
+import { Leading } from './leading.js';
 import { type DriverHost, RaftDriver } from './raft-driver.js';
 import type { Outgoing } from './raft-wire.js';
 import { readStored } from './stored-log.js';
@@ -60,8 +62,8 @@ export class Replica {
   readonly partition: number;
   readonly key: number;
   readonly #host: ReplicaHost;
-  /** On a leader: where the log of each follower starts. */
-  readonly #followerStarts = new Map<number, number>();
+  /** On a leader: the last message of each follower. */
+  readonly #followers = new Map<number, Pick<taskd.ReplicaMessage, 'logStart' | 'boot'>>();
   #log: PartitionLog;
   /** Undefined while the log is being read or replaced, and if it can't be read. */
   #driver: RaftDriver | undefined;
@@ -134,8 +136,8 @@ export class Replica {
   }
 
   /** Call this when the leading broker has changed, or a broker has connected. */
-  wake(mayCampaign = false): void {
-    if (mayCampaign && this.#driver?.mayCampaign === true) this.#driver.raft.campaign();
+  wake(campaignsNow = false): void {
+    if (campaignsNow && this.#driver?.mayCampaign === true) this.#driver.raft.campaign();
     if (this.raft?.role === 'leader') this.#ticksLeft = leaderTicks;
     this.#host.wake(this);
   }
@@ -150,9 +152,12 @@ export class Replica {
     const { raft } = driver;
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
-      this.#followerStarts.set(from, fields.logStart);
-      if (kind !== Kind.REPLICA_ACCEPTED) this.#ticksLeft = leaderTicks;
-      else if (raft.log.membership.learners.includes(from)) raft.change({ kind: 'promote', replica: from });
+      // An emptied follower votes again only after an append that names its new boot.
+      const hasRestarted = this.#followers.get(from)?.boot !== fields.boot;
+      this.#followers.set(from, fields);
+      if (kind !== Kind.REPLICA_ACCEPTED || hasRestarted) this.#ticksLeft = leaderTicks;
+      if (kind === Kind.REPLICA_ACCEPTED && raft.log.membership.learners.includes(from))
+        raft.change({ kind: 'promote', replica: from });
     } else if (isFromLeader) {
       this.#ticksLeft = 0;
       this.#isBehind = kind === Kind.REPLICA_RESTART || fields.otherEnd > raft.log.committedEnd;
@@ -248,7 +253,7 @@ export class Replica {
   }
 
   #hasAll(raft: Raft<Uint8Array>, id: number): boolean {
-    const hasTrimmed = (this.#followerStarts.get(id) ?? 0) >= this.log.logStart;
+    const hasTrimmed = (this.#followers.get(id)?.logStart ?? 0) >= this.log.logStart;
     return hasTrimmed && raft.matchedEnd(id) === raft.log.end && !raft.log.membership.learners.includes(id);
   }
 
@@ -288,9 +293,13 @@ export class Replica {
     return isTaskdError(error, ErrorCode.DATA_LOSS) && this.#damaged(error.message);
   }
 
-  /** Returns false if no other replica is known to have the records. */
+  /**
+   * Returns false if this replica is the only voter, and goes on with the records that it can read. A log that can't be
+   * loaded always waits for another leader, because its stored voters may be outdated.
+   */
   #damaged(reason: string): boolean {
-    if (this.log.keeper.state.raft!.voters === 1 << this.#host.members.self) return false;
+    const isOnlyVoter = this.log.keeper.state.raft!.voters === maskOf([this.#host.members.self]);
+    if (isOnlyVoter && this.#driver !== undefined) return false;
     if (this.#damage === undefined) {
       const fields = { topicId: this.topicId, partition: this.partition, reason };
       this.#host.logger.error(

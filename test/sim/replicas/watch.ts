@@ -134,7 +134,10 @@ export class Watch {
     }
     let disk = group.disks.get(broker.id);
     if (disk === undefined) {
-      disk = { log, raft, formerEnd: 0, committedEnd: log.keeper.state.recoveryPoint, replacedPoint: 0 };
+      // What a single broker had synced was committed before it founded the cluster.
+      const isFounder = log.keeper.state.raft!.voters === 1 << broker.id;
+      const committedEnd = isFounder ? log.syncedEnd : log.keeper.state.recoveryPoint;
+      disk = { log, raft, formerEnd: 0, committedEnd, replacedPoint: 0 };
       group.disks.set(broker.id, disk);
     } else if (disk.log !== log) {
       const isReplaced = disk.log.runtime === log.runtime;
