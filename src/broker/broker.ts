@@ -51,7 +51,7 @@ import { answerTrim } from './log-trims.js';
 import { Maintenance } from './maintenance.js';
 import { answerMarks } from './mark-check.js';
 
-import type { Leadership } from './mirror/leadership.js';
+import type { MirrorTerm } from './mirror/mirror-term.js';
 import { PartitionTaskLog } from './partition-task-log.js';
 import { Partitions, type SharedLogs } from './partitions.js';
 import { ProduceService } from './produce-service.js';
@@ -101,7 +101,7 @@ export class Broker {
   #shared: SharedStore | undefined;
   #groups: Groups | undefined;
   #artifacts: ArtifactService | undefined;
-  #leadership: Leadership | undefined;
+  #mirrorTerm: MirrorTerm | undefined;
   #isServing = false;
   #isStopped = false;
 
@@ -220,7 +220,7 @@ export class Broker {
     this.#isServing = false;
     this.#groups?.stop();
     this.#artifacts?.stop();
-    const mirrored = this.#leadership?.stop();
+    const mirrored = this.#mirrorTerm?.stop();
     const parts = this.#parts;
     if (parts === undefined) {
       this.#timers.close();
@@ -253,7 +253,7 @@ export class Broker {
   async #open(store: LogStore): Promise<void> {
     const { dataFolder } = this.#options;
     const shared = this.#shared;
-    this.#leadership = this.#options.mirror?.lead();
+    this.#mirrorTerm = this.#options.mirror?.lead();
     const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1, shared?.logs);
     const { clock } = this.#runtime;
     const fetches = new FetchService(partitions, this.#timers, this.#fetchQuota, clock);
@@ -282,7 +282,7 @@ export class Broker {
       if (topic === undefined || partitions.find(topic.topicId, 0) === undefined) return undefined;
       const { history: options = historyDefaults } = this.#options;
       const log = this.taskLog(topic.topicId, 0);
-      return HistoryStore.open(this.#runtime, `${dataFolder}/history`, log, options, this.#leadership);
+      return HistoryStore.open(this.#runtime, `${dataFolder}/history`, log, options, this.#mirrorTerm);
     });
     this.#parts = {
       store,
@@ -336,7 +336,7 @@ export class Broker {
     this.#artifacts?.start({
       folder: `${dataFolder}/artifacts`,
       options: artifacts,
-      leadership: this.#leadership,
+      mirrorTerm: this.#mirrorTerm,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
       // Artifacts stop earlier than records, so that topics and runs with small payloads go on.

@@ -1,7 +1,7 @@
 /** Asks the brokers for their health, and moves the leadership, for `taskctl cluster`. */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
-import { brokersKey, kafkaKey } from '../discovery/instance.js';
-import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
+import { kafkaKey, listedBrokers } from '../discovery/instance.js';
+import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { clusterHealth, moveLeader } from '../wire/methods.js';
 import type { RegisteredInstance } from './name-server-views.js';
@@ -37,12 +37,6 @@ type Registered = Pick<RegisteredInstance, 'addresses' | 'metadata'>;
 interface Report {
   readonly address: Address;
   readonly health: taskd.ClusterHealthResponse;
-}
-
-/** The addresses in `--brokers`, as the registered brokers name them. Empty for a single broker, and on Kafka. */
-export function listedBrokers(registered: readonly Registered[]): Address[] {
-  const texts = new Set(registered.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));
-  return [...texts].flatMap((text) => parseAddress(text) ?? []);
 }
 
 export class BrokerClient implements BrokerManager {

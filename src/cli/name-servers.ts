@@ -5,6 +5,7 @@ import {
   artifactsService,
   brokerService,
   defaultNamespace,
+  listedBrokers,
   nameServerService,
   schedulerService,
 } from '../discovery/instance.js';
@@ -24,7 +25,7 @@ import {
   setOverride,
 } from '../wire/methods.js';
 import { plainAddress } from './broker-list.js';
-import { BrokerClient, type BrokerManager, listedBrokers } from './broker-manager.js';
+import { BrokerClient, type BrokerManager } from './broker-manager.js';
 import {
   addressOf,
   type InstanceOverride,

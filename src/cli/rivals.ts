@@ -3,8 +3,9 @@
  *
  * - Another server with the same node id, as on cloned machines. Name servers would replace one of the two with the
  *   other. So clients would suddenly use, for example, a broker with an empty data folder.
- * - Another broker, unless `--brokers` names it. If there were two, clients would send some records to one and some to the other, and consumers would
- *   not find all of them. The same goes for a second server with the role `artifacts`.
+ * - Another broker, unless `--brokers` names it. If there were two, clients would send some records to one and some
+ *   to the other, and consumers would not find all of them.
+ *   The same goes for a second server with the role `artifacts`.
  *
  * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
  * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for the silent broker to leave the
@@ -230,7 +231,7 @@ function secondBroker(nodeId: string, address: Address, hasSameId: boolean): Tas
   return new TaskdError(
     ErrorCode.CONFLICT,
     `${nodeId} at ${formatAddress(address)} is already the broker of this cluster: stop it ` +
-      `first, or name all in --brokers, or give this one the name servers of another cluster${
+      `first, name all brokers in --brokers, or give this one the name servers of another cluster${
         hasSameId ? '. Both have the same node id: if they are different servers, give this one another --node-id' : ''
       }`,
   );

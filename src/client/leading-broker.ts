@@ -9,10 +9,10 @@
  * includes calls to a scheduler in the same process.
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
-import { brokersKey, type Instance } from '../discovery/instance.js';
+import { type Instance, listedBrokers } from '../discovery/instance.js';
 import type { Connections } from '../rpc/connections.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
+import { type Address, formatAddress } from '../runtime/net.js';
 import { describeTopics } from '../wire/methods.js';
 
 /** The pause between two rounds of probes. It is longer in a long search, because a majority is probably down then. */
@@ -71,18 +71,21 @@ export class LeadingBroker {
 
   /** Takes the list of brokers from the registered ones, and returns `instances`. */
   learn(instances: readonly Instance[]): readonly Instance[] {
-    // During a rolling change of the list, both lists are in use.
-    const lists = new Set(instances.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));
-    const list = [...lists].join();
+    const addresses = listedBrokers(instances);
+    const list = addresses.map(formatAddress).join();
     if (instances.length === 0 || list === this.#list) return instances;
     this.#list = list;
     const known = new Map(this.#members.map((member) => [formatAddress(member.address), member]));
-    this.#members = [...lists].flatMap((text) => {
-      const address = parseAddress(text);
-      return address === undefined
-        ? []
-        : (known.get(text) ?? { address, probe: undefined, problem: undefined, reads: undefined, silent: 0 });
-    });
+    this.#members = addresses.map(
+      (address) =>
+        known.get(formatAddress(address)) ?? {
+          address,
+          probe: undefined,
+          problem: undefined,
+          reads: undefined,
+          silent: 0,
+        },
+    );
     if (!this.#members.includes(this.#leader!)) this.#leader = undefined;
     return instances;
   }

@@ -1,5 +1,5 @@
 import { weightFields, weightFrom } from '../base/instance-rules.js';
-import type { Address } from '../runtime/net.js';
+import { type Address, parseAddress } from '../runtime/net.js';
 import { taskd } from '../wire/generated/messages.js';
 
 /** The namespace of taskd's own services, and the default for all other services. */
@@ -13,6 +13,15 @@ export const artifactsService = 'taskd.artifacts';
 export const kafkaKey = 'kafka';
 /** With several brokers, this key of each one's metadata has the addresses of all, separated by commas. */
 export const brokersKey = 'brokers';
+
+/**
+ * The addresses in `--brokers`, as the registered brokers name them. During a rolling change of the list, these are the
+ * addresses of both lists. Empty for a single broker, and on Kafka.
+ */
+export function listedBrokers(registered: readonly Pick<Instance, 'metadata'>[]): Address[] {
+  const texts = new Set(registered.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));
+  return [...texts].flatMap((text) => parseAddress(text) ?? []);
+}
 
 /** An instance to register. */
 export interface NewInstance {

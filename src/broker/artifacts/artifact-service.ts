@@ -25,7 +25,7 @@ import { FileError } from '../../runtime/files.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import * as methods from '../../wire/methods.js';
-import type { Leadership } from '../mirror/leadership.js';
+import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { stopping } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
 import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
@@ -51,7 +51,7 @@ export interface ArtifactHost {
   readonly room: DiskRoom;
   readonly findNamed: FindNamed;
   /** Undefined without replicas. */
-  readonly leadership: Leadership | undefined;
+  readonly mirrorTerm: MirrorTerm | undefined;
 }
 
 interface Parts {
@@ -203,11 +203,11 @@ export class ArtifactService {
 
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
-    const { leadership } = host;
+    const { mirrorTerm } = host;
     // Requests may outlast this broker. They must not change the folder then, because the next broker may be using it.
-    const runtime = { ...this.#runtime, files: leadership?.lifetime.guard(files) ?? files };
+    const runtime = { ...this.#runtime, files: mirrorTerm?.lifetime.guard(files) ?? files };
     const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
-    const isNamed = await store.open(leadership);
+    const isNamed = await store.open(mirrorTerm);
     if (this.#isStopped) throw stopping();
     const parts = {
       store,
@@ -217,7 +217,7 @@ export class ArtifactService {
     this.#parts = parts;
     this.#plan(parts);
     // With replicas, the mirror removes orphans.
-    if (leadership !== undefined) return parts;
+    if (mirrorTerm !== undefined) return parts;
     store.files
       .removeOrphans(isNamed, () => this.#isStopped)
       .then(

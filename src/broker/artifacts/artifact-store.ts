@@ -17,7 +17,7 @@ import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { FieldReader, range } from '../../wire/fields.js';
 import { ArtifactMirror } from '../mirror/artifact-mirror.js';
-import type { Leadership } from '../mirror/leadership.js';
+import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { ArtifactFiles } from './artifact-files.js';
 import { ArtifactLog } from './artifact-log.js';
 import { type ArtifactFile, type ArtifactTable, chargedBytes, type HolderKind } from './artifact-table.js';
@@ -83,7 +83,7 @@ export class ArtifactStore {
   }
 
   /** Returns a function that says whether the log names a file's number at this moment. */
-  async open(leadership?: Leadership): Promise<(number: number) => boolean> {
+  async open(mirrorTerm?: MirrorTerm): Promise<(number: number) => boolean> {
     await this.log.load();
     const numbers = new Float64Array(this.count);
     let count = 0;
@@ -91,9 +91,9 @@ export class ArtifactStore {
       for (let row = 1; row < table.end; row++) if (table.numbers[row] !== 0) numbers[count++] = table.numbers[row]!;
     }
     numbers.sort();
-    await this.files.open(numbers.at(-1) ?? 0, leadership?.term);
+    await this.files.open(numbers.at(-1) ?? 0, mirrorTerm?.term);
     await this.uploads.open();
-    this.mirror = leadership && new ArtifactMirror(leadership, this.log, this.files, () => this.count);
+    this.mirror = mirrorTerm && new ArtifactMirror(mirrorTerm, this.log, this.files, () => this.count);
     return (number) => includes(numbers, number);
   }
 

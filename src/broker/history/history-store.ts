@@ -20,7 +20,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { makeSubfolder, replaceFile, syncParents } from '../../runtime/whole-file.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { HistoryMirror } from '../mirror/history-mirror.js';
-import type { Leadership } from '../mirror/leadership.js';
+import type { MirrorTerm } from '../mirror/mirror-term.js';
 import { BlockBuilder } from './block-builder.js';
 import { BlockFile, blockName, type Ends, type Gap, gapsIn, parseBlockName, uncovered } from './block-file.js';
 import { Entry } from './entry.js';
@@ -87,7 +87,7 @@ export class HistoryStore {
     folder: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    leadership: Leadership | undefined,
+    mirrorTerm: MirrorTerm | undefined,
   ) {
     this.#runtime = runtime;
     this.#folder = folder;
@@ -96,11 +96,11 @@ export class HistoryStore {
     this.#retention = new HistoryRetention(runtime.files, folder, {
       bytesMax: options.retentionBytes,
       isOld: (storedMs) => ages.isOlder(storedMs, options.retentionMs),
-      leavesNoGaps: leadership !== undefined,
+      leavesNoGaps: mirrorTerm !== undefined,
     });
     this.#mirror =
-      leadership &&
-      new HistoryMirror(leadership, {
+      mirrorTerm &&
+      new HistoryMirror(mirrorTerm, {
         count: () => this.#files.length,
         writtenEnd: () => this.#writtenEnd,
         adopt: () => this.#inTurn(() => this.#adopt()),
@@ -114,9 +114,9 @@ export class HistoryStore {
     folder: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    leadership?: Leadership,
+    mirrorTerm?: MirrorTerm,
   ): Promise<HistoryStore> {
-    const store = new HistoryStore(runtime, folder, log, options, leadership);
+    const store = new HistoryStore(runtime, folder, log, options, mirrorTerm);
     await store.#openFiles();
     await new Promise<void>((resolve) => {
       store.#caughtUp = resolve;

@@ -14,8 +14,8 @@ import type { ArtifactLog } from '../artifacts/artifact-log.js';
 import type { ArtifactFile } from '../artifacts/artifact-table.js';
 import { unreachableCopy } from './downloads.js';
 import type { MirrorPeer } from './file-mirror.js';
-import type { Leadership, Repair } from './leadership.js';
 import type { ArtifactPage } from './mirror-folder.js';
+import type { MirrorTerm, Repair } from './mirror-term.js';
 
 /** The names of a page must fit in a control frame. */
 const pageFiles = 8_000;
@@ -31,18 +31,18 @@ const retryMs = 1_000;
 const answerMs = 10_000;
 
 export class ArtifactMirror {
-  readonly #leadership: Leadership;
+  readonly #mirrorTerm: MirrorTerm;
   readonly #log: ArtifactLog;
   readonly #files: ArtifactFiles;
   readonly #calls = new Map<MirrorPeer, number>();
   readonly #repairs: readonly Repair[];
 
   /** Starts the passes. `log` and `files` must be open. `count` returns the number of artifacts. */
-  constructor(leadership: Leadership, log: ArtifactLog, files: ArtifactFiles, count: () => number) {
-    this.#leadership = leadership;
+  constructor(mirrorTerm: MirrorTerm, log: ArtifactLog, files: ArtifactFiles, count: () => number) {
+    this.#mirrorTerm = mirrorTerm;
     this.#log = log;
     this.#files = files;
-    this.#repairs = leadership.repair([undefined, ...leadership.peers], {
+    this.#repairs = mirrorTerm.repair([undefined, ...mirrorTerm.peers], {
       count,
       pass: (repair) => this.#pass(repair, count()),
     });
@@ -53,7 +53,7 @@ export class ArtifactMirror {
    * table in the same turn.
    */
   async spread(files: readonly ArtifactFile[]): Promise<void> {
-    const { lifetime, peers } = this.#leadership;
+    const { lifetime, peers } = this.#mirrorTerm;
     const names = files.map(artifactName);
     const needed = Math.floor((peers.length + 1) / 2);
     const failed: Repair[] = [];
@@ -83,7 +83,7 @@ export class ArtifactMirror {
 
   /** Waits for `spreading` as long as a client's request may. Resolves with false if it hasn't ended by then. */
   awaitBriefly(spreading: Promise<void>): Promise<boolean> {
-    return this.#leadership.lifetime.waitAtMost(answerMs, spreading);
+    return this.#mirrorTerm.lifetime.waitAtMost(answerMs, spreading);
   }
 
   /** Call this when files are no longer wanted. */
@@ -93,7 +93,7 @@ export class ArtifactMirror {
 
   /** Replaces this broker's missing or damaged file. Returns false if no broker has an intact copy. */
   async restore(file: ArtifactFile): Promise<boolean> {
-    const { downloads, lifetime } = this.#leadership;
+    const { downloads, lifetime } = this.#mirrorTerm;
     const failure = await downloads.download(lifetime, artifactName(file), { isBackground: false });
     if (failure === 'unreachable') throw unreachableCopy();
     return failure === undefined;
@@ -104,7 +104,7 @@ export class ArtifactMirror {
    * undefined if no broker has the file.
    */
   async readRange(file: ArtifactFile, offset: number, length: number): Promise<Uint8Array | undefined> {
-    const { downloads, lifetime } = this.#leadership;
+    const { downloads, lifetime } = this.#mirrorTerm;
     const bytes = await downloads.readRange(lifetime, artifactName(file), offset, length);
     if (bytes === 'unreachable') throw unreachableCopy();
     if (bytes === 'lost') return undefined;
@@ -119,14 +119,14 @@ export class ArtifactMirror {
         return await this.#callCopy(peer, names);
       } catch (error) {
         if (tries === triesMax || isDecided() || isTaskdError(error, ErrorCode.STORAGE_FULL)) throw error;
-        await this.#leadership.lifetime.pause(retryMs);
+        await this.#mirrorTerm.lifetime.pause(retryMs);
         if (isDecided()) throw error;
       }
     }
   }
 
   async #callCopy(peer: MirrorPeer, names: string[]): Promise<void> {
-    const { term, selfId } = this.#leadership;
+    const { term, selfId } = this.#mirrorTerm;
     const calls = this.#calls.get(peer) ?? 0;
     if (!peer.isUp() || calls >= peerCallsMax) throw new Error(`broker ${peer.id} does not answer`);
     this.#calls.set(peer, calls + 1);
@@ -140,7 +140,7 @@ export class ArtifactMirror {
 
   /** Goes through the `count` artifacts, newest first. */
   async #pass(repair: Repair, count: number): Promise<boolean> {
-    const { lifetime } = this.#leadership;
+    const { lifetime } = this.#mirrorTerm;
     let unchecked = count;
     let failed = 0;
     for (let before = Number.MAX_SAFE_INTEGER; before > 0; ) {
@@ -152,7 +152,7 @@ export class ArtifactMirror {
         const known = failed + lacking.length;
         repair.missing = Math.max(known, Math.min(repair.missing, known + unchecked));
         if (lacking.length === 0) break;
-        failed += await this.#leadership.copyTo(repair.peer, lacking.splice(0, stepFiles));
+        failed += await this.#mirrorTerm.copyTo(repair.peer, lacking.splice(0, stepFiles));
       }
       before = page.from;
       if (before > 0) await lifetime.pause(pagePauseMs);
@@ -178,7 +178,7 @@ export class ArtifactMirror {
   }
 
   async #keep(peer: MirrorPeer | undefined, page: ArtifactPage): Promise<number[]> {
-    const { lifetime, folder, term } = this.#leadership;
+    const { lifetime, folder, term } = this.#mirrorTerm;
     if (peer === undefined) return lifetime.run(() => folder.keepArtifacts(page));
     return (await lifetime.wait(peer.caller.call(keepMirrorArtifacts, { term, ...page }))).message.lacking;
   }

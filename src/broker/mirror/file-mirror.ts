@@ -22,9 +22,9 @@ import {
 import { explained } from '../artifacts/artifact-service.js';
 import { blockName } from '../history/block-file.js';
 import { Downloads } from './downloads.js';
-import { Leadership, type LeadershipParts } from './leadership.js';
 import { Lifetime } from './lifetime.js';
 import { MirrorFolder } from './mirror-folder.js';
+import { type MirrorParts, MirrorTerm } from './mirror-term.js';
 
 /** Another broker of the cluster. */
 export interface MirrorPeer {
@@ -36,10 +36,10 @@ export interface MirrorPeer {
 type KnownLeader = () => { readonly id: number; readonly term: number } | undefined;
 
 export class FileMirror {
-  readonly #parts: LeadershipParts;
+  readonly #parts: MirrorParts;
   readonly #leader: KnownLeader;
   readonly #lifetime: Lifetime;
-  #leadership: Leadership | undefined;
+  #mirrorTerm: MirrorTerm | undefined;
 
   /**
    * Registers the handlers. A process has one mirror, whether it leads or follows. `peers` are the other brokers.
@@ -109,20 +109,20 @@ export class FileMirror {
   }
 
   /** Begins the work of a leader. Call this before the logs are read. Throws NOT_READY if this broker doesn't lead. */
-  lead(): Leadership {
+  lead(): MirrorTerm {
     const leader = this.#leader();
     if (leader?.id !== this.#parts.selfId) throw notLeader();
-    this.#leadership = new Leadership(this.#parts, leader.term);
-    return this.#leadership;
+    this.#mirrorTerm = new MirrorTerm(this.#parts, leader.term);
+    return this.#mirrorTerm;
   }
 
   /** Resolves when the mirror no longer changes the data folder. */
   async stop(): Promise<void> {
-    await Promise.all([this.#leadership?.stop(), this.#lifetime.end()]);
+    await Promise.all([this.#mirrorTerm?.stop(), this.#lifetime.end()]);
   }
 
-  get #current(): Leadership | undefined {
-    return this.#leadership?.lifetime.isEnded === false ? this.#leadership : undefined;
+  get #current(): MirrorTerm | undefined {
+    return this.#mirrorTerm?.lifetime.isEnded === false ? this.#mirrorTerm : undefined;
   }
 
   #checkTerm(term: number): void {

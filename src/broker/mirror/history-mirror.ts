@@ -10,7 +10,7 @@
 import { listMirrorBlocks } from '../../wire/methods.js';
 import { type BlockRange, blockName, type Gap, gapsIn, parseBlockName, uncovered } from '../history/block-file.js';
 import type { MirrorPeer } from './file-mirror.js';
-import type { Leadership, Repair } from './leadership.js';
+import type { MirrorTerm, Repair } from './mirror-term.js';
 
 /** How long `fetchNewest` waits for the lists of the followers. */
 const newestListMs = 2_000;
@@ -28,19 +28,19 @@ export interface MirroredHistory {
 }
 
 export class HistoryMirror {
-  readonly #leadership: Leadership;
+  readonly #mirrorTerm: MirrorTerm;
   readonly #history: MirroredHistory;
   /** By follower: the gaps that it couldn't fill in its last pass. */
   readonly #unfilled = new Map<MirrorPeer, readonly Gap[]>();
   #repairs: readonly Repair[] = [];
 
-  constructor(leadership: Leadership, history: MirroredHistory) {
-    this.#leadership = leadership;
+  constructor(mirrorTerm: MirrorTerm, history: MirroredHistory) {
+    this.#mirrorTerm = mirrorTerm;
     this.#history = history;
   }
 
   start(): void {
-    this.#repairs = this.#leadership.repair(this.#leadership.peers, {
+    this.#repairs = this.#mirrorTerm.repair(this.#mirrorTerm.peers, {
       count: () => this.#history.count(),
       pass: (repair) => this.#pass(repair, repair.peer!),
     });
@@ -53,7 +53,7 @@ export class HistoryMirror {
 
   /** Downloads the newest block of the followers that answer, if it ends above `end`. Never rejects. */
   async fetchNewest(end: number): Promise<void> {
-    const { peers, downloads, lifetime } = this.#leadership;
+    const { peers, downloads, lifetime } = this.#mirrorTerm;
     const up = peers.filter((peer) => peer.isUp());
     const lists = await Promise.all(up.map((peer) => this.#blocksOf(peer, newestListMs).catch(() => [])));
     const newest = uncovered(lists.flat(), (range) => range).at(-1);
@@ -63,11 +63,11 @@ export class HistoryMirror {
   }
 
   removeCovered(): Promise<void> {
-    return this.#leadership.folder.removeCoveredBlocks();
+    return this.#mirrorTerm.folder.removeCoveredBlocks();
   }
 
   async #pass(repair: Repair, peer: MirrorPeer): Promise<boolean> {
-    const { folder, downloads, lifetime } = this.#leadership;
+    const { folder, downloads, lifetime } = this.#mirrorTerm;
     const theirs = await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
     // Read this before the folder. Otherwise a block that is written meanwhile would look like a gap.
     const writtenEnd = this.#history.writtenEnd();
@@ -94,7 +94,7 @@ export class HistoryMirror {
 
     let failed = 0;
     for (const name of offered) {
-      if ((await this.#leadership.copyTo(peer, [name])) > 0) failed++;
+      if ((await this.#mirrorTerm.copyTo(peer, [name])) > 0) failed++;
       else repair.missing--;
     }
     // The follower deletes the blocks that the new ones cover.
@@ -107,12 +107,12 @@ export class HistoryMirror {
     for (const gap of gaps) {
       const lacksIt = (peer: MirrorPeer): boolean =>
         this.#unfilled.get(peer)?.some(({ base, end }) => base === gap.base && end === gap.end) ?? false;
-      if (this.#leadership.peers.every(lacksIt)) await this.#history.close(gap);
+      if (this.#mirrorTerm.peers.every(lacksIt)) await this.#history.close(gap);
     }
   }
 
   async #blocksOf({ caller }: MirrorPeer, deadlineMs: number): Promise<BlockRange[]> {
-    const { lifetime, term } = this.#leadership;
+    const { lifetime, term } = this.#mirrorTerm;
     const call = caller.call(listMirrorBlocks, { term }, { deadlineMs });
     const text = await lifetime.wait(call.then(({ payload }) => Buffer.from(payload).toString()));
     return text.split('\n').flatMap((name) => parseBlockName(name) ?? []);

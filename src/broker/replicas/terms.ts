@@ -25,8 +25,9 @@ const pollMs = 2;
 const settleMs = 100;
 /** Longer than Raft waits for the other broker. */
 const handOverMs = 1_000;
-/** The pause after a failed start, and between two handovers that no operator has asked for. */
+/** The pause after a failed start. */
 const restartMs = 1_000;
+/** The pause between two handovers because of a problem. */
 const handOverPauseMs = 5_000;
 
 export class Terms {
@@ -188,7 +189,7 @@ export class Terms {
     const hint = formatAddress(this.#addresses[leader - 1]!);
     const message =
       leader === logs!.members.self
-        ? 'this broker is not serving at the moment'
+        ? 'this broker leads, but is starting or has lost contact with the others; try again in a moment'
         : `the broker at ${hint} is the leader`;
     return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER, hint });
   }

@@ -2,7 +2,7 @@ import t from 'tap';
 import { BatchClass } from '../../../src/batch/header.js';
 import { HistoryStore } from '../../../src/broker/history/history-store.js';
 import { searchBlocks } from '../../../src/broker/history/search.js';
-import type { Leadership } from '../../../src/broker/mirror/leadership.js';
+import type { MirrorTerm } from '../../../src/broker/mirror/mirror-term.js';
 import { MemoryTaskLog } from '../../../src/coordinator/memory-task-log.js';
 import { replaceFile } from '../../../src/runtime/whole-file.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
@@ -40,13 +40,13 @@ class Leader {
   readonly store: HistoryStore;
   readonly #rig: MirrorRig;
   readonly #id: number;
-  readonly #leadership: Leadership | undefined;
+  readonly #mirrorTerm: MirrorTerm | undefined;
 
-  private constructor(rig: MirrorRig, id: number, store: HistoryStore, leadership: Leadership | undefined) {
+  private constructor(rig: MirrorRig, id: number, store: HistoryStore, mirrorTerm: MirrorTerm | undefined) {
     this.#rig = rig;
     this.#id = id;
     this.store = store;
-    this.#leadership = leadership;
+    this.#mirrorTerm = mirrorTerm;
   }
 
   /** The retention is such that `expire` keeps only the newest file and dead letters. */
@@ -61,13 +61,13 @@ class Leader {
       }
       await Promise.all(appends);
       await log.trimBefore(start);
-      const leadership = hasMirror ? rig.mirrors[id]!.lead() : undefined;
+      const mirrorTerm = hasMirror ? rig.mirrors[id]!.lead() : undefined;
       const options = { retentionMs: 1e12, retentionBytes: 1 };
       return new Leader(
         rig,
         id,
-        await HistoryStore.open(runtime, `${data}/history`, log, options, leadership),
-        leadership,
+        await HistoryStore.open(runtime, `${data}/history`, log, options, mirrorTerm),
+        mirrorTerm,
       );
     });
   }
@@ -95,7 +95,7 @@ class Leader {
   }
 
   async stop(): Promise<void> {
-    await this.#rig.on(this.#rig.broker(this.#id), () => Promise.all([this.#leadership?.stop(), this.store.stop()]));
+    await this.#rig.on(this.#rig.broker(this.#id), () => Promise.all([this.#mirrorTerm?.stop(), this.store.stop()]));
   }
 }
 

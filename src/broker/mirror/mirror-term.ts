@@ -29,15 +29,15 @@ export class Repair {
   readonly peer: MirrorPeer | undefined;
   /** Files that the broker lacks. Before its first pass, all files count as lacking. */
   missing: number;
-  readonly #leadership: Leadership;
+  readonly #mirrorTerm: MirrorTerm;
   readonly #work: RepairWork;
   #incarnation: number | undefined;
   #isRequested = true;
   #nextPassMs = 0;
   #failures = 0;
 
-  constructor(leadership: Leadership, peer: MirrorPeer | undefined, work: RepairWork) {
-    this.#leadership = leadership;
+  constructor(mirrorTerm: MirrorTerm, peer: MirrorPeer | undefined, work: RepairWork) {
+    this.#mirrorTerm = mirrorTerm;
     this.peer = peer;
     this.#work = work;
     this.missing = work.count();
@@ -53,12 +53,12 @@ export class Repair {
   async run(): Promise<never> {
     for (;;) {
       if (await this.#isDue()) await this.#pass();
-      await this.#leadership.lifetime.pause(checkMs);
+      await this.#mirrorTerm.lifetime.pause(checkMs);
     }
   }
 
   async #isDue(): Promise<boolean> {
-    const { lifetime, runtime } = this.#leadership;
+    const { lifetime, runtime } = this.#mirrorTerm;
     if (this.peer !== undefined) {
       if (!this.peer.isUp()) return false;
       const status = await lifetime.wait(this.peer.caller.call(mirrorStatus, {}).catch(() => undefined));
@@ -74,11 +74,11 @@ export class Repair {
   }
 
   async #pass(): Promise<void> {
-    const { lifetime, runtime } = this.#leadership;
+    const { lifetime, runtime } = this.#mirrorTerm;
     this.#isRequested = false;
     const isDone = await this.#work.pass(this).catch((error: unknown) => {
       if (this.#failures === 0 && !lifetime.isEnded) {
-        const fields = { broker: this.peer?.id ?? this.#leadership.selfId, error: String(error) };
+        const fields = { broker: this.peer?.id ?? this.#mirrorTerm.selfId, error: String(error) };
         runtime.logger.warn(fields, 'artifacts or history files could not be copied to a broker: trying again');
       }
       return false;
@@ -89,7 +89,7 @@ export class Repair {
   }
 }
 
-export interface LeadershipParts {
+export interface MirrorParts {
   readonly runtime: Runtime;
   readonly selfId: number;
   readonly peers: readonly MirrorPeer[];
@@ -97,7 +97,7 @@ export interface LeadershipParts {
   readonly downloads: Downloads;
 }
 
-export class Leadership implements LeadershipParts {
+export class MirrorTerm implements MirrorParts {
   readonly runtime: Runtime;
   readonly selfId: number;
   readonly peers: readonly MirrorPeer[];
@@ -108,7 +108,7 @@ export class Leadership implements LeadershipParts {
   /** One list for each kind of file. */
   readonly #repairs: Repair[][] = [];
 
-  constructor({ runtime, selfId, peers, folder, downloads }: LeadershipParts, term: number) {
+  constructor({ runtime, selfId, peers, folder, downloads }: MirrorParts, term: number) {
     this.runtime = runtime;
     this.selfId = selfId;
     this.peers = peers;
