@@ -361,6 +361,17 @@ function problemOf(partition: Partition, offset: number): TaskdError | undefined
   return new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, message);
 }
 
+/**
+ * A partition can stop during a disk read. Its high watermark is then unknown, and a client would take the end of the
+ * data for the end of the log. So the answer has an error instead of the data.
+ */
+function failedIfStopped(found: Found, offset: number): Found {
+  const { state } = found;
+  if (state === undefined || state.isReadable || found.error !== undefined) return found;
+  releasePieces(found.pieces);
+  return { state, pieces: [], bytes: 0, error: problemOf(state, offset) };
+}
+
 function endOf(pieces: readonly Piece[]): number | undefined {
   const last = pieces.at(-1);
   return last instanceof LogRegion ? last.end : undefined;
@@ -416,9 +427,11 @@ class Answer {
 
   reply(fetch: Fetch, startId: number): void {
     const payload: Piece[] = [];
-    const partitions = this.#found.map(({ state, pieces, bytes, end, error }, i) => {
-      payload.push(...pieces);
+    const partitions = this.#found.map((found, i) => {
       const { topicId, partition, offset } = fetch.wanted[i]!;
+      const { state, pieces, bytes, end, error } = failedIfStopped(found, offset);
+      payload.push(...pieces);
+
       const each: taskd.IFetchedPartition = { topicId, partition, payloadBytes: bytes };
       if (state?.isReadable) {
         each.highWatermark = state.highWatermark;
