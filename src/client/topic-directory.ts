@@ -111,6 +111,11 @@ export class TopicDirectory {
     return this.#byId.get(topicId);
   }
 
+  /** True if `named` would answer from the cache. */
+  knowsName(name: string): boolean {
+    return this.#byName.has(name);
+  }
+
   /** The leader of a partition, if it is known. Otherwise a lookup is started, and `onChange` reports its outcome. */
   leader(topicId: number, partition: number): Address | undefined {
     let leader = this.#byId.get(topicId)?.leaders[partition];

@@ -6,6 +6,7 @@ import { Fetcher } from '../../src/client/fetcher.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { taskd } from '../../src/wire/generated/messages.js';
 import { createTopic, describeTopics, initProducer, listOffsets } from '../../src/wire/methods.js';
+import { readTopicConfig } from '../../src/wire/topic-config.js';
 import { BrokerNode, brokerAndClient, ClientKit, temporaryFolder } from '../support/broker-node.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
 
@@ -134,6 +135,17 @@ t.test('a topic is created when a client first uses it, but only if that is conf
   const on = await brokerAndClient(t, { autoCreateTopics: true });
   t.match(await on.client.topics.named('wanted'), { name: 'wanted', partitions: 1 });
   await t.rejects(on.client.topics.named('taskd.secret'), { code: ErrorCode.NOT_FOUND });
+});
+
+t.test('a dead-letter topic keeps its records for 30 days, even if a reader creates it', async (t) => {
+  const { client } = await brokerAndClient(t, { autoCreateTopics: true });
+  const names = ['dlq.billing.orders', 'dlq..1.eu.billing.orders', 'retry.billing.orders', 'dlq.mine'];
+  for (const name of names) await client.topics.named(name, undefined, 'consume');
+  const { topics } = await client.topics.ask(describeTopics, { names });
+  t.same(
+    topics.map(({ config }) => readTopicConfig(config).retentionMs),
+    [30 * 86_400_000, 30 * 86_400_000, undefined, undefined],
+  );
 });
 
 t.test('a producer id is assigned only once, across restarts', async (t) => {

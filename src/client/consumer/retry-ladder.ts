@@ -12,6 +12,7 @@
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
+import type { TopicConfig } from '../../base/topic-config.js';
 
 /** Default retention of dead-letter topics. */
 export const deadLettersKeptMs: number = 30 * 86_400_000;
@@ -66,6 +67,11 @@ export function retriedTopic(name: string): string | undefined {
   if (groupAndTopic === undefined) return topic;
   const parts = groupAndTopic.split('.').slice(Number(dots) + 1);
   return parts.join('.') || undefined;
+}
+
+/** The settings with which a missing topic is created. Only dead-letter topics have any. */
+export function initialConfig(name: string): TopicConfig {
+  return name.startsWith('dlq.') && retriedTopic(name) !== undefined ? { retentionMs: deadLettersKeptMs } : {};
 }
 
 /**

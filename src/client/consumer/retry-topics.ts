@@ -6,7 +6,7 @@ import type { OutgoingRecord } from '../outgoing-record.js';
 import type { BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { type Failure, failedAgain, failureHeader, writeFailure } from './failure.js';
-import { deadLettersKeptMs, deadTopicName, retryDelayMs, retryTopicName } from './retry-ladder.js';
+import { deadTopicName, initialConfig, retryDelayMs, retryTopicName } from './retry-ladder.js';
 
 /** What to do with a failed record: deliver it again, or make it a dead letter. */
 export type FailureAction = 'retry' | 'dead';
@@ -28,8 +28,8 @@ export class RetryTopics {
   readonly #producer: Pick<TopicProducer, 'send'>;
   readonly #group: string;
   readonly #delaysMs: readonly number[] | undefined;
-  /** Topics that are known to exist. */
-  readonly #made = new Set<string>();
+  /** Topics that this object has used. */
+  readonly #used = new Set<string>();
   readonly #ladders = new Map<string, { readonly delaysMs: readonly number[]; readonly askedMs: number }>();
 
   /** `delaysMs` overrides the `retryDelaysMs` of the topics. */
@@ -94,7 +94,7 @@ export class RetryTopics {
       await this.#producer.send(topic, record);
       return true;
     } catch (error) {
-      if (isTaskdError(error, ErrorCode.NOT_FOUND)) this.#made.delete(topic);
+      if (isTaskdError(error, ErrorCode.NOT_FOUND)) this.#network.topics.forgetNamed(topic);
       if (isTaskdError(error, ErrorCode.TOO_LARGE, ErrorCode.INVALID)) return false;
       throw error;
     }
@@ -106,12 +106,15 @@ export class RetryTopics {
    */
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;
-    if (!this.#made.has(name)) {
+    // An older entry of the directory may be that of a deleted topic.
+    if (!this.#used.has(name)) topics.forgetNamed(name);
+    this.#used.add(name);
+    // The directory forgets a topic as soon as any request finds that it was deleted.
+    if (!topics.knowsName(name)) {
       // The source topic may have been deleted while the record waited for its retry. Don't create it again.
       const [source] = (await topics.ask(describeTopics, { names: [origin], verb: 'consume' })).topics;
       const partitions = source?.partitions ?? 1;
-      const config = name === deadTopicName(this.#group, origin) ? { retentionMs: deadLettersKeptMs } : {};
-      const request = { name, partitions, replicas: 1, ifAbsent: true, config: writeTopicConfig(config) };
+      const request = { name, partitions, replicas: 1, ifAbsent: true, config: writeTopicConfig(initialConfig(name)) };
       try {
         await topics.ask(createTopic, request);
       } catch (error) {
@@ -121,7 +124,6 @@ export class RetryTopics {
           // Ignore ALREADY_EXISTS. It only means that `origin` has gained partitions since this topic was created.
         } else if (!isTaskdError(error, ErrorCode.ALREADY_EXISTS)) throw error;
       }
-      this.#made.add(name);
     }
     return (await topics.named(name)).partitions;
   }

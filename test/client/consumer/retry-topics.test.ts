@@ -7,6 +7,8 @@ import type { BrokerNetwork } from '../../../src/client/topic-producer.js';
 function network(room: number) {
   const partitions = new Map([['orders', 8]]);
   const topics = {
+    knowsName: (name: string) => partitions.has(name),
+    forgetNamed: () => {},
     named: async (name: string) => ({ partitions: partitions.get(name) }),
     ask: async (_method: unknown, request: { names?: string[]; name: string; partitions: number }) => {
       if (request.names !== undefined) return { topics: [{ partitions: partitions.get(request.names[0]!) }] };

@@ -2,10 +2,11 @@ import t from 'tap';
 import { ErrorCode } from '../../../src/base/errors.js';
 import { ConsumerRecord } from '../../../src/client/consumer/consumer-record.js';
 import { failedAgain, failureHeader, writeFailure } from '../../../src/client/consumer/failure.js';
+import { deadLettersKeptMs } from '../../../src/client/consumer/retry-ladder.js';
 import { RetryTopics } from '../../../src/client/consumer/retry-topics.js';
 import type { OutgoingRecord } from '../../../src/client/outgoing-record.js';
 import { Topics } from '../../../src/client/topics.js';
-import { createTopic } from '../../../src/wire/methods.js';
+import { createTopic, deleteTopic, describeTopics } from '../../../src/wire/methods.js';
 import { ConsumerRig } from './rig.js';
 
 const group = 'billing';
@@ -203,4 +204,35 @@ t.test('a failed record is stored for a retry or as a dead letter after its topi
   t.match(await retries.storeFailed(record, 'Error: no', 'dead'), { topic: 'dlq.billing.orders' });
   t.match(await rig.dead.list(group), [{ topic: 'orders', partition: 1, offset: 5, lastError: 'Error: no' }]);
   t.match(await retries.storeFailed(record, 'Error: no', 'retry'), { topic: 'retry.billing.orders' });
+});
+
+t.test('a retry or dead-letter topic that was deleted is created again, with its settings', async (t) => {
+  for (const [verdict, name, config] of [
+    ['retry', 'retry.billing.orders', {}],
+    ['dead', 'dlq.billing.orders', { retentionMs: deadLettersKeptMs }],
+  ] as const) {
+    const rig = await ConsumerRig.start(t, 2);
+    const { runtime, connections: callers, topics } = rig.client;
+    const position = { topic: 'orders', partition: 1, offset: 5, timestampMs: 0 };
+    const record = new ConsumerRecord({
+      ...position,
+      key: undefined,
+      value: undefined,
+      headers: [],
+      failure: undefined,
+    });
+    const retries = new RetryTopics({ runtime, callers, topics }, rig.producer, group);
+    const store = (): Promise<unknown> => retries.storeFailed(record, 'Error: no', verdict);
+    await store();
+    await new Topics(topics).remove(name);
+    t.match(await store(), { topic: name }, 'this client knows of the deletion');
+    await callers.to(rig.node.address).call(deleteTopic, { name });
+    await t.rejects(rig.producer.send(name, { value: 'x' }), { code: ErrorCode.NOT_FOUND });
+    t.match(await store(), { topic: name }, 'another request has found that it was deleted');
+    await callers.to(rig.node.address).call(deleteTopic, { name });
+    await new RetryTopics({ runtime, callers, topics }, rig.producer, group).storeFailed(record, 'Error: no', verdict);
+    t.match(await callers.to(rig.node.address).call(describeTopics, { names: [name] }), {
+      message: { topics: [{ partitions: 2, config }] },
+    });
+  }
 });
