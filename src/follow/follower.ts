@@ -68,7 +68,8 @@ export class Follower {
     const nowMs = this.#clock.monotonicMs();
     this.#nextScanMs = nowMs + Math.min(scanMsMax, Math.max(isComplete ? scanMsMin : 20, 9 * (nowMs - beganMs)));
     this.#closeUnneeded(nowMs);
-    for (const { saved, isStale, unread } of this.sources.all()) if (isStale || unread > 0) this.#due.add(saved.group);
+    for (const { saved, isStale, isPolled, unread } of this.sources.all())
+      if (isStale || isPolled || unread > 0) this.#due.add(saved.group);
   }
 
   /** Emits new records, a part of each file in turn. With `isLast`, also emits those that may be incomplete. */
@@ -103,16 +104,18 @@ export class Follower {
       if (source.isSought) return false;
       const hasSuccessor = !source.isLive && own.slice(i + 1).some((next) => next.saved.name === saved.name);
       const flush = isLast ? 'all' : flushOf(source, nowMs - source.changedMs, hasSuccessor);
-      if (!source.isStale && (source.unread === 0 || flush === source.flushed)) continue;
+      if (!source.isStale && !source.isPolled && (source.unread === 0 || flush === source.flushed)) continue;
       const file = await this.sources.fileOf(source);
-      const { offset } = saved;
+      const { offset, unused } = saved;
       const emit = (value: Uint8Array, isPartial: boolean): void => sink.line(saved.name, value, isPartial);
       if (file === undefined || !(await source.read(file, this.#recordStart, flush, emit))) {
         if (file !== undefined) this.sources.detach(source, 'truncated');
         this.#nextScanMs = Math.min(this.#nextScanMs, nowMs + (file === undefined ? scanMsMin : 0));
         return false;
       }
-      if (saved.offset !== offset) this.sources.changed(source);
+      // Filling unused space is a change, even if the file's time stays the same.
+      if (unused && saved.unused !== unused) source.changedMs = nowMs;
+      if (saved.offset !== offset || saved.unused !== unused) this.sources.changed(source);
       if (source.isStale) return true;
     }
     return false;

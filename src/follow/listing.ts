@@ -62,7 +62,7 @@ class Listing {
     if (this.#byBase === undefined) {
       this.#byBase = new Map();
       for (const [name, plain] of this.names) {
-        for (const base of new Set([...basesOf(plain), plain.replace(infix, '$1'), plain])) {
+        for (const base of logsOf(plain)) {
           if (base !== name) this.#byBase.set(base, [...(this.#byBase.get(base) ?? []), name]);
         }
       }
@@ -152,6 +152,19 @@ export function listFiles(
     if (!listingOf(parentOf(group)).names.has(nameOf(group)) && selection.matches(group)) addRotated(group, group);
   }
   return [...found.values()];
+}
+
+/** Returns the rotated files of `log` in its folder that are compressed in a format that isn't read. */
+export function unreadableFiles(log: string): FileInfo[] {
+  const folder = parentOf(log);
+  return listFolder(folder)
+    .filter(({ name }) => unreadable.test(name) && logsOf(name.replace(unreadable, '')).has(nameOf(log)))
+    .flatMap(({ name }) => fileInfo(inFolder(folder, name)) ?? []);
+}
+
+/** Returns the names of the logs to which the uncompressed file `name` may belong. */
+function logsOf(name: string): Set<string> {
+  return new Set([...basesOf(name), name.replace(infix, '$1'), name]);
 }
 
 /** Returns the names that `name` may have had before rotation added a suffix, shortest first. */

@@ -12,7 +12,7 @@
 import type { Clock } from '../runtime/clock.js';
 import { type FileInfo, fileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
 import { parentOf } from '../runtime/whole-file.js';
-import { type Found, findInode, isGzip, listFiles, nameOf, type Selection } from './listing.js';
+import { type Found, findInode, isGzip, listFiles, nameOf, type Selection, unreadableFiles } from './listing.js';
 import { Source } from './source.js';
 import type { Sources } from './sources.js';
 
@@ -202,7 +202,7 @@ export class Scanner {
     source.seen(file.state(), this.#clock.monotonicMs());
     // The listed size is from before the content was compared, so it is a size of this content.
     source.saved.size = isGzip(path) ? source.size : size;
-    source.isStale ||= source.unread > 0;
+    source.isStale ||= source.unread > 0 || (source.saved.unused ?? 0) > 0;
     this.#sources.keep(source, file);
     this.#sources.changed(source);
   }
@@ -314,6 +314,20 @@ export class Scanner {
       if (!source.isSought || this.#clock.monotonicMs() - source.changedMs < soughtMs) continue;
       const what = source.saved.state === 'truncated' ? 'was truncated' : 'has disappeared';
       this.#sources.giveUp(source, `the file ${what}, and no copy was found`);
+      if (!source.saved.isCopy) this.#warnOfUnreadable(source);
+    }
+  }
+
+  /** Names the files that may have the rest of a source, but can't be read. */
+  #warnOfUnreadable({ saved }: Source): void {
+    try {
+      for (const { path, modifiedMs } of unreadableFiles(saved.group)) {
+        // Some compressors round the file's time.
+        if (modifiedMs < saved.modifiedMs + 0.5 || this.#selection.isExcluded?.(path)) continue;
+        this.#sources.warn(path, 'it may have unread lines, but only gzip is read: compress rotated files with gzip');
+      }
+    } catch (error) {
+      this.#sources.warn(saved.group, error);
     }
   }
 

@@ -10,6 +10,7 @@ import { isGzip } from './listing.js';
 
 /** The length of the head and of the tail. */
 const markBytes = 256;
+const nuls = Buffer.alloc(4_096);
 const byteOrderMark = Buffer.from('\ufeff');
 
 /**
@@ -41,6 +42,8 @@ export interface SavedSource {
   realPath: string;
   /** The size that this content is known to have reached. */
   size: number;
+  /** The number of NULs at the end of `size`. The writer has reserved this space, and may fill it later. */
+  unused?: number;
   /** The position of the first byte that is not NUL, and the bytes from there on, in Latin-1. */
   start: number;
   head: string;
@@ -80,7 +83,7 @@ export class Source {
     nowMs: number,
   ): Promise<Source | undefined> {
     const start = file.start();
-    const head = (await file.read(start, markBytes)).toString('latin1');
+    const head = withoutEndNuls(await file.read(start, markBytes)).toString('latin1');
     if (head === '' || head[0] === '\0') return undefined;
     const { size, modifiedMs } = file.state();
     const place = { path, realPath: realPath(path), device, inode, bornMs, modifiedMs, size };
@@ -89,7 +92,12 @@ export class Source {
   }
 
   get unread(): number {
-    return this.saved.isCopy ? 0 : Math.max(0, this.size - this.saved.offset);
+    return this.saved.isCopy ? 0 : Math.max(0, this.size - (this.saved.unused ?? 0) - this.saved.offset);
+  }
+
+  /** True if the file may get lines without a change of its size or time, as when its writer maps it into memory. */
+  get isPolled(): boolean {
+    return (this.saved.unused ?? 0) > 0 && (this.isLive || this.file !== undefined);
   }
 
   get isSought(): boolean {
@@ -100,6 +108,7 @@ export class Source {
   seen({ size, modifiedMs }: Pick<FileInfo, 'size' | 'modifiedMs'>, nowMs: number): boolean {
     const { saved } = this;
     if (size === this.size && modifiedMs === saved.modifiedMs) return false;
+    if (size !== this.size && saved.unused !== undefined) saved.unused = 0;
     this.size = size;
     saved.modifiedMs = modifiedMs;
     this.isStale = true;
@@ -156,14 +165,21 @@ export class Source {
     if (bytes.length < before + wanted || crc32(bytes.subarray(0, before)) !== saved.tail) return false;
     if (!isGzip(saved.path)) {
       // Read the head last, so that a truncation during the first read is noticed.
-      const head = (await file.read(start, markBytes)).toString('latin1');
-      if (!head.startsWith(saved.head)) return false;
-      saved.head = head;
+      const head = await file.read(start, markBytes);
+      if (!head.toString('latin1').startsWith(saved.head)) return false;
+      saved.head = withoutEndNuls(head).toString('latin1');
     }
     const from = offset === 0 && byteOrderMark.equals(bytes.subarray(0, 3)) ? 3 : before;
-    const isAtEnd = offset + wanted >= size;
-    const end = from + splitLines(bytes.subarray(from), recordStart, isAtEnd ? flush : 'wait', emit);
+    // Before the last flush, read all the rest. Lines may follow a long run of NULs that a crash has left.
+    const isThorough = flush === 'all' && (this.isStale || this.flushed !== 'all');
+    const hasUnused =
+      wanted > 0 && bytes.at(-1) === 0 && (await areNuls(file, isThorough ? offset + wanted : size - 1, size));
+    const text = hasUnused ? withoutEndNuls(bytes.subarray(from)) : bytes.subarray(from);
+    const isAtEnd = hasUnused || offset + wanted >= size;
+    const end = from + splitLines(text, recordStart, isAtEnd ? flush : 'wait', emit);
     saved.size = size;
+    if (hasUnused) saved.unused = size - (offset - before + from + text.length);
+    else if (saved.unused !== undefined) saved.unused = 0;
     saved.offset += end - before;
     saved.tail = crc32(bytes.subarray(end - Math.min(markBytes, saved.offset - start), end));
     // After progress, bytes may be left because of the limits of one call. The next call finds out.
@@ -171,4 +187,18 @@ export class Source {
     this.flushed = flush;
     return true;
   }
+}
+
+function withoutEndNuls(bytes: Buffer): Buffer {
+  let end = bytes.length;
+  while (end >= nuls.length && nuls.equals(bytes.subarray(end - nuls.length, end))) end -= nuls.length;
+  while (bytes[end - 1] === 0) end--;
+  return bytes.subarray(0, end);
+}
+
+async function areNuls(file: LogFile, from: number, to: number): Promise<boolean> {
+  for (let at = from; at < to; at += splitBytes) {
+    if (withoutEndNuls(await file.read(at, Math.min(splitBytes, to - at))).length > 0) return false;
+  }
+  return true;
 }

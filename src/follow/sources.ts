@@ -97,7 +97,8 @@ export class Sources {
   /** Reports the unread bytes after the position `size` as lost. */
   lose(source: Source, size: number, why: string): void {
     const { saved } = source;
-    const bytes = saved.isCopy ? 0 : saved.size - Math.max(size, saved.offset);
+    const bytes = saved.isCopy ? 0 : saved.size - (saved.unused ?? 0) - Math.max(size, saved.offset);
+    if (size !== saved.size && saved.unused !== undefined) saved.unused = 0;
     source.size = saved.size = size;
     if (bytes > 0) this.losses.push({ name: saved.name, bytes, why });
   }

@@ -40,6 +40,15 @@ export class FollowerRig {
     this.touch(name);
   }
 
+  /** Like a writer that has mapped the file into memory, doesn't change the file's time. */
+  overwrite(name: string, position: number, text: string): void {
+    const { mtimeMs } = fs.statSync(this.path(name));
+    const fd = fs.openSync(this.path(name), 'r+');
+    fs.writeSync(fd, text, position);
+    fs.futimesSync(fd, 0, Math.round(mtimeMs) / 1_000);
+    fs.closeSync(fd);
+  }
+
   touch(name: string): void {
     this.clock.ms += 1;
     fs.utimesSync(this.path(name), 0, this.clock.wallMs() / 1_000);

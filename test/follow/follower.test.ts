@@ -91,7 +91,53 @@ for (const isKilled of [false, true]) {
     rig.append('app.log', 'two\n');
     t.same(await rig.pass(4_000), ['two']);
   });
+
+  t.test(`NULs at the end of a file are space that the writer fills later, ${when}`, async (t) => {
+    for (const [first, space] of [
+      ['one\n', 100],
+      [banner, 100],
+      ['one\n', 3_000_000],
+    ] as const) {
+      const rig = await following(t, first + '\0'.repeat(space));
+      rig.overwrite('app.log', first.length, 'two\nth');
+      t.same(await rig.pass(60_000), ['two']);
+      rig.overwrite('app.log', first.length + 6, 'ree\n');
+      t.same(await rig.pass(10_000_000), ['three']);
+      if (isKilled) rig.kill();
+      rig.overwrite('app.log', first.length + 10, 'four\ncut');
+      rig.rename('app.log', 'app.log.1');
+      rig.append('app.log', 'five\n');
+      t.same(await rig.pass(4_000), ['four', 'cut…', 'five']);
+      rig.compress('app.log.1');
+      t.same(await rig.pass(100_000), []);
+      rig.remove('app.log.1.gz');
+      t.same(await rig.pass(100_000), [], 'the unused space is not reported as lost');
+    }
+  });
+
+  t.test(`NULs that are followed by lines don't stop the reading, ${when}`, async (t) => {
+    const rig = await following(t);
+    rig.append('app.log', `${'\0'.repeat(3_000_000)}\ntwo\n`);
+    t.equal((await rig.pass()).at(-1), 'two');
+  });
 }
+
+t.test('a rotated file in another format than gzip causes a warning if it may have unread lines', async (t) => {
+  for (const unread of ['', 'two\n']) {
+    const rig = new FollowerRig(t);
+    rig.append('app.log.2.xz', 'older');
+    rig.append('app.log', 'one\n');
+    await rig.pass();
+    rig.kill();
+    const { mtime } = fs.statSync(rig.path('app.log'));
+    rig.remove('app.log');
+    for (const name of ['other.log.1.xz', 'app.log.1.xz']) rig.append(name, 'packed');
+    if (unread === '') fs.utimesSync(rig.path('app.log.1.xz'), 0, mtime);
+    rig.append('app.log', 'three\n');
+    t.same(await rig.pass(8_000), ['three']);
+    t.equal(rig.logger.lines.filter(({ message }) => /only gzip/.test(message)).length, unread === '' ? 0 : 1);
+  }
+});
 
 t.test('a deleted file is read while its writer goes on, and is closed afterwards', async (t) => {
   const rig = new FollowerRig(t);
