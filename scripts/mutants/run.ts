@@ -18,6 +18,7 @@ import { checkpointMutants, cleanerMutants } from './cleaner.js';
 import { clockMutants } from './clocks.js';
 import { consumeMutants } from './consume.js';
 import { delayMutants } from './delay.js';
+import { detachedMutants } from './detached.js';
 import { groupsMutants } from './groups.js';
 import { jobsMutants } from './jobs.js';
 import { keepMutants } from './keep.js';
@@ -48,6 +49,7 @@ const lists: readonly MutantList[] = [
   registryMutants,
   schedulerCoreMutants,
   schedulerOutagesMutants,
+  detachedMutants,
   takeoverMutants,
   splitMutants,
   policiesMutants,

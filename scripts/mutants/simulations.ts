@@ -1,4 +1,4 @@
-import { World } from '../../test/scheduler/core/simulation.js';
+import { type Mode, World } from '../../test/scheduler/core/simulation.js';
 import { clockSteps, runClockStep } from '../../test/sim/clock-steps.js';
 import { worlds } from '../../test/sim/worlds.js';
 
@@ -8,8 +8,9 @@ export type Simulation = (seed: number) => Promise<string | undefined>;
 /** The simulations that can detect a mutant: the worlds of `npm run sim`, the scheduler's core, and wrong clocks. */
 export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simulation>([
   ...worlds.map(({ name, run }) => [name, async (seed: number) => (await run(seed)).problem?.message] as const),
-  ['scheduler-core', (seed: number) => runSchedulerCore(seed, false)],
-  ['scheduler-outages', (seed: number) => runSchedulerCore(seed, true)],
+  ['scheduler-core', (seed: number) => runSchedulerCore(seed, 'faults')],
+  ['scheduler-outages', (seed: number) => runSchedulerCore(seed, 'outages')],
+  ['scheduler-detached', (seed: number) => runSchedulerCore(seed, 'detached')],
   [
     'clock-steps',
     (seed: number) =>
@@ -20,9 +21,9 @@ export const simulations: ReadonlyMap<string, Simulation> = new Map<string, Simu
   ],
 ]);
 
-async function runSchedulerCore(seed: number, onlyOutages: boolean): Promise<string | undefined> {
+async function runSchedulerCore(seed: number, mode: Mode): Promise<string | undefined> {
   try {
-    new World(seed, onlyOutages).run();
+    new World(seed, mode).run();
     return undefined;
   } catch (error) {
     return (error as Error).message;

@@ -18,7 +18,7 @@ import type { AttemptArtifacts } from './attempt-artifacts.js';
 import { errorOf } from './error-copy.js';
 import { type LeaseCore, LeasePhase } from './lease-core.js';
 import { ProcessorPool } from './processor-pool.js';
-import { failureReport, type Report, ReportedFailure, resultReport, stoppedOutcome } from './report.js';
+import { detached, failureReport, type Report, ReportedFailure, resultReport, stoppedOutcome } from './report.js';
 import { decideRetry, type RetryRule } from './retry-rule.js';
 import type { StopCause } from './run-error.js';
 import type { WorkerEmitter } from './worker-emitter.js';
@@ -141,6 +141,10 @@ export class AttemptRunner {
 
   #succeeded(attempt: Attempt, value: unknown): void {
     if (attempt.phase !== LeasePhase.RUNNING) return;
+    if (value === detached) {
+      this.#completed(attempt, { outcome: taskd.Outcome.OUTCOME_DETACHED }, value);
+      return;
+    }
     let report: Report;
     try {
       report = resultReport(value, this.#codec);

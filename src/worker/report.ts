@@ -18,6 +18,12 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 };
 
 /**
+ * A processor returns this if its attempt continues outside the worker. The run must have a timeout. `DetachedReports`
+ * ends the attempt.
+ */
+export const detached: unique symbol = Symbol('detached');
+
+/**
  * Returns the report of a successful attempt. Throws `NonRetryable` if the result can't be encoded or is too large,
  * because another attempt would have the same result.
  */

@@ -91,6 +91,7 @@ export class AlarmFacts {
     };
     for (const { leases } of this.#sessions.all()) look(leases);
     for (const { unclaimed } of workers.values()) look(unclaimed);
+    look(this.#state.detached.all);
     return found;
   }
 

@@ -87,7 +87,8 @@ function link(state: ShardState, row: number): void {
   if (runs.job.get(row) !== 0) linkJob(state, row, jobs.at(runs.job.get(row)));
   if (!runs.hasFlag(row, Flag.UNLISTED)) queues.at(runs.queue.get(row)).app.counts[runs.state.get(row)]!++;
   if (!runs.isLeased(row)) return;
-  workers.at(worker).unclaimed.push(runs, row);
+  if (state.detached.has(row)) state.detached.add(row);
+  else workers.at(worker).unclaimed.push(runs, row);
   if (runs.policy.get(row) !== 0) state.gates.leased(row, undefined);
 }
 

@@ -5,7 +5,7 @@ import type { Dependencies } from './dependencies.js';
 import { HotWriter } from './hot-records.js';
 import { JobDecider, type JobDecisions } from './job-decider.js';
 import type { JobPlanner } from './job-planner.js';
-import { leaseMs } from './lease-times.js';
+import { leaseMs, timeoutGraceMs } from './lease-times.js';
 import type { Owner } from './owner.js';
 import type { App, ReadyQueue } from './ready-queue.js';
 import { replayRulesBegun } from './replay-rules.js';
@@ -17,7 +17,7 @@ import { sessionPayload } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 import { type RunDecisions, Splitter } from './splitter.js';
 
-const { RecordType, RunState } = taskd;
+const { Outcome, RecordType, RunState } = taskd;
 
 /** Maximum number of records per call of `decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
@@ -78,6 +78,7 @@ export class Decider implements JobDecisions, RunDecisions {
     });
     this.#state.waits.advance(monoMs, (row) => this.#waiting.due(row));
     this.#state.gates.advance(monoMs);
+    if (this.#state.detached.unplanned.size > 0) this.#planDetached();
     this.#owner.wheel.advance(monoMs, (payload) => {
       if ((payload & 1) === 0) this.#attemptTimer(payload / 2);
       else this.#expire((payload - 1) / 2);
@@ -108,6 +109,7 @@ export class Decider implements JobDecisions, RunDecisions {
   drop(): void {
     this.#jobs.drop();
     this.#splitter.drop();
+    this.#state.detached.drop();
     this.#hasMore = false;
   }
 
@@ -205,6 +207,8 @@ export class Decider implements JobDecisions, RunDecisions {
       runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + leaseMs, row * 2));
     } else if (runs.hasMark(row, Mark.PENDING)) {
       runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + checkAgainMs, row * 2));
+    } else if (this.#state.detached.has(row)) {
+      this.#endDetached(row);
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#decideOnLease(row, RecordType.ATTEMPT_TIMED_OUT, 0);
     } else if (this.#owner.starts.isAnnounced(row)) {
@@ -219,6 +223,40 @@ export class Decider implements JobDecisions, RunDecisions {
       // except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
     }
+  }
+
+  /** Sets the timers of detached leases. A new owner allows some time for the callbacks that an outage has delayed. */
+  #planDetached(): void {
+    const { runs, specs, detached, logClock } = this.#state;
+    const { wheel, activeSinceMs } = this.#owner;
+    for (const row of detached.unplanned) {
+      const { timeoutMs } = specs.at(runs.spec.get(row));
+      const passedMs = Math.max(0, logClock.nowMs - runs.started.get(row));
+      const timeoutAtMs = Math.max(
+        this.#monoMs + timeoutMs - passedMs,
+        activeSinceMs + Math.min(timeoutMs, timeoutGraceMs),
+      );
+      const dueMs = runs.state.get(row) === RunState.CANCELLING ? this.#monoMs : Math.ceil(timeoutAtMs);
+      if (runs.timer.get(row) !== 0) wheel.cancel(runs.timer.get(row));
+      runs.timer.set(row, wheel.add(dueMs, row * 2));
+    }
+    detached.unplanned.clear();
+  }
+
+  /** Reports a detached attempt that was cancelled or has timed out. */
+  #endDetached(row: number): void {
+    const { runs, specs } = this.#state;
+    if (this.#isFull) {
+      this.#state.detached.unplanned.add(row);
+      return;
+    }
+    const { timeoutMs } = specs.at(runs.spec.get(row));
+    const [outcome, error] = runs.isCancelledByCaller(row)
+      ? [Outcome.OUTCOME_CANCELLED, 'cancelled while it waited for its callback; the service was not told']
+      : [Outcome.OUTCOME_TIMED_OUT, `no callback arrived within the run's timeout of ${timeoutMs} ms`];
+    runs.setMark(row, Mark.REPORTED);
+    const report = { run: runs.id.get(row), token: runs.lease.get(row), outcome, error };
+    this.addRecord(RecordType.RUN_REPORT, this.#writer.workerReport(report));
   }
 
   /** Checks the leases of a session for expiry. Index 0 stands for the leases that no session holds. */

@@ -350,7 +350,7 @@ export class Owner implements Observer {
     // The record of this lease hasn't been replayed here yet: another owner may have written it.
     if (token >= this.#state.nextOffset) return true;
     const isCurrent = row !== 0 && runs.lease.get(row) === token;
-    if (isCurrent && runs.isLeased(row)) {
+    if (isCurrent && runs.isLeased(row) && !this.#state.detached.has(row)) {
       // Another report of this attempt is being written already.
       if (runs.hasMark(row, Mark.REPORTED)) return false;
       runs.setMark(row, Mark.REPORTED);

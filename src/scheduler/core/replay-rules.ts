@@ -21,6 +21,8 @@ export const replayRulesArtifacts = 5;
 export const replayRulesPolicies = 6;
 /** Adds the records with which the log is cleaned. See ../cleaner.ts. */
 export const replayRulesCheckpoints = 7;
+/** Adds reports that detach a lease from its worker. See detached-leases.ts. */
+export const replayRulesDetached = 8;
 
 /** The newest rules that this program knows. */
-export const replayRulesNewest: number = replayRulesCheckpoints;
+export const replayRulesNewest: number = replayRulesDetached;

@@ -12,6 +12,7 @@
  * waiting ─RunCancel─▶ CANCELLED
  * CANCELLING by RunCancel ─the lease ends─▶ CANCELLED, or SUCCEEDED if the attempt succeeded after all
  * CANCELLING by AttemptTimedOut: as from RUNNING, but LeaseLost counts as a failed attempt
+ * RUNNING ─RunReport: detached─▶ RUNNING, without a worker (see detached-leases.ts)
  * ```
  *
  * Replay treats SCHEDULED, READY and RETRY_WAIT as one state, "waiting", because the log doesn't say when a run became
@@ -32,7 +33,7 @@ import {
   readReport,
 } from './hot-records.js';
 import type { JobTurns } from './job-turns.js';
-import { replayRulesFirst } from './replay-rules.js';
+import { replayRulesDetached, replayRulesFirst } from './replay-rules.js';
 import { delayMsMax, lostDelayMs, lostMax, retryDelayMs } from './retry-policy.js';
 import { Flag, Trait } from './run-table.js';
 import { RunWaiting } from './run-waiting.js';
@@ -110,7 +111,7 @@ export class RunMachine {
   returned(run: number, token: number, offset: number, appendMs: number): boolean {
     const { runs } = this.#state;
     const row = this.#leasedRow(run, token);
-    if (row === 0) return false;
+    if (row === 0 || this.#state.detached.has(row)) return false;
     const isCancelled = runs.isCancelledByCaller(row);
     this.#endLease(row);
     runs.clearFlag(row, Flag.TIMED_OUT);
@@ -123,7 +124,7 @@ export class RunMachine {
 
   lost(run: number, token: number, offset: number, appendMs: number): boolean {
     const row = this.#leasedRow(run, token);
-    if (row === 0) return false;
+    if (row === 0 || this.#state.detached.has(row)) return false;
     this.#lose(row, offset, appendMs);
     return true;
   }
@@ -133,12 +134,11 @@ export class RunMachine {
    * attempt, or until the lease is lost.
    */
   timedOut(run: number, token: number): boolean {
-    const { runs, observer } = this.#state;
+    const { runs } = this.#state;
     const row = this.#leasedRow(run, token);
     if (row === 0 || runs.state.get(row) !== RunState.RUNNING) return false;
     runs.setFlag(row, Flag.TIMED_OUT);
-    this.waiting.setState(row, RunState.CANCELLING);
-    observer.cancelling(row);
+    this.#stopAttempt(row);
     return true;
   }
 
@@ -159,6 +159,7 @@ export class RunMachine {
       return true;
     }
     if (!runs.isLeased(row)) return false;
+    if (fields.outcome === Outcome.OUTCOME_DETACHED && this.#mayDetach(row)) return this.#detach(row);
     if (isSuccess) {
       cachePayloads(this.#state, row, record, fields);
       this.#endLease(row);
@@ -179,7 +180,7 @@ export class RunMachine {
 
   /** RunCancel. If the run is already being stopped because of its timeout, it now counts as cancelled instead. */
   cancelled(run: number, offset: number, appendMs: number): boolean {
-    const { runs, observer } = this.#state;
+    const { runs } = this.#state;
     const row = runs.find(run);
     if (row === 0) return false;
     if (runs.hasTrait(row, Trait.PARENT) && this.#state.relations.groups.has(row))
@@ -190,8 +191,7 @@ export class RunMachine {
       return true;
     }
     if (runs.state.get(row) === RunState.RUNNING) {
-      this.waiting.setState(row, RunState.CANCELLING);
-      observer.cancelling(row);
+      this.#stopAttempt(row);
       return true;
     }
     if (runs.state.get(row) !== RunState.CANCELLING || !runs.hasFlag(row, Flag.TIMED_OUT)) return false;
@@ -229,13 +229,39 @@ export class RunMachine {
     return row !== 0 && runs.isLeased(row) && runs.lease.get(row) === token ? row : 0;
   }
 
-  #endLease(row: number): void {
-    const { runs, workers, observer } = this.#state;
+  #stopAttempt(row: number): void {
+    const { detached, observer } = this.#state;
+    this.waiting.setState(row, RunState.CANCELLING);
+    if (detached.has(row)) detached.unplanned.add(row);
+    else observer.cancelling(row);
+  }
+
+  /** Without a timeout, a detached lease might never end. */
+  #mayDetach(row: number): boolean {
+    const { runs, specs, rules } = this.#state;
+    return rules >= replayRulesDetached && specs.at(runs.spec.get(row)).timeoutMs > 0;
+  }
+
+  /** Returns false if the report is a repeat. */
+  #detach(row: number): boolean {
+    if (this.#state.detached.has(row)) return false;
+    this.#releaseHolder(row);
+    this.#state.detached.add(row);
+    return true;
+  }
+
+  #releaseHolder(row: number): void {
+    const { runs, workers, detached, observer } = this.#state;
     observer.leaseEnds(row);
-    if (runs.holder.get(row) === 0) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
+    if (detached.has(row)) detached.remove(row);
+    else if (runs.holder.get(row) === 0) workers.at(runs.worker.get(row)).unclaimed.remove(runs, row);
     runs.holder.set(row, 0);
     runs.clearFlag(row, Flag.UNBEGUN);
-    if (runs.policy.get(row) !== 0) this.#state.gates.leaseEnded(row);
+  }
+
+  #endLease(row: number): void {
+    this.#releaseHolder(row);
+    if (this.#state.runs.policy.get(row) !== 0) this.#state.gates.leaseEnded(row);
   }
 
   #succeed(row: number, offset: number, appendMs: number): void {

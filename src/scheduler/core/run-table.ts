@@ -38,6 +38,8 @@ export const Trait = {
   CONCURRENT: 4,
   /** The run is a backfill. */
   BACKFILL: 8,
+  /** The run's lease belongs to no worker. See detached-leases.ts. */
+  DETACHED: 16,
 } as const;
 
 /** Where a run waits. The log doesn't say this, so it may differ between processes. */

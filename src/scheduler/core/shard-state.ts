@@ -2,6 +2,7 @@ import { ByteInterner } from '../../base/byte-interner.js';
 import { TimingWheel } from '../../timer/timing-wheel.js';
 import { ArgumentsCache } from './arguments-cache.js';
 import { DeadLetters } from './dead-letters.js';
+import { DetachedLeases } from './detached-leases.js';
 import { EndedRuns } from './ended-runs.js';
 import { Gates } from './gates.js';
 import { noBytes } from './hot-records.js';
@@ -28,8 +29,8 @@ import { type WorkerIdentity, workerIdentities } from './worker-identity.js';
  */
 export interface Observer {
   /**
-   * The run's lease is about to end. The run table still contains the lease's token. If a session holds the lease (the
-   * run's `holder` column isn't 0), the observer must remove the run from this session's leases.
+   * The run's lease is about to end or be detached. The run table still contains the lease's token. If a session holds
+   * the lease (the run's `holder` column isn't 0), the observer must remove the run from this session's leases.
    */
   leaseEnds(row: number): void;
   /** The run's attempt must be stopped. */
@@ -63,6 +64,7 @@ export class ShardState {
   readonly jobs: JobTable = new JobTable();
   readonly specs: ByteInterner<RunSpec> = new ByteInterner(runSpec);
   readonly workers: ByteInterner<WorkerIdentity> = workerIdentities();
+  readonly detached: DetachedLeases = new DetachedLeases(this.runs);
   readonly verdicts: Verdicts = new Verdicts();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;

@@ -14,6 +14,7 @@ const { RunState } = taskd;
 export function waitsFor(state: ShardState, owner: Owner, row: number): string {
   const { runs, jobs, workers, gates } = state;
   const runState = runs.state.get(row);
+  if (state.detached.has(row)) return 'the callback that reports the end of its work';
   if (runState === RunState.RUNNING) {
     return owner.starts.isWaiting(row) ? `a slot at worker ${workers.at(runs.worker.get(row)).workerId}` : '';
   }

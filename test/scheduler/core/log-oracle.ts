@@ -23,6 +23,8 @@ export interface OracleRun {
   isTimedOut: boolean;
   /** The run is leased, but must not start until its LeaseBegun is on disk. */
   isUnbegun: boolean;
+  /** The lease belongs to no worker. */
+  isDetached: boolean;
   isReplayed: boolean;
   readonly attemptsMax: number;
   readonly job: number | undefined;
@@ -121,7 +123,7 @@ export class LogOracle {
 
   #create(offset: number, attemptsMax: number, job: number | undefined): void {
     const run = { attempts: 0, lost: 0, token: -1, isTimedOut: false, isUnbegun: false, isReplayed: false };
-    this.runs.set(offset, { phase: 'waiting', attemptsMax, job, ...run });
+    this.runs.set(offset, { phase: 'waiting', attemptsMax, job, isDetached: false, ...run });
     this.touched.push(offset);
   }
 
@@ -162,6 +164,7 @@ export class LogOracle {
     run.phase = 'leased';
     run.token = offset;
     run.isUnbegun = message.guarded;
+    run.isDetached = false;
     return true;
   }
 
@@ -180,6 +183,8 @@ export class LogOracle {
       if (run.phase === 'cancelling') return false;
       run.phase = 'cancelling';
       run.isTimedOut = true;
+    } else if (run.isDetached) {
+      return false;
     } else if (type === RecordType.LEASE_LOST) {
       this.#lose(run);
     } else {
@@ -195,7 +200,11 @@ export class LogOracle {
     if (run === undefined || this.isFinal(run) || run.token !== token) return false;
     const isSuccess = outcome === Outcome.OUTCOME_SUCCEEDED;
     if (run.phase === 'waiting' && !isSuccess) return false;
-    if (isSuccess) {
+    // The simulation detaches only runs that have a timeout.
+    if (outcome === Outcome.OUTCOME_DETACHED && this.rules >= 8) {
+      if (run.isDetached) return false;
+      run.isDetached = true;
+    } else if (isSuccess) {
       run.attempts++;
       run.phase = 'succeeded';
     } else if (run.phase === 'cancelling' && !run.isTimedOut) {

@@ -37,6 +37,8 @@ export type WorkerMoment = 'connecting' | 'returned' | 'acknowledged';
 export interface Attempt {
   readonly isSuccess: boolean;
   readonly ranMs: number;
+  /** The worker reports only that the attempt continues elsewhere. */
+  readonly detaches?: boolean;
 }
 
 export interface WorkerWorld extends LogWorld {
@@ -261,14 +263,14 @@ export class SimWorker implements SimProcess {
       connection.starts++;
       this.#world.send(connection, 'scheduler', 'data', () => scheduler.onStarted(info.sessionId, number));
     }
-    const { isSuccess, ranMs } = this.#world.started(lease.dispatch, this);
+    const { isSuccess, ranMs, detaches } = this.#world.started(lease.dispatch, this);
     events.at(lease.connection.validUntilMs + 1 - this.#nowMs, () => this.#expire(), this);
     const outcome = isSuccess ? Outcome.OUTCOME_SUCCEEDED : Outcome.OUTCOME_FAILED;
     events.at(
       ranMs,
       () => {
         this.#expire();
-        this.#finish(lease, outcome);
+        this.#finish(lease, detaches ? Outcome.OUTCOME_DETACHED : outcome);
         this.#pump();
       },
       this,

@@ -20,13 +20,18 @@ t.test(`${seeds} simulated shards with random faults follow all rules`, (t) => {
   t.end();
 });
 
-t.test('no lease of a living worker is lost while the log is away', (t) => {
-  for (let seed = 1; seed <= seeds; seed++) {
-    try {
-      new World(seed, true).run();
-    } catch (error) {
-      t.fail(`seed ${seed}: ${(error as Error).message}`);
+for (const [mode, title] of [
+  ['outages', 'no lease of a living worker is lost while the log is away'],
+  ['detached', 'attempts that continue outside their workers follow the rules, and end'],
+] as const) {
+  t.test(title, (t) => {
+    for (let seed = 1; seed <= seeds; seed++) {
+      try {
+        new World(seed, mode).run();
+      } catch (error) {
+        t.fail(`seed ${seed}: ${(error as Error).message}`);
+      }
     }
-  }
-  t.end();
-});
+    t.end();
+  });
+}

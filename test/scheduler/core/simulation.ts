@@ -14,7 +14,8 @@
  * - the state of an owner equals that of a replay from the start;
  * - after the last fault, the shard has an owner, and every acknowledged run and every run of a job ends.
  *
- * With `onlyOutages`, the only fault is that nobody can reach the log for up to 40 s. No lease may be lost then.
+ * In the mode `outages`, the only fault is that nobody can reach the log for up to 40 s. No lease may be lost then. In
+ * the mode `detached`, most attempts continue outside their worker. Their callbacks come early, late, twice or never.
  */
 
 import { BatchClass } from '../../../src/batch/header.js';
@@ -41,12 +42,17 @@ export interface Outcomes {
   readonly voided: number;
 }
 
+export type Mode = 'faults' | 'outages' | 'detached';
+
 export class World extends SimulatedShard {
   readonly #judge: Judge = new Judge();
 
-  constructor(seed: number, onlyOutages = false) {
+  readonly #detaches: boolean;
+
+  constructor(seed: number, mode: Mode = 'faults') {
     const events = new EventQueue();
-    super(new SeededRandom(seed), events, new SimClocks(seed, events), onlyOutages);
+    super(new SeededRandom(seed), events, new SimClocks(seed, events), mode === 'outages');
+    this.#detaches = mode === 'detached';
   }
 
   protected landed(record: NewRecord, offset: number): void {
@@ -56,10 +62,16 @@ export class World extends SimulatedShard {
     }
   }
 
-  started({ run, token }: DispatchEffect): Attempt {
+  started({ run, token, timeoutMs }: DispatchEffect): Attempt {
     const { random } = this;
     this.#judge.started(run, token, this.workers);
     const isSuccess = random.unit() < 0.7;
+    if (this.#detaches && timeoutMs > 0 && random.unit() < 0.9) {
+      const outcome = isSuccess ? taskd.Outcome.OUTCOME_SUCCEEDED : taskd.Outcome.OUTCOME_FAILED;
+      const callBack = (): void => new Producer(this).append(encode.report({ run, token, outcome }), BatchClass.WORKER);
+      for (let calls = random.below(3); calls > 0; calls--) this.events.at(random.below(30_000), callBack);
+      return { isSuccess, ranMs: 20 + random.below(2_500), detaches: true };
+    }
     return { isSuccess, ranMs: random.unit() < 0.15 ? 5_000 + random.below(20_000) : 20 + random.below(2_500) };
   }
 
@@ -113,7 +125,7 @@ export class World extends SimulatedShard {
           // The first byte is 1 if the attempt stops with its session.
           arguments: Uint8Array.of(random.below(3) === 0 ? 1 : 0),
           retry: { attemptsMax: random.unit() < 0.35 ? 1 : 2 + random.below(2), delaysMs: [300] },
-          timeoutMs: random.unit() < 0.2 ? 2_000 : 0,
+          timeoutMs: this.#detaches ? 2_000 + random.below(25_000) : random.unit() < 0.2 ? 2_000 : 0,
           ...(random.unit() < 0.3 ? { delayMs: 100 + random.below(8_000) } : {}),
         });
         (random.unit() < 0.5 ? one : two).append(record, BatchClass.CLIENT, (run) => {

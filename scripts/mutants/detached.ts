@@ -1,0 +1,39 @@
+import type { MutantList } from './mutant.js';
+
+const machine = 'scheduler/core/run-machine.js';
+const decider = 'scheduler/core/decider.js';
+
+/** The rules of leases whose attempts continue outside any worker. */
+export const detachedMutants: MutantList = {
+  subject: 'detached',
+  simulation: 'scheduler-detached',
+  seeds: 300,
+  mutants: [
+    {
+      name: 'a late LeaseLost ends a detached lease',
+      edits: [
+        [
+          machine,
+          `row === 0 || this.#state.detached.has(row))
+            return false;
+        this.#lose(`,
+          `row === 0)
+            return false;
+        this.#lose(`,
+        ],
+      ],
+    },
+    {
+      name: 'a lease is detached twice',
+      edits: [[machine, 'if (this.#state.detached.has(row))', 'if (false)']],
+    },
+    {
+      name: 'a repeated report blocks the timeout',
+      edits: [['scheduler/core/owner.js', ' && !this.#state.detached.has(row)', '']],
+    },
+    {
+      name: 'an owner that acquires the shard again forgets the timeouts',
+      edits: [[decider, 'this.#state.detached.drop();', '']],
+    },
+  ],
+};

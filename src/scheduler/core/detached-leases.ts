@@ -1,0 +1,46 @@
+import { RunList } from './run-list.js';
+import { Mark, type RunTable, Trait } from './run-table.js';
+
+/**
+ * The leases whose attempts continue outside any worker, for example in an HTTP service that has answered 202.
+ *
+ * A report with OUTCOME_DETACHED moves a lease here. The run stays RUNNING, and counts for the limits of its job, key
+ * and app. The lease needs no heartbeats, and can't be lost. It ends with the next report that has its token. A worker
+ * appends that report when the service calls back. After a cancel or the run's timeout, the owner appends it.
+ */
+export class DetachedLeases {
+  readonly #runs: RunTable;
+  readonly all: RunList = new RunList();
+  /** The rows whose timer the owner must set. */
+  readonly unplanned: Set<number> = new Set<number>();
+
+  constructor(runs: RunTable) {
+    this.#runs = runs;
+  }
+
+  has(row: number): boolean {
+    return this.#runs.hasTrait(row, Trait.DETACHED);
+  }
+
+  add(row: number): void {
+    this.#runs.setTrait(row, Trait.DETACHED);
+    this.all.push(this.#runs, row);
+    this.unplanned.add(row);
+  }
+
+  remove(row: number): void {
+    this.#runs.setTrait(row, Trait.DETACHED, false);
+    this.all.remove(this.#runs, row);
+    this.unplanned.delete(row);
+  }
+
+  /** Call this when this process no longer owns the shard. Forgets the timers and the pending reports. */
+  drop(): void {
+    const runs = this.#runs;
+    for (let row = this.all.head; row !== 0; row = runs.next.get(row)) {
+      runs.timer.set(row, 0);
+      runs.clearMark(row, Mark.REPORTED);
+      this.unplanned.add(row);
+    }
+  }
+}

@@ -1,0 +1,68 @@
+import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { BatchClass } from '../batch/header.js';
+import { ClusterNetwork } from '../client/client-network.js';
+import { Schedulers } from '../client/schedulers.js';
+import type { ClusterEntry } from '../discovery/connection-string.js';
+import type { Runtime } from '../runtime/runtime.js';
+import { taskd } from '../wire/generated/messages.js';
+import { getRun } from '../wire/methods.js';
+import type { Report } from './report.js';
+
+const { RunState, RecordType } = taskd;
+
+/** The first replay rules that know OUTCOME_DETACHED. */
+const rulesDetached = 8;
+const finalStates: readonly taskd.RunState[] = [
+  RunState.SUCCEEDED,
+  RunState.CANCELLED,
+  RunState.TIMED_OUT,
+  RunState.DEAD,
+];
+
+/** Identifies one attempt. `jobsTopicId` differs between data folders, whose run ids may be equal. */
+export interface LeaseId {
+  readonly jobsTopicId: number;
+  readonly shard: number;
+  readonly run: number;
+  readonly token: number;
+}
+
+/** Reports the end of attempts that are detached from their worker. Needs no session, and keeps no state. */
+export class DetachedReports {
+  readonly #app: string;
+  readonly #network: ClusterNetwork;
+  readonly #schedulers: Schedulers;
+
+  constructor(runtime: Runtime, { servers, credentials }: ClusterEntry, app: string, workerId: string) {
+    this.#app = app;
+    this.#network = new ClusterNetwork(runtime, servers, { clientId: workerId, kind: 'worker', credentials });
+    this.#schedulers = new Schedulers(this.#network);
+  }
+
+  /** Returns the `jobsTopicId` for a `LeaseId`. Rejects with NOT_READY if the schedulers can't detach leases. */
+  async prepare(): Promise<number> {
+    const { app } = await this.#schedulers.locate(this.#app, false, 'work');
+    await this.#schedulers.awaitRules(app, rulesDetached, 'a callback');
+    return app.jobsTopicId;
+  }
+
+  /** Resolves with true when the report is on disk and has ended the attempt, and with false if it came too late. */
+  async report({ jobsTopicId, shard, run, token }: LeaseId, report: Report): Promise<boolean> {
+    try {
+      const before = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
+      if (finalStates.includes(before.run!.state!)) return false;
+      const record = { type: RecordType.RUN_REPORT, value: taskd.RunReport.encode({ ...report, run, token }).finish() };
+      const [offset] = await this.#network.sender.sendAll(jobsTopicId, shard, [record], BatchClass.WORKER);
+      const after = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId, atLeast: offset! });
+      return after.cause === offset;
+    } catch (error) {
+      if (isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.DATA_REPLACED)) return false;
+      throw error;
+    }
+  }
+
+  close(): Promise<void> {
+    this.#schedulers.close();
+    return this.#network.close();
+  }
+}
