@@ -1,16 +1,15 @@
 /**
  * Reads the `--alarms` file, which defines receivers and rules. Errors give the line number but never quote a secret.
  */
-import { dirname, resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
-import { isNode, LineCounter, parseDocument } from 'yaml';
 import { z } from 'zod';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { type Address, parseAddress } from '../../runtime/net.js';
 import { type AlarmKind, type AlarmRule, type AlarmSettings, alarmKinds } from '../../scheduler/alarms/alarm-rules.js';
 import { parseCount, parseDuration, parsePercentage } from '../quantities.js';
+import { attempt, parseSettingsFile, secretSetting, unlessMissing } from '../settings-file.js';
 import { readTextFile } from '../text-file.js';
-import { explain, misreading } from '../yaml-faults.js';
+import type { Environment } from '../variables.js';
 import { type Receiver, receiverTypes } from './receiver.js';
 
 export interface AlarmFile {
@@ -18,10 +17,7 @@ export interface AlarmFile {
   readonly receivers: ReadonlyMap<string, Receiver>;
 }
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 const fileBytesMax = 1024 * 1024;
-const secretBytesMax = 64 * 1024;
 const receiversMax = 50;
 const rulesMax = 1_000;
 const minuteMs = 60_000;
@@ -37,60 +33,7 @@ export function readAlarmFile(path: string, environment: Environment): AlarmFile
 }
 
 export function parseAlarmFile(text: string, path: string, environment: Environment): AlarmFile {
-  const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false });
-  const fault = document.errors[0] ?? document.warnings[0];
-  const problem = fault === undefined ? misreading(document, text) : explain(fault, text);
-  if (problem !== undefined) {
-    const { line } = lines.linePos(problem.offset);
-    const why = withoutValue(problem.why, text.split('\n')[line - 1]!);
-    throw new InvalidArgumentError(`${path}:${line} is not valid YAML: ${why}`);
-  }
-  const found = schemaOf(path, environment).safeParse(document.toJS({ maxAliasCount: 100 }) ?? {});
-  if (found.success) return found.data;
-  const [issue] = found.error.issues;
-  const place = [...issue!.path] as (string | number)[];
-  let node = document.getIn(place, true);
-  // If a setting is missing, report the line of the enclosing object.
-  for (let depth = place.length - 1; !isNode(node) && depth > 0; depth--)
-    node = document.getIn(place.slice(0, depth), true);
-  const line = isNode(node) && node.range != null ? lines.linePos(node.range[0]).line : 1;
-  throw new InvalidArgumentError(
-    `${path}:${line}${place.length === 0 ? '' : `, ${place.join('.')}`}: ${whyOf(issue!)}`,
-  );
-}
-
-/**
- * Keeps the value in the YAML `line` out of an error message, because the value may be a secret. If the message `why`
- * contains part of the value, returns a generic hint. Otherwise returns the message unchanged.
- */
-function withoutValue(why: string, line: string): string {
-  const value = line.slice(line.indexOf(':') + 1);
-  const isQuoted = value.split(/[\s"',{}[\]&*]+/).some((part) => part.length > 2 && why.includes(part));
-  return isQuoted ? 'put quotes around the value' : why;
-}
-
-const missing = 'it is missing';
-
-function whyOf(issue: z.core.$ZodIssue): string {
-  if (issue.code === 'unrecognized_keys') return `there is no setting ${issue.keys.join(', ')}: see docs/alarms.md`;
-  return /received undefined$/.test(issue.message) ? missing : issue.message;
-}
-
-/** The message for a required setting that has a wrong value. A setting that was left out is reported as missing. */
-function unlessMissing(message: string): (issue: { readonly input?: unknown }) => string {
-  return ({ input }) => (input === undefined ? missing : message);
-}
-
-/** Runs `parse`, and converts an `InvalidArgumentError` into a Zod issue. */
-function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
-  try {
-    return parse();
-  } catch (error) {
-    if (!(error instanceof InvalidArgumentError)) throw error;
-    context.addIssue({ code: 'custom', message: error.message.replace(/\.$/, '') });
-    return z.NEVER;
-  }
+  return parseSettingsFile(text, path, schemaOf(path, environment), 'docs/alarms.md');
 }
 
 /** A condition of a rule. The value `false` disables that kind of alarm. */
@@ -138,14 +81,7 @@ type Conditions = Partial<Omit<Rule, 'apps' | 'jobs' | 'to'>>;
 const usual: Conditions = { dead: true, skipped: true, noWorker: minuteMs };
 
 function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> {
-  const secretAs = <T>(parse: (text: string) => T): z.ZodType<T> =>
-    z
-      .union([z.string(), z.strictObject({ env: z.string() }), z.strictObject({ file: z.string() })], {
-        error: unlessMissing('must be text in quotes, { env: NAME } or { file: PATH }'),
-      })
-      .transform((value, context) =>
-        attempt(context, () => parse(typeof value === 'string' ? value : lookUp(value, dirname(path), environment))),
-      );
+  const secretAs = <T>(parse: (text: string) => T): z.ZodType<T> => secretSetting(path, environment, parse);
   const secret = secretAs((text) => text);
   const url = secretAs(parseUrl);
   const receiver = z.discriminatedUnion(
@@ -235,15 +171,4 @@ function parseSigningKey(text: string): Uint8Array {
   if (key.toString('base64') === encoded && key.length >= 24 && key.length <= 64) return key;
   const remedy = '"echo whsec_$(openssl rand -base64 32)" prints one';
   throw new InvalidArgumentError(`must be whsec_ followed by 24 to 64 bytes in base64: ${remedy}`);
-}
-
-function lookUp(source: { env: string } | { file: string }, folder: string, environment: Environment): string {
-  if ('env' in source) {
-    const value = environment[source.env]?.trim();
-    if (value) return value;
-    throw new InvalidArgumentError(`the environment variable ${source.env} is not set`);
-  }
-  const value = readTextFile(resolve(folder, source.file), secretBytesMax).trim();
-  if (value !== '') return value;
-  throw new InvalidArgumentError(`the file ${source.file} is empty`);
 }

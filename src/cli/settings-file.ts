@@ -1,0 +1,90 @@
+/** Reads YAML files of settings that contain secrets. Errors give the line number but never quote a secret. */
+import { dirname, resolve } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { isNode, LineCounter, parseDocument } from 'yaml';
+import { z } from 'zod';
+import { readTextFile } from './text-file.js';
+import type { Environment } from './variables.js';
+import { explain, misreading } from './yaml-faults.js';
+
+const secretBytesMax = 64 * 1024;
+
+/** Throws an `InvalidArgumentError` for the first fault. `page` is the documentation of the file. */
+export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodType<T>, page: string): T {
+  const lines = new LineCounter();
+  const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false });
+  const fault = document.errors[0] ?? document.warnings[0];
+  const problem = fault === undefined ? misreading(document, text) : explain(fault, text);
+  if (problem !== undefined) {
+    const { line } = lines.linePos(problem.offset);
+    const why = withoutValue(problem.why, text.split('\n')[line - 1]!);
+    throw new InvalidArgumentError(`${path}:${line} is not valid YAML: ${why}`);
+  }
+  const found = schema.safeParse(document.toJS({ maxAliasCount: 100 }) ?? {});
+  if (found.success) return found.data;
+  const [issue] = found.error.issues;
+  const place = [...issue!.path] as (string | number)[];
+  let node = document.getIn(place, true);
+  // If a setting is missing, report the line of the enclosing object.
+  for (let depth = place.length - 1; !isNode(node) && depth > 0; depth--)
+    node = document.getIn(place.slice(0, depth), true);
+  const line = isNode(node) && node.range != null ? lines.linePos(node.range[0]).line : 1;
+  throw new InvalidArgumentError(
+    `${path}:${line}${place.length === 0 ? '' : `, ${place.join('.')}`}: ${whyOf(issue!, page)}`,
+  );
+}
+
+/**
+ * Keeps the value in the YAML `line` out of an error message, because the value may be a secret. If the message `why`
+ * contains part of the value, returns a generic hint. Otherwise returns the message unchanged.
+ */
+function withoutValue(why: string, line: string): string {
+  const value = line.slice(line.indexOf(':') + 1);
+  const isQuoted = value.split(/[\s"',{}[\]&*]+/).some((part) => part.length > 2 && why.includes(part));
+  return isQuoted ? 'put quotes around the value' : why;
+}
+
+const missing = 'it is missing';
+
+function whyOf(issue: z.core.$ZodIssue, page: string): string {
+  if (issue.code === 'unrecognized_keys') return `there is no setting ${issue.keys.join(', ')}: see ${page}`;
+  return /received undefined$/.test(issue.message) ? missing : issue.message;
+}
+
+/** The message for a required setting that has a wrong value. A setting that was left out is reported as missing. */
+export function unlessMissing(message: string): (issue: { readonly input?: unknown }) => string {
+  return ({ input }) => (input === undefined ? missing : message);
+}
+
+/** Runs `parse`, and converts an `InvalidArgumentError` into a Zod issue. */
+export function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
+  try {
+    return parse();
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    context.addIssue({ code: 'custom', message: error.message.replace(/\.$/, '') });
+    return z.NEVER;
+  }
+}
+
+/** A secret in the file at `path`: the text itself, `{ env: NAME }` or `{ file: PATH }`. */
+export function secretSetting<T>(path: string, environment: Environment, parse: (text: string) => T): z.ZodType<T> {
+  return z
+    .union([z.string(), z.strictObject({ env: z.string() }), z.strictObject({ file: z.string() })], {
+      error: unlessMissing('must be text in quotes, { env: NAME } or { file: PATH }'),
+    })
+    .transform((value, context) =>
+      attempt(context, () => parse(typeof value === 'string' ? value : lookUp(value, dirname(path), environment))),
+    );
+}
+
+function lookUp(source: { env: string } | { file: string }, folder: string, environment: Environment): string {
+  if ('env' in source) {
+    const value = environment[source.env]?.trim();
+    if (value) return value;
+    throw new InvalidArgumentError(`the environment variable ${source.env} is not set`);
+  }
+  const value = readTextFile(resolve(folder, source.file), secretBytesMax).trim();
+  if (value !== '') return value;
+  throw new InvalidArgumentError(`the file ${source.file} is empty`);
+}
