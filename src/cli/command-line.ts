@@ -16,6 +16,8 @@ Examples:
   taskd --role=scheduler --listen 127.0.0.1:7430 --admin-port 0 --name-servers 127.0.0.1:7410
   taskd standalone --log kafka://kafka-1:9092,kafka-2:9092
       jobs and runs in Kafka; see also taskd move --help and taskd keys --help
+  taskd --role=worker --app ops --allow-exec /srv/jobs
+      runs commands and HTTP calls; see taskd --role=worker --help
   taskd agent '/var/log/shop/*.log' --topic logs
       copies the lines of log files into a topic; see taskd agent --help
   taskd doctor

@@ -61,7 +61,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   role: {
     flag: '--role <roles>',
     env: 'TASKD_ROLE',
-    help: `the roles of this process: ${roleNames.join(', ')}, or on Kafka artifacts; separate multiple roles with commas`,
+    help: `the roles of this process: ${roleNames.join(', ')}, or on Kafka artifacts; separate multiple roles with commas; worker runs alone`,
     commands: ['roles'],
   },
   listen: {

@@ -16,6 +16,10 @@ export async function main(argv: readonly string[]): Promise<void> {
   process.stderr.on('error', () => {});
   if (argv[0] === 'doctor') return leave(await (await import('./doctor/doctor.js')).doctor(argv.slice(1)));
   if (argv[0] === 'agent') return leave(await (await import('./agent.js')).agent(argv.slice(1)));
+  if (isWorker(argv)) {
+    const { commandWorker } = await import('./command-worker/command-worker.js');
+    return leave(await commandWorker(argv));
+  }
   if (argv[0] === 'move' || argv[0] === 'keys') {
     return leave(await (await import('./kafka/kafka-commands.js')).kafkaCommand(argv[0], argv.slice(1)));
   }
@@ -38,6 +42,13 @@ export async function main(argv: readonly string[]): Promise<void> {
   // Load the rest of the program only now, so that `--help` and error messages appear quickly.
   const { Daemon } = await import('./daemon.js');
   await new Daemon(config).run();
+}
+
+/** True if `--role` names the worker, which has flags of its own. */
+function isWorker(argv: readonly string[]): boolean {
+  const rolesAt = (at: number): string | undefined =>
+    argv[at] === '--role' ? argv[at + 1] : /^--role=(.*)/.exec(argv[at]!)?.[1];
+  return argv.some((_, at) => rolesAt(at)?.split(',').includes('worker'));
 }
 
 /** Redacts tokens, because errors quote user input, which may include a misplaced connection string. */

@@ -1,0 +1,108 @@
+/**
+ * The programs that the operator allows with `--allow-exec`.
+ *
+ * Links in a command's folders are resolved before the check, so neither `..` nor a link to a folder leads out of an
+ * allowed folder. The last part of the path is not resolved: a program may behave differently under each of its names,
+ * as BusyBox and a Python virtual environment do.
+ */
+import { existsSync, lstatSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { finalFailure } from './run-arguments.js';
+
+/** Programs that execute code or other programs from their arguments. The list catches common mistakes only. */
+const interpreters = ['sh', 'bash', 'dash', 'zsh', 'env', 'sudo', 'python', 'python3', 'node', 'perl', 'ruby', 'php'];
+
+interface Entry {
+  readonly path: string;
+  readonly isFolder: boolean;
+}
+
+export class AllowedCommands {
+  readonly #entries: readonly Entry[];
+
+  /** Throws an `InvalidArgumentError` if a path is missing, or if all users may change it. */
+  constructor(paths: readonly string[]) {
+    this.#entries = paths.map((given) => {
+      const path = resolve(given);
+      const stats = statOf(path);
+      if ((stats.mode & 0o002) === 0) return { path, isFolder: stats.isDirectory() };
+      throw new InvalidArgumentError(`--allow-exec: every user may write to ${path}: remove that right with chmod o-w`);
+    });
+  }
+
+  /** The allowed programs with which a submitter could run any code. */
+  get interpreters(): string[] {
+    return this.#entries.flatMap(({ path, isFolder }) =>
+      isFolder
+        ? interpreters.map((name) => join(path, name)).filter((each) => existsSync(each))
+        : interpreters.includes(basename(path))
+          ? [path]
+          : [],
+    );
+  }
+
+  /** Returns the path to execute. A relative `command` is looked up in the list. Throws a final failure. */
+  find(command: string): string {
+    const candidates = isAbsolute(command) ? [resolve(command)] : this.#lookUp(command);
+    for (const candidate of candidates) {
+      const path = withRealFolder(candidate);
+      if (this.#allows(path)) return path;
+    }
+    const allowed = this.#entries.map(({ path }) => path).join(', ');
+    const remedy = /\s/.test(command)
+      ? 'No shell reads the command, so put its arguments into "args"'
+      : `Correct it, or add it to the worker's --allow-exec`;
+    const problem = candidates.length > 0 ? 'is not allowed on' : 'was not found among the commands of';
+    throw finalFailure(`${JSON.stringify(command)} ${problem} this worker, which allows ${allowed}. ${remedy}.`);
+  }
+
+  #lookUp(name: string): string[] {
+    return this.#entries.flatMap(({ path, isFolder }) => {
+      if (!isFolder) return basename(path) === name ? [path] : [];
+      return exists(join(path, name)) ? [join(path, name)] : [];
+    });
+  }
+
+  /** Resolves the list's links at each call, because a deployment may have moved them. */
+  #allows(real: string): boolean {
+    return this.#entries.some(({ path, isFolder }) =>
+      isFolder ? real.startsWith(join(realFolder(path), '/')) : real === withRealFolder(path),
+    );
+  }
+}
+
+function statOf(path: string): Stats {
+  try {
+    return statSync(path);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    throw new InvalidArgumentError(`--allow-exec: ${path} can't be found (${code}): give an existing file or folder`);
+  }
+}
+
+function exists(path: string): boolean {
+  try {
+    lstatSync(path);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function withRealFolder(path: string): string {
+  return join(realFolder(dirname(path)), basename(path));
+}
+
+/** Resolves the links in the part of the path that exists. */
+function realFolder(path: string): string {
+  const missing: string[] = [];
+  for (let folder = path; folder !== '/'; folder = dirname(folder)) {
+    try {
+      return join(realpathSync.native(folder), ...missing);
+    } catch {
+      missing.unshift(basename(folder));
+    }
+  }
+  return path;
+}

@@ -1,0 +1,114 @@
+/** The hosts that the operator allows with `--allow-host`, and the headers that `--headers` adds to their calls. */
+import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { InvalidArgumentError } from 'commander';
+import { z } from 'zod';
+import { attempt, parseSettingsFile, secretSetting } from '../settings-file.js';
+import { readTextFile } from '../text-file.js';
+import type { Environment } from '../variables.js';
+
+/** Names are in lower case. */
+export type Headers = Readonly<Record<string, string>>;
+
+export interface HostPattern {
+  readonly text: string;
+  /** One origin for each allowed scheme. */
+  readonly origins: readonly URL[];
+  /** True if the hosts below the origins' host are meant. */
+  readonly isWildcard: boolean;
+}
+
+const fileBytesMax = 1024 * 1024;
+/** These headers choose the server behind an address, or say how the body is sent. */
+const ownHeaders = ['host', 'content-length', 'transfer-encoding', 'connection', 'upgrade', 'expect', 'trailer', 'te'];
+
+/** Parses `[SCHEME://][*.]HOST[:PORT]`. */
+export function parseHostPattern(text: string): HostPattern {
+  const [, scheme, star, host] = /^(?:(https?):\/\/)?(\*\.)?([^\s/\\?#@*,]+)\/?$/i.exec(text) ?? [];
+  const urls = (scheme === undefined ? ['https', 'http'] : [scheme]).map((each) => `${each}://${host}`);
+  if (host === undefined || !urls.every((url) => URL.canParse(url))) {
+    throw new InvalidArgumentError(
+      'give one host without a path, such as api.example.com, https://*.example.com or http://10.0.0.5:8080.',
+    );
+  }
+  return { text, origins: urls.map((url) => new URL(url)), isWildcard: star !== undefined };
+}
+
+/** Returns why a run or the operator can't set this header, or undefined. */
+export function headerProblem(name: string, value: string): string | undefined {
+  if (ownHeaders.includes(name.toLowerCase())) return 'is set by the worker: leave it out';
+  try {
+    validateHeaderName(name);
+    validateHeaderValue(name, value);
+    return undefined;
+  } catch {
+    return 'has a line break or another character that headers must not contain: encode it';
+  }
+}
+
+export class AllowedHosts {
+  readonly #patterns: readonly HostPattern[];
+  readonly #headers = new Map<string, Headers>();
+
+  constructor(patterns: readonly HostPattern[]) {
+    this.#patterns = patterns;
+  }
+
+  get text(): string {
+    return this.#patterns.map(({ text }) => text).join(', ');
+  }
+
+  /** The values of all headers in the settings, and their last words, such as the token in `Bearer TOKEN`. */
+  get secrets(): string[] {
+    const values = [...this.#headers.values()].flatMap((headers) => Object.values(headers));
+    return values.flatMap((value) => [value, value.split(' ').at(-1)!]);
+  }
+
+  allows({ protocol, hostname, port }: URL): boolean {
+    return this.#patterns.some(({ origins, isWildcard }) =>
+      origins.some(
+        (origin) =>
+          origin.protocol === protocol &&
+          origin.port === port &&
+          (isWildcard ? hostname.endsWith(`.${origin.hostname}`) : hostname === origin.hostname),
+      ),
+    );
+  }
+
+  /** A secret belongs to one origin, so no run and no redirect can send it to another. */
+  headersFor({ origin }: URL): Headers {
+    return this.#headers.get(origin) ?? {};
+  }
+
+  /** Reads the file of `--headers`. Throws an `InvalidArgumentError`. */
+  readHeaders(path: string, environment: Environment): void {
+    const value = secretSetting(path, environment, (text) => text);
+    const headers = z.record(z.string(), value, { error: 'must be headers, such as Authorization: { env: NAME }' });
+    const schema = z
+      .record(z.string(), headers, { error: 'must list origins, such as https://api.example.com:, with their headers' })
+      .transform((all, context) =>
+        attempt(context, () => {
+          for (const [origin, each] of Object.entries(all)) this.#addHeaders(origin, each);
+        }),
+      );
+    parseSettingsFile(readTextFile(path, fileBytesMax), path, schema, 'docs/commands.md');
+  }
+
+  #addHeaders(origin: string, headers: Headers): void {
+    if (!/^https?:\/\/[^/\\?#@*]+\/?$/i.test(origin) || !URL.canParse(origin)) {
+      throw new InvalidArgumentError(
+        `${origin} is not an origin: write the scheme and the host, as in https://api.example.com`,
+      );
+    }
+    const url = new URL(origin);
+    if (!this.allows(url)) throw new InvalidArgumentError(`${origin} is not allowed: add it to --allow-host`);
+    for (const [name, value] of Object.entries(headers)) {
+      const problem = headerProblem(name, value);
+      if (problem !== undefined) throw new InvalidArgumentError(`the header ${name} of ${origin} ${problem}`);
+    }
+    this.#headers.set(url.origin, { ...this.headersFor(url), ...lowerCased(headers) });
+  }
+}
+
+export function lowerCased(headers: Headers): Headers {
+  return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]));
+}

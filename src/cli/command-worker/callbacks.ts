@@ -1,0 +1,190 @@
+/**
+ * Receives the calls with which HTTP services report the end of long work.
+ *
+ * A callback's URL names one attempt, and ends with an HMAC-SHA-256 of that name and the app. So the worker keeps no
+ * state but its key: after a restart it accepts the same URLs, and so does any other worker with the key. The shard's log
+ * decides whether the attempt is still open.
+ */
+import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { dirname } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { z } from 'zod';
+import { runArgumentsBytesMax } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+import { retryDelayMsMax } from '../../client/job-definition.js';
+import { formatRunId, parseRunId } from '../../client/run-id.js';
+import type { Address } from '../../runtime/net.js';
+import { taskd } from '../../wire/generated/messages.js';
+import type { DetachedReports, LeaseId } from '../../worker/detached-reports.js';
+import type { RunContext } from '../../worker/processor.js';
+import type { Report } from '../../worker/report.js';
+import { errorTextMax } from '../../worker/run-error.js';
+import { jsonText, losslessValue } from '../json.js';
+import { readTextFile } from '../text-file.js';
+import { checkFields, must } from './run-arguments.js';
+
+const keyLengthMin = 32;
+const connectionsMax = 512;
+/** How long a stopping worker waits for callbacks in progress. */
+const closeMsMax = 5_000;
+/** A proxy may put its own path in front. */
+const callbackPath = /\/callback\/(\d{1,15}(?:\.\d{1,15}){3})\.([\w-]{43})$/;
+
+const schema = z.strictObject({
+  result: z.unknown().optional(),
+  error: z.string(must('text')).nullish(),
+  final: z.boolean(must('true or false')).default(false),
+  retryAfterMs: z.int(must('a whole number')).min(0, must('0 or more')).optional(),
+});
+
+type Answer = readonly [status: number, message: string];
+
+/** Returns the key in the file. Creates the file, with a random key, if it doesn't exist. */
+export function callbackKey(path: string): string {
+  if (!existsSync(path)) createKey(path);
+  const key = readTextFile(path, 1_024).trim();
+  if (key.length >= keyLengthMin) return key;
+  throw new InvalidArgumentError(
+    `--callback-key: ${path} has fewer than ${keyLengthMin} characters: delete it, and the worker creates a new key`,
+  );
+}
+
+/** The file appears whole or not at all. If two workers create it at once, both use the first one. */
+function createKey(path: string): void {
+  const draft = `${path}.${randomBytes(6).toString('hex')}`;
+  try {
+    writeFileSync(draft, `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600, flag: 'wx', flush: true });
+    linkSync(draft, path);
+    const folder = openSync(dirname(path), 'r');
+    fsyncSync(folder);
+    closeSync(folder);
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EEXIST') return;
+    throw new InvalidArgumentError(`--callback-key: ${path} can't be created (${code}): choose a writable folder`);
+  } finally {
+    if (existsSync(draft)) rmSync(draft);
+  }
+}
+
+export interface CallbackSettings {
+  readonly app: string;
+  readonly key: string;
+  /** Where services reach this worker, without a slash at the end. */
+  readonly baseUrl: string;
+}
+
+export class Callbacks {
+  readonly #settings: CallbackSettings;
+  readonly #reports: Pick<DetachedReports, 'prepare' | 'report'>;
+  readonly #logger: Logger;
+  readonly #server: Server;
+
+  constructor(settings: CallbackSettings, reports: Pick<DetachedReports, 'prepare' | 'report'>, logger: Logger) {
+    this.#settings = settings;
+    this.#reports = reports;
+    this.#logger = logger;
+    const limits = { headersTimeout: 5_000, requestTimeout: 10_000, connectionsCheckingInterval: 1_000 };
+    this.#server = createServer(limits, (request, response) => {
+      this.#handle(request).then(
+        (answer) => reply(response, answer),
+        ({ message }: Error) => {
+          this.#logger.warn({ error: message }, 'a callback could not be stored, so the service must repeat it');
+          reply(response, [503, 'the report could not be stored: repeat the call']);
+        },
+      );
+    });
+    this.#server.maxConnections = connectionsMax;
+  }
+
+  /** Rejects with the error of the operating system. */
+  listen({ host, port }: Address): Promise<void> {
+    return new Promise((resolve, reject) => this.#server.on('error', reject).listen(port, host, resolve));
+  }
+
+  async close(): Promise<void> {
+    const timer = setTimeout(() => this.#server.closeAllConnections(), closeMsMax);
+    await new Promise((resolve) => this.#server.close(resolve));
+    clearTimeout(timer);
+  }
+
+  /** Returns the URL that ends this attempt. */
+  async urlFor({ runId, leaseToken }: Pick<RunContext, 'runId' | 'leaseToken'>): Promise<string> {
+    const { shard, run } = parseRunId(runId);
+    const name = [await this.#reports.prepare(), shard, run, leaseToken].join('.');
+    return `${this.#settings.baseUrl}/callback/${name}.${this.#sign(name)}`;
+  }
+
+  #sign(name: string): string {
+    const { key, app } = this.#settings;
+    return createHmac('sha256', key).update(`${name} ${app}`).digest('base64url');
+  }
+
+  #leaseOf(url: string): LeaseId | undefined {
+    const [, name, signature] = callbackPath.exec(url.split('?')[0]!) ?? [];
+    if (name === undefined || !timingSafeEqual(Buffer.from(signature!), Buffer.from(this.#sign(name))))
+      return undefined;
+    const [jobsTopicId, shard, run, token] = name.split('.').map(Number) as [number, number, number, number];
+    return { jobsTopicId, shard, run, token };
+  }
+
+  async #handle(request: IncomingMessage): Promise<Answer> {
+    const lease = this.#leaseOf(request.url ?? '');
+    if (lease === undefined) return [404, 'this URL is unknown: use the header Taskd-Callback of the call, unchanged'];
+    if (request.method !== 'POST') return [405, 'use the method POST'];
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    for await (const chunk of request as AsyncIterable<Buffer>) {
+      bytes += chunk.length;
+      if (bytes <= runArgumentsBytesMax) chunks.push(chunk);
+    }
+    const report = bytes > runArgumentsBytesMax ? undefined : reportOf(Buffer.concat(chunks).toString().trim() || '{}');
+    if (typeof report === 'string') return [400, `the body is invalid (${report}): send {"result":…} or {"error":"…"}`];
+    if (report === undefined || (report.result?.length ?? 0) > runArgumentsBytesMax) {
+      return [413, `the body has more than ${runArgumentsBytesMax} bytes: send a shorter result`];
+    }
+    const isAccepted = await this.#reports.report(lease, report);
+    const fields = { run: formatRunId(lease.shard, lease.run), isSuccess: report.error === undefined };
+    this.#logger.info(fields, isAccepted ? 'a callback has ended an attempt' : 'a callback came too late');
+    return isAccepted ? [204, ''] : [409, 'the attempt has ended already: do not repeat the call'];
+  }
+}
+
+/** Returns the report in a callback's body, or what is wrong with the body. */
+function reportOf(json: string): Report | string {
+  let fields: z.output<typeof schema> | string;
+  let result: unknown;
+  try {
+    fields = checkFields(schema, JSON.parse(json));
+    if (typeof fields === 'string') return fields;
+    ({ result } = losslessValue(json) as { result?: unknown });
+  } catch {
+    return 'it is not JSON';
+  }
+  const { error, final, retryAfterMs } = fields;
+  if (error == null ? final || retryAfterMs !== undefined : result != null) {
+    return '"final" and "retryAfterMs" need an "error", and "result" must not have one';
+  }
+  if (error == null) {
+    const outcome = taskd.Outcome.OUTCOME_SUCCEEDED;
+    return { outcome, result: result === undefined ? null : Buffer.from(jsonText(result)) };
+  }
+  return {
+    outcome: taskd.Outcome.OUTCOME_FAILED,
+    error: error.slice(0, errorTextMax) || 'failed without a message',
+    nonRetryable: final,
+    retryAfterMs: retryAfterMs === undefined ? null : Math.min(retryAfterMs, retryDelayMsMax),
+  };
+}
+
+function reply(response: ServerResponse, [status, message]: Answer): void {
+  response.writeHead(status, {
+    connection: 'close',
+    ...(message === '' ? {} : { 'content-type': 'application/json' }),
+    ...(status === 503 ? { 'retry-after': '1' } : {}),
+    ...(status === 405 ? { allow: 'POST' } : {}),
+  });
+  response.end(message === '' ? undefined : `${JSON.stringify({ error: { message } })}\n`);
+}

@@ -1,0 +1,123 @@
+/** Turns the output of one command into log lines and last lines. Memory is bounded, however much it prints. */
+import { StringDecoder } from 'node:string_decoder';
+import { logAttemptBytesMax, logLineBytesMax } from '../../base/run-log-limits.js';
+
+export type Stream = 'stdout' | 'stderr';
+
+/** Whole lines for the run's log. */
+export interface OutputLines {
+  readonly source: Stream | 'cut';
+  readonly text: string;
+}
+
+/** The end of a command's output. */
+export interface LastOutput {
+  readonly stdout: string;
+  readonly stderr: string;
+  /** Both streams, in the order in which they were read. */
+  readonly both: string;
+  /** Sentences about output that is missing. */
+  readonly notes: readonly string[];
+}
+
+/** How much of each stream a result keeps. */
+export const tailBytes: number = 16 * 1024;
+
+interface Chunk {
+  readonly source: Stream;
+  readonly bytes: Buffer;
+}
+
+/** Keeps at least the last `tailBytes` bytes. */
+class Tail {
+  readonly #chunks: Chunk[] = [];
+  #bytes = 0;
+  total = 0;
+
+  add(chunk: Chunk): void {
+    this.#chunks.push(chunk);
+    this.#bytes += chunk.bytes.length;
+    this.total += chunk.bytes.length;
+    // Drop old chunks in batches, so that single bytes cost constant time.
+    if (this.#bytes < 2 * tailBytes) return;
+    let count = 0;
+    while (this.#bytes - this.#chunks[count]!.bytes.length > tailBytes)
+      this.#bytes -= this.#chunks[count++]!.bytes.length;
+    this.#chunks.splice(0, count);
+  }
+
+  get lastSource(): Stream {
+    return this.#chunks.at(-1)!.source;
+  }
+
+  /** The last `count` bytes as text. If they begin within a line, begins with the next line if there is one. */
+  text(count: number = tailBytes): string {
+    const kept = Buffer.concat(this.#chunks.map(({ bytes }) => bytes));
+    if (this.total <= count) return kept.toString();
+    const last = kept.subarray(-count - 1);
+    const lineEnd = last.indexOf(0x0a);
+    return last.subarray(lineEnd >= 0 && lineEnd < count ? lineEnd + 1 : 1).toString();
+  }
+}
+
+export class CommandOutput {
+  /** All bytes that the command has printed. */
+  bytes = 0;
+  readonly #log: (lines: OutputLines) => void;
+  readonly #tails = { stdout: new Tail(), stderr: new Tail(), both: new Tail() };
+  readonly #decoders = { stdout: new StringDecoder(), stderr: new StringDecoder() };
+  readonly #unfinished = { stdout: '', stderr: '' };
+  #binaryBytes = 0;
+  /** The text that came after the log's limit was reached. */
+  readonly #unlogged = new Tail();
+
+  constructor(log: (lines: OutputLines) => void) {
+    this.#log = log;
+  }
+
+  add(source: Stream, bytes: Buffer): void {
+    this.bytes += bytes.length;
+    if (bytes.includes(0)) {
+      this.#binaryBytes += bytes.length;
+      return;
+    }
+    const chunk = { source, bytes };
+    const isLogged = this.#tails.both.total < logAttemptBytesMax;
+    this.#tails[source].add(chunk);
+    this.#tails.both.add(chunk);
+    if (!isLogged) {
+      this.#unlogged.add(chunk);
+      return;
+    }
+    const text = this.#unfinished[source] + this.#decoders[source].write(bytes);
+    const lineEnd = text.lastIndexOf('\n') + 1;
+    const end = text.length - lineEnd > logLineBytesMax ? text.length : lineEnd;
+    this.#unfinished[source] = text.slice(end);
+    if (end > 0) this.#log({ source, text: text.slice(0, end) });
+  }
+
+  /** Logs what is left, and returns the last lines. */
+  end(): LastOutput {
+    const { stdout, stderr, both } = this.#tails;
+    const notes: string[] = [];
+    for (const source of ['stdout', 'stderr'] as const) {
+      const text = this.#unfinished[source] + this.#decoders[source].end();
+      if (text !== '') this.#log({ source, text });
+      const { total } = this.#tails[source];
+      if (total > tailBytes) notes.push(`${source} had ${total} bytes, of which only the last lines are kept`);
+    }
+    if (this.#unlogged.total > 0) {
+      const text = this.#unlogged.text();
+      const missing = this.#unlogged.total - Buffer.byteLength(text);
+      const limit = `an attempt may log at most ${logAttemptBytesMax} bytes`;
+      if (missing > 0) this.#log({ source: 'cut', text: `${missing} more bytes are missing here: ${limit}` });
+      this.#log({ source: this.#unlogged.lastSource, text });
+    }
+    if (this.#binaryBytes > 0) {
+      const text = `${this.#binaryBytes} bytes of binary output are left out`;
+      notes.push(text);
+      this.#log({ source: 'cut', text });
+    }
+    return { stdout: stdout.text(), stderr: stderr.text(), both: both.text(2_000), notes };
+  }
+}

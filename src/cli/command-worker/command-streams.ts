@@ -1,0 +1,42 @@
+/**
+ * Creates the standard streams of a command. Node.js gives its children sockets, on which `echo >/dev/stderr` and
+ * `cat /dev/stdin` fail. So the outputs are named pipes, and the input is a file. Their names are removed at once.
+ */
+import { execFile } from 'node:child_process';
+import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+
+export interface CommandStreams {
+  /** The descriptors 0, 1 and 2 of the command. */
+  readonly theirs: readonly number[];
+  /** The reading ends of its standard output and standard error. */
+  readonly ours: readonly number[];
+}
+
+/** Returns undefined if the machine has no `mkfifo` or no writable temporary folder. Sockets must do then. */
+export async function openStreams(input: string): Promise<CommandStreams | undefined> {
+  const theirs: number[] = [];
+  const ours: number[] = [];
+  let folder: string | undefined;
+  try {
+    folder = mkdtempSync(join(tmpdir(), 'taskd-command-'));
+    const pipes = [join(folder, 'out'), join(folder, 'err')];
+    await promisify(execFile)('mkfifo', pipes);
+    const inputPath = input === '' ? '/dev/null' : join(folder, 'in');
+    if (input !== '') writeFileSync(inputPath, input);
+    theirs.push(openSync(inputPath, 'r'));
+    for (const pipe of pipes) {
+      // Opening a pipe for writing blocks until it has a reader.
+      ours.push(openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK));
+      theirs.push(openSync(pipe, constants.O_WRONLY));
+    }
+    return { theirs, ours };
+  } catch {
+    for (const descriptor of [...theirs, ...ours]) closeSync(descriptor);
+    return undefined;
+  } finally {
+    if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,167 @@
+/** `taskd --role=worker`: a worker with the built-in processors `exec` and `http`. Its start and its stop. */
+import { hostname } from 'node:os';
+import { CommanderError, InvalidArgumentError } from 'commander';
+import { MetricSet } from '../../base/counters.js';
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import type { Logger } from '../../base/logger.js';
+import { parseServers } from '../../discovery/name-servers.js';
+import { formatAddress } from '../../runtime/net.js';
+import { nodeRuntime } from '../../runtime/node/node-runtime.js';
+import { DetachedReports } from '../../worker/detached-reports.js';
+import { detached } from '../../worker/report.js';
+import { type AttemptInfo, Worker } from '../../worker/worker.js';
+import { AdminServer, type Health } from '../admin.js';
+import { ExitCode } from '../exit-codes.js';
+import { endByHangup, onHangup } from '../hangup.js';
+import { openLog } from '../logs.js';
+import { writeError } from '../output.js';
+import { AllowedCommands } from './allowed-commands.js';
+import { AllowedHosts } from './allowed-hosts.js';
+import { Callbacks, callbackKey } from './callbacks.js';
+import { ExecProcessor } from './exec-processor.js';
+import { httpProcessor } from './http-processor.js';
+import { usersOf } from './users.js';
+import { parseWorkerFlags, type WorkerFlags } from './worker-flags.js';
+
+/** Commands get these variables of the worker. All others may be secrets. */
+const inherited = ['PATH', 'LANG', 'LC_ALL', 'TZ'];
+
+class AddressError extends Error {}
+
+/** Runs the worker until it is stopped, and returns its exit code. */
+export async function commandWorker(argv: readonly string[]): Promise<number> {
+  try {
+    await work(parseWorkerFlags(argv));
+    return ExitCode.OK;
+  } catch (error) {
+    if (error instanceof InvalidArgumentError || error instanceof AddressError || isTaskdError(error)) {
+      writeError('worker', error.message);
+      if (error instanceof AddressError) return ExitCode.ADDRESS;
+      return isTaskdError(error) && error.code !== ErrorCode.INVALID ? ExitCode.REFUSED : ExitCode.USAGE;
+    }
+    if (error instanceof CommanderError) return error.exitCode === 0 ? ExitCode.OK : ExitCode.USAGE;
+    throw error;
+  }
+}
+
+async function work(flags: WorkerFlags): Promise<void> {
+  const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
+  const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
+  const runtime = nodeRuntime(logger);
+  const exec = execProcessorOf(flags, logger);
+  const hosts = flags.allowHost && new AllowedHosts(flags.allowHost);
+  if (flags.headers !== undefined) hosts!.readHeaders(flags.headers, process.env);
+  /** In the order of their start. */
+  const opened: { close(): unknown }[] = [];
+  try {
+    let callbacks: Callbacks | undefined;
+    if (callbackListen !== undefined) {
+      const baseUrl = flags.callbackUrl ?? `http://${formatAddress(callbackListen)}`;
+      const settings = { app, key: callbackKey(flags.callbackKey!), baseUrl };
+      const reports = new DetachedReports(runtime, parseServers(flags.server), app, workerId);
+      callbacks = new Callbacks(settings, reports, logger);
+      opened.push(reports, callbacks);
+      await listening('--callback-listen', callbacks.listen(callbackListen));
+    }
+    const processors = { ...(exec && { exec }), ...(hosts && { http: httpProcessor(hosts, callbacks) }) };
+    const worker = new Worker({
+      // Without prefetch, a run waits at the scheduler, where any worker can take it.
+      ...{ app, workerId, slots, prefetch: 0, processors, runtime },
+      ...(flags.server === undefined ? {} : { servers: flags.server }),
+      ...(flags.tags === undefined ? {} : { tags: flags.tags }),
+      ...(flags.zone === undefined ? {} : { zone: flags.zone }),
+      ...(flags.offline === undefined ? {} : { offlineMs: flags.offline }),
+    });
+    opened.push({ close: () => worker.stop() });
+    let status: Health['status'] = 'starting';
+    const metrics = reportRuns(worker, logger);
+    if (adminPort !== 0) {
+      const admin = new AdminServer(metrics, () => ({ status, roles: { worker: status } }));
+      opened.push(admin);
+      await listening('--admin-port', admin.listen({ host: '127.0.0.1', port: adminPort }));
+    }
+    const stopped = stopOnSignals(worker, exec, logger, () => (status = 'draining'));
+    await worker.start();
+    if (status === 'starting') {
+      status = 'ready';
+      logger.info({ app, worker: workerId, processors: Object.keys(processors) }, 'taskd is ready');
+    }
+    await stopped;
+  } finally {
+    for (const each of opened.reverse()) await each.close();
+  }
+}
+
+function execProcessorOf(flags: WorkerFlags, logger: Logger): ExecProcessor | undefined {
+  if (flags.allowExec === undefined) return undefined;
+  if (process.platform === 'win32') {
+    throw new InvalidArgumentError('--allow-exec needs process groups, which Windows lacks: run the worker in WSL');
+  }
+  const commands = new AllowedCommands(flags.allowExec);
+  const users = usersOf(flags.user, flags.allowUser ?? []);
+  const { interpreters } = commands;
+  if (interpreters.length > 0) {
+    const message = 'these programs are allowed, so any client that may submit runs can execute any code here';
+    logger.warn({ programs: interpreters }, message);
+  }
+  const env = Object.fromEntries([...inherited.map((name) => [name, process.env[name]]), ...(flags.env ?? [])]);
+  return new ExecProcessor({ app: flags.app, commands, users, env, allowedEnv: flags.allowEnv ?? [] });
+}
+
+async function listening(flag: string, listen: Promise<unknown>): Promise<void> {
+  await listen.catch(({ message }: Error) => {
+    throw new AddressError(`${flag} can't be used (${message}): choose another address or port`);
+  });
+}
+
+/** Logs the end of each attempt, and counts them. */
+function reportRuns(worker: Worker, logger: Logger): MetricSet {
+  const totals = { succeeded: 0, detached: 0, failed: 0, stopped: 0 };
+  const ended = (outcome: keyof typeof totals, info: AttemptInfo, reason?: string): void => {
+    totals[outcome]++;
+    const { id: run, job, processor, attempt, ranMs } = info;
+    const fields = { run, job: job || undefined, processor, attempt, ranMs, reason };
+    if (outcome === 'failed') logger.warn(fields, 'an attempt has failed');
+    else
+      logger.info(fields, outcome === 'detached' ? 'an attempt waits for its callback' : `an attempt has ${outcome}`);
+  };
+  worker.on('completed', (info, result) => ended(result === detached ? 'detached' : 'succeeded', info));
+  worker.on('failed', (info, { message }) => ended('failed', info, message));
+  worker.on('stopped', (info, cause) => ended('stopped', info, cause));
+  const metrics = new MetricSet();
+  metrics.gauge('worker_running', 'Attempts in progress', () => worker.running);
+  for (const outcome of Object.keys(totals) as (keyof typeof totals)[]) {
+    metrics.counter('worker_attempts_total', 'Attempts that have left this worker', () => totals[outcome], { outcome });
+  }
+  return metrics;
+}
+
+/** Resolves when the worker has stopped. The first signal drains it, and the second one ends its runs. */
+function stopOnSignals(
+  worker: Worker,
+  exec: ExecProcessor | undefined,
+  logger: Logger,
+  draining: () => void,
+): Promise<void> {
+  let isDraining = false;
+  return new Promise((resolve) => {
+    const stop = (): void => {
+      // End the commands before their runs are given up, so that they don't run beside their next attempt.
+      if (isDraining) void Promise.resolve(exec?.close()).then(() => setImmediate(() => resolve(worker.stop())));
+      else {
+        isDraining = true;
+        draining();
+        logger.info({ running: worker.running }, 'waiting for the running attempts; a second signal ends them');
+        void worker.drain().then(resolve);
+      }
+    };
+    process.on('SIGTERM', stop).on('SIGINT', stop);
+    onHangup({
+      closed: () => {
+        process.once('beforeExit', endByHangup);
+        if (!isDraining) stop();
+      },
+      received: () => logger.info({}, 'SIGHUP has no effect: restart the worker to change its settings'),
+    });
+  });
+}

@@ -1,0 +1,179 @@
+/** The processor `exec`: checks a run against what the operator allows, and turns its command's end into a report. */
+import { isAbsolute } from 'node:path';
+import { z } from 'zod';
+import { taskd } from '../../wire/generated/messages.js';
+import type { Attempt } from '../../worker/attempt.js';
+import type { ManagedProcessor, RunContext } from '../../worker/processor.js';
+import { ReportedFailure } from '../../worker/report.js';
+import type { AttemptStopped } from '../../worker/run-error.js';
+import type { Environment } from '../variables.js';
+import type { AllowedCommands } from './allowed-commands.js';
+import type { LastOutput, OutputLines } from './command-output.js';
+import { type CommandEnd, type Ended, leftoverGraceMs, outputBytesMax } from './execute.js';
+import { Guard, type GuardLost } from './guard.js';
+
+import { checkArguments, failure, finalFailure, must } from './run-arguments.js';
+import type { User } from './users.js';
+
+export interface ExecSettings {
+  readonly app: string;
+  readonly commands: AllowedCommands;
+  /** The first one is the default. */
+  readonly users: readonly User[];
+  /** The variables that each command gets. */
+  readonly env: Environment;
+  /** The names of the variables that a run may set. A name may end with `*`. */
+  readonly allowedEnv: readonly string[];
+}
+
+export const variableName: RegExp = /^[A-Za-z_]\w*$/;
+
+const text = z.string(must('text')).refine((value) => !value.includes('\0'), 'must not contain a NUL character');
+/** Other numbers would not keep their text: 1.10 would become 1.1. */
+const word = z.union([text, z.int().transform(String)], must('text without NUL characters: put quotes around it'));
+const exitCodes = z.array(
+  z.int(must('an exit code')).min(0, must('0 to 255')).max(255, must('0 to 255')),
+  must('a list of exit codes'),
+);
+const schema = z.strictObject({
+  command: text.min(1, must('a path or a name')).max(4_096, must('at most 4,096 characters long')),
+  args: z.array(word, must('a list, with one entry for each argument')).default([]),
+  env: z.record(z.string(), word, must('an object of variables')).default({}),
+  cwd: text.refine(isAbsolute, 'must be an absolute path').optional(),
+  user: text.optional(),
+  input: z.string(must('text')).default(''),
+  success: exitCodes.default([0]),
+  retry: exitCodes.optional(),
+});
+type Arguments = z.output<typeof schema>;
+
+const logSources = {
+  stdout: taskd.LogSource.LOG_SOURCE_STDOUT,
+  stderr: taskd.LogSource.LOG_SOURCE_STDERR,
+  cut: taskd.LogSource.LOG_SOURCE_CUT,
+};
+
+export class ExecProcessor implements ManagedProcessor {
+  readonly #settings: ExecSettings;
+  readonly #guards: readonly Guard[];
+  /** The commands in progress, each with the means to stop it. */
+  readonly #running = new Map<AbortController, Promise<unknown>>();
+  #isClosed = false;
+
+  constructor(settings: ExecSettings) {
+    this.#settings = settings;
+    this.#guards = settings.users.map((user) => new Guard(user));
+  }
+
+  readonly process = async (given: unknown, context: RunContext): Promise<unknown> => {
+    const args = checkArguments(schema, given, '{"command":"backup.sh","args":["--full"]}');
+    const path = this.#settings.commands.find(args.command);
+    const guard = this.#guardOf(args.user);
+    const spec = {
+      path,
+      args: args.args,
+      env: this.#envOf(args, guard.user, context),
+      cwd: args.cwd,
+      input: args.input,
+    };
+    const log = ({ source, text }: OutputLines): void =>
+      (context as Attempt).write({ source: logSources[source], text, cut: source === 'cut' ? 1 : 0 });
+    const stop = new AbortController();
+    context.signal.addEventListener('abort', () => stop.abort());
+    if (this.#isClosed) throw abandoned(path);
+    const ending = guard.run(spec, log, stop.signal);
+    this.#running.set(stop, ending);
+    const end = await ending.finally(() => this.#running.delete(stop));
+    if (this.#isClosed && end.kind !== 'exited') throw abandoned(path);
+    return resultOf(end, path, guard.user, args, context);
+  };
+
+  /** Ends the commands that still run. Their attempts count as lost, not as failed. */
+  readonly close = async (): Promise<void> => {
+    this.#isClosed = true;
+    for (const stop of this.#running.keys()) stop.abort();
+    await Promise.allSettled(this.#running.values());
+    for (const guard of this.#guards) guard.close();
+  };
+
+  #guardOf(name: string | undefined): Guard {
+    const guard = this.#guards.find(({ user }) => name === undefined || user.name === name);
+    if (guard !== undefined) return guard;
+    const names = this.#guards.map(({ user }) => user.name).join(', ');
+    throw finalFailure(
+      `the user ${JSON.stringify(name)} is not allowed on this worker, which allows ${names}. Correct it, or add it to the worker's --allow-user.`,
+    );
+  }
+
+  #envOf({ env }: Arguments, user: User, context: RunContext): Record<string, string> {
+    const { allowedEnv, app } = this.#settings;
+    for (const name of Object.keys(env)) {
+      const matches = (each: string): boolean =>
+        each.endsWith('*') ? name.startsWith(each.slice(0, -1)) : name === each;
+      if (variableName.test(name) && allowedEnv.some(matches)) continue;
+      throw finalFailure(
+        `the variable ${JSON.stringify(name)} is not allowed on this worker. Set it in the script, or add it to the worker's --allow-env.`,
+      );
+    }
+    const { runId, attempt, leaseToken, job, fireMs, part, key, traceparent } = context;
+    const all = {
+      ...{ HOME: user.home, USER: user.name, LOGNAME: user.name },
+      ...this.#settings.env,
+      ...env,
+      ...{ RUN_APP: app, RUN_ID: runId, RUN_ATTEMPT: attempt, RUN_LEASE_TOKEN: leaseToken, RUN_JOB: job || undefined },
+      ...{ RUN_KEY: key?.replaceAll('\0', ''), RUN_PART: part?.index, RUN_PARTS: part?.total },
+      RUN_FIRE_TIME: fireMs === undefined ? undefined : new Date(fireMs).toISOString(),
+      TRACEPARENT: traceparent || undefined,
+    };
+    return Object.fromEntries(
+      Object.entries(all).flatMap(([name, value]) => (value === undefined ? [] : [[name, `${value}`]])),
+    );
+  }
+}
+
+function abandoned(path: string): Error {
+  return new ReportedFailure({
+    outcome: taskd.Outcome.OUTCOME_ABANDONED,
+    error: `${path} was ended: its worker stopped`,
+  });
+}
+
+/** Returns the run's result, or throws its failure. */
+function resultOf(
+  end: CommandEnd | GuardLost,
+  path: string,
+  user: User,
+  args: Arguments,
+  context: RunContext,
+): unknown {
+  if (end.kind === 'guard-lost') throw failure(`${path} was ended, because the worker's guard process ${end.problem}`);
+  if (end.kind === 'not-started') {
+    throw (end.isTemporary ? failure : finalFailure)(`${path} could not start as ${user.name}: ${end.problem}`);
+  }
+  const { kind, code, output } = end;
+  const explained = (problem: string): string => withOutput(`${path} ${problem}`, output);
+  if (kind === 'stopped') throw failure(explained(`was ended: ${(context.signal.reason as AttemptStopped).message}`));
+  if (kind === 'flooded') {
+    const limit = `${outputBytesMax / 1024 ** 3} GiB`;
+    throw finalFailure(explained(`was ended, because it printed more than ${limit}: redirect its output to a file`));
+  }
+  const isSuccess = code !== null && args.success.includes(code);
+  if (isSuccess && end.leftovers === '') {
+    const { stdout, stderr, notes } = output;
+    return { exitCode: code, stdout, stderr, ...(notes.length === 0 ? {} : { notes }) };
+  }
+  const isRetried = !isSuccess && (code === null || (args.retry?.includes(code) ?? true));
+  throw (isRetried ? failure : finalFailure)(explained(endText(end)));
+}
+
+function endText({ code, signal, leftovers }: Ended): string {
+  const end = code === null ? `was killed by ${signal}` : `exited with ${code}`;
+  if (leftovers === '') return end;
+  const remedy = 'let the script wait for its children, or start a daemon with setsid';
+  return `${end}, but ${leftovers} still ran ${leftoverGraceMs / 1_000} s later and had to be ended: ${remedy}`;
+}
+
+function withOutput(problem: string, { both, notes }: LastOutput): string {
+  const lines = both.trimEnd();
+  return [problem, ...notes].join('; ') + (lines === '' ? '' : `\n${lines}`);
+}

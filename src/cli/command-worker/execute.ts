@@ -1,0 +1,162 @@
+/**
+ * Executes one command in a process group of its own, in the guard's process.
+ *
+ * ```
+ *   running ── exits ──► waits 5 s for the rest of its group ──┐
+ *      └─ stopped, or prints too much ─────────────────────────┴─► ends the group ──► reads the last output
+ * ```
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs';
+import { Socket } from 'node:net';
+import type { Readable } from 'node:stream';
+import { CommandOutput, type LastOutput, type OutputLines } from './command-output.js';
+import { openStreams } from './command-streams.js';
+import { awaitEmpty, endGroup, listed } from './process-group.js';
+
+export interface CommandSpec {
+  readonly path: string;
+  readonly args: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  /** Undefined: the guard's folder. */
+  readonly cwd: string | undefined;
+  readonly input: string;
+}
+
+export interface NotStarted {
+  readonly kind: 'not-started';
+  readonly problem: string;
+  readonly isTemporary: boolean;
+}
+
+export interface Ended {
+  /** `stopped`: on request. `flooded`: because it printed more than `outputBytesMax`. */
+  readonly kind: 'exited' | 'stopped' | 'flooded';
+  readonly code: number | null;
+  readonly signal: string | null;
+  /** Names the processes that the command left behind, and that were ended. Empty if there were none. */
+  readonly leftovers: string;
+  readonly output: LastOutput;
+}
+
+export type CommandEnd = NotStarted | Ended;
+
+export interface CommandListener {
+  started(group: number): void;
+  lines(lines: OutputLines): void;
+}
+
+export const outputBytesMax: number = 1024 ** 3;
+/** Helpers such as `tee` in `> >(tee log)` end shortly after the command. */
+export const leftoverGraceMs = 5_000;
+/** Only a process outside the group can keep the output open after the group has ended. */
+const outputGraceMs = 1_000;
+const temporaryErrors = ['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE', 'ETXTBSY', 'EIO', 'ESTALE'];
+
+/** Never rejects. Resolves when no process of the group is left. */
+export async function execute(spec: CommandSpec, listener: CommandListener, stop: AbortSignal): Promise<CommandEnd> {
+  const streams = await openStreams(spec.input);
+  let child: ChildProcess;
+  try {
+    stop.throwIfAborted();
+    const { path, args, env, cwd } = spec;
+    child = spawn(path, args, {
+      env,
+      cwd,
+      detached: true,
+      stdio: streams === undefined ? 'pipe' : [...streams.theirs],
+    });
+    if (child.pid === undefined) throw (await once(child, 'error'))[0];
+  } catch (error) {
+    for (const descriptor of streams?.ours ?? []) closeSync(descriptor);
+    return notStarted(spec, error as NodeJS.ErrnoException);
+  } finally {
+    for (const descriptor of streams?.theirs ?? []) closeSync(descriptor);
+  }
+  listener.started(child.pid);
+  child.stdin?.on('error', () => {}).end(spec.input);
+  const readers = streams?.ours.map((fd) => new Socket({ fd, writable: false })) ?? [child.stdout!, child.stderr!];
+  return supervise(child, readers, listener, stop);
+}
+
+async function supervise(
+  child: ChildProcess,
+  readers: readonly Readable[],
+  listener: CommandListener,
+  stop: AbortSignal,
+): Promise<Ended> {
+  const output = new CommandOutput(listener.lines);
+  const flood = new AbortController();
+  const interrupt = AbortSignal.any([stop, flood.signal]);
+  const closed = readers.map((reader, index) => {
+    reader.on('data', (bytes: Buffer) => {
+      output.add(index === 0 ? 'stdout' : 'stderr', bytes);
+      if (output.bytes > outputBytesMax) flood.abort();
+    });
+    return new Promise((resolve) => reader.on('error', () => {}).once('close', resolve));
+  });
+  const exited = once(child, 'exit');
+  await Promise.race([exited, once(interrupt, 'abort')]);
+  const leftovers = await awaitEmpty(child.pid!, leftoverGraceMs, interrupt);
+  const kind = flood.signal.aborted ? 'flooded' : stop.aborted && leftovers.length > 0 ? 'stopped' : 'exited';
+  const notes = await endGroup(child.pid!);
+  await within(outputGraceMs, Promise.all([exited, ...closed]));
+  if (readers.some((reader) => !reader.closed)) {
+    notes.push("a process has left the command's group and still runs; its further output is discarded");
+    listener.lines({ source: 'cut', text: notes.at(-1)! });
+  }
+  for (const reader of readers) reader.destroy();
+  const last = output.end();
+  return {
+    kind,
+    code: child.exitCode,
+    signal: child.signalCode,
+    leftovers: kind === 'exited' ? listed(leftovers) : '',
+    output: { ...last, notes: [...notes, ...last.notes] },
+  };
+}
+
+/** Waits for `done`, or for `limitMs` and then for the input that is waiting. */
+async function within(limitMs: number, done: Promise<unknown>): Promise<void> {
+  let timer: NodeJS.Timeout | undefined;
+  await Promise.race([done, new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))]);
+  clearTimeout(timer);
+  await Promise.race([done, new Promise((resolve) => setTimeout(resolve, 10))]);
+}
+
+function notStarted({ path, cwd }: CommandSpec, { code, message }: NodeJS.ErrnoException): NotStarted {
+  const isTemporary = typeof code !== 'string' || temporaryErrors.includes(code);
+  let problem = message;
+  if (code === 'E2BIG') problem = 'its arguments or variables are too long for the system: pass large data as "input"';
+  else if (!isTemporary) problem = folderProblem(cwd) ?? programProblem(path) ?? problem;
+  return { kind: 'not-started', problem, isTemporary };
+}
+
+function folderProblem(cwd: string | undefined): string | undefined {
+  try {
+    if (cwd !== undefined) accessSync(`${cwd}/.`, constants.X_OK);
+    return undefined;
+  } catch (error) {
+    return `its working folder ${cwd} can't be entered (${(error as NodeJS.ErrnoException).code}): correct "cwd", or the folder's rights`;
+  }
+}
+
+/** The system reports a missing interpreter like a missing program. This tells them apart. */
+function programProblem(path: string): string | undefined {
+  try {
+    if (statSync(path).isDirectory()) return 'it is a folder: name a program in it';
+    accessSync(path, constants.X_OK);
+    const start = Buffer.alloc(256);
+    const descriptor = openSync(path, 'r');
+    readSync(descriptor, start);
+    closeSync(descriptor);
+    const interpreter = /^#![ \t]*([^ \t\n\0]+)/.exec(start.toString())?.[1];
+    if (interpreter === undefined) return undefined;
+    if (interpreter.endsWith('\r')) return 'it has Windows line endings: convert it, for example with dos2unix';
+    return `its interpreter ${interpreter} is missing or not executable: install it, or correct the script's first line`;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EACCES') return 'it does not exist: correct its path, or install it';
+    return 'this user may not execute it: run chmod +x on it, and check the rights of its folders';
+  }
+}

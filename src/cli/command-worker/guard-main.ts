@@ -1,0 +1,66 @@
+/**
+ * The guard: a process that executes the commands of one user for a worker. When its connection to the worker closes,
+ * for example after `kill -9`, it ends all their process groups and exits. It starts the commands itself, so there is no
+ * moment at which it doesn't know one.
+ */
+import type { OutputLines } from './command-output.js';
+import { type CommandEnd, type CommandSpec, execute } from './execute.js';
+import type { User } from './users.js';
+
+export type ToGuard =
+  | { readonly id: number; readonly spec: CommandSpec }
+  | { readonly id: number; readonly stop: true };
+
+export type FromGuard = { readonly id: number } & (
+  | { readonly group: number }
+  | { readonly lines: OutputLines }
+  | { readonly end: CommandEnd }
+);
+
+const user = JSON.parse(process.argv[2]!) as User;
+const running = new Map<number, AbortController>();
+
+// Only the worker decides when commands stop. A listener for SIGUSR1 also keeps Node.js from opening its debugger.
+for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => {});
+process.stderr.on('error', () => {});
+process.title = `taskd guard of ${user.name}`;
+if (user.uid !== process.getuid!()) {
+  (process as unknown as { initgroups(user: string, gid: number): void }).initgroups(user.name, user.gid);
+  process.setgid!(user.gid);
+  process.setuid!(user.uid);
+}
+try {
+  process.chdir(user.home);
+} catch {
+  // System users often have no home folder. Their commands start in the root folder.
+}
+
+function send(message: FromGuard): void {
+  // The callback receives the error if the worker is gone.
+  process.send!(message, () => {});
+}
+
+process.on('message', (message: ToGuard) => {
+  const { id } = message;
+  if ('stop' in message) {
+    running.get(id)?.abort();
+    return;
+  }
+  if (!process.connected) return;
+  const stop = new AbortController();
+  running.set(id, stop);
+  const listener = {
+    started: (group: number) => send({ id, group }),
+    lines: (lines: OutputLines) => send({ id, lines }),
+  };
+  void execute(message.spec, listener, stop.signal).then((end) => {
+    running.delete(id);
+    send({ id, end });
+    if (!process.connected && running.size === 0) process.exit();
+  });
+});
+
+process.on('disconnect', () => {
+  if (running.size === 0) process.exit();
+  for (const stop of running.values()) stop.abort();
+});

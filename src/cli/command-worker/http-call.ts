@@ -1,0 +1,100 @@
+/**
+ * Makes one HTTP call, and follows its redirects among the allowed hosts. Uses `node:http`, because `fetch` has time
+ * limits of its own and refuses some ports.
+ */
+import { type IncomingMessage, request as requestHttp } from 'node:http';
+import { request as requestHttps } from 'node:https';
+import type { AllowedHosts, Headers } from './allowed-hosts.js';
+import { finalFailure } from './run-arguments.js';
+
+export interface HttpCall {
+  readonly url: URL;
+  readonly method: string;
+  /** The run's headers. They are sent only to the origin of the first URL. */
+  readonly headers: Headers;
+  /** The headers that describe the run and the body. */
+  readonly ownHeaders: Headers;
+  readonly body: Buffer | undefined;
+}
+
+export interface HttpAnswer {
+  readonly url: URL;
+  readonly status: number;
+  readonly retryAfter: string | undefined;
+  /** At most `keptBytes` of the body. */
+  readonly start: Buffer;
+  readonly bytes: number;
+}
+
+export const keptBytes: number = 32 * 1024;
+const answerBytesMax = 64 * 1024 * 1024;
+const redirectsMax = 10;
+const redirects = [301, 302, 303, 307, 308];
+
+/** A URL for messages. Its query and its password may be secrets. */
+export function shownUrl({ origin, pathname, protocol }: URL): string {
+  return origin === 'null' ? `a URL with the scheme ${protocol}` : origin + pathname;
+}
+
+/**
+ * Rejects with a final failure if a limit or the list of hosts forbids the call, and with Node's error if the network
+ * fails. `isWanted` tells the status codes that are answers, even if they are redirects.
+ */
+export async function call(
+  first: HttpCall,
+  hosts: AllowedHosts,
+  isWanted: (status: number) => boolean,
+  signal: AbortSignal,
+): Promise<HttpAnswer> {
+  let next = first;
+  for (let count = 0; count <= redirectsMax; count++) {
+    const { url, method } = next;
+    if (!hosts.allows(url)) {
+      const what = count === 0 ? shownUrl(url) : `${shownUrl(first.url)} redirects to ${shownUrl(url)}, which`;
+      throw finalFailure(
+        `${what} is not allowed on this worker. It allows ${hosts.text}. Correct the URL, or add the host to the worker's --allow-host.`,
+      );
+    }
+    const response = await send(next, hosts, signal);
+    const { statusCode: status = 0, headers } = response;
+    const { location = '' } = headers;
+    if (!redirects.includes(status) || isWanted(status) || location === '' || !URL.canParse(location, url.href)) {
+      return { url, status, retryAfter: headers['retry-after'], ...(await read(response, url)) };
+    }
+    response.destroy();
+    const target = new URL(location, url);
+    next = { ...next, url: target, headers: target.origin === url.origin ? next.headers : {} };
+    // These are the rules of browsers and of `curl -L`.
+    if (status === 303 ? method !== 'HEAD' : status < 303 && method === 'POST') {
+      next = { ...next, method: 'GET', body: undefined };
+    }
+  }
+  throw finalFailure(`${shownUrl(first.url)} redirects more than ${redirectsMax} times: give the final URL`);
+}
+
+function send(what: HttpCall, hosts: AllowedHosts, signal: AbortSignal): Promise<IncomingMessage> {
+  const { url, method, body } = what;
+  const headers: Record<string, string> = { ...what.ownHeaders, ...what.headers, ...hosts.headersFor(url) };
+  if (body === undefined) delete headers['content-type'];
+  else headers['content-length'] = String(body.length);
+  return new Promise((resolve, reject) => {
+    // Without an agent, each call has a new connection. A reused one could have been closed by the server.
+    (url.protocol === 'https:' ? requestHttps : requestHttp)(url, { method, headers, signal, agent: false }, resolve)
+      .on('error', reject)
+      .on('close', () => reject(new Error('the connection was closed without an answer')))
+      .end(body);
+  });
+}
+
+async function read(response: IncomingMessage, url: URL): Promise<{ start: Buffer; bytes: number }> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    if (bytes < keptBytes) chunks.push(chunk);
+    bytes += chunk.length;
+    if (bytes <= answerBytesMax) continue;
+    const limit = `${answerBytesMax / 1024 ** 2} MiB`;
+    throw finalFailure(`${shownUrl(url)} answered with more than ${limit}: let the service send a short answer`);
+  }
+  return { start: Buffer.concat(chunks).subarray(0, keptBytes), bytes };
+}

@@ -1,0 +1,178 @@
+/** The processor `http`: builds a call from a run's arguments, and turns the answer into a report. */
+import { STATUS_CODES } from 'node:http';
+import { z } from 'zod';
+import { retryDelayMsMax } from '../../client/job-definition.js';
+import { parsePayload, payloadText } from '../../client/payload.js';
+import type { BytesProcessor, RunContext } from '../../worker/processor.js';
+import { detached, ReportedFailure } from '../../worker/report.js';
+import type { AttemptStopped } from '../../worker/run-error.js';
+import { jsonText, losslessValue } from '../json.js';
+import { version } from '../version.js';
+import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
+import type { Callbacks } from './callbacks.js';
+import { call, type HttpAnswer, type HttpCall, keptBytes, shownUrl } from './http-call.js';
+import { checkArguments, failure, finalFailure, must } from './run-arguments.js';
+
+/** The time limit of a call whose run has no timeout. */
+const callMsDefault = 300_000;
+/** Hiding a shorter value would garble answers. */
+const secretLengthMin = 8;
+const errorBodyLengthMax = 1_000;
+
+const statusRule = must('a status code such as 404, or a class such as "5xx"');
+const statuses = z.array(
+  z.union([z.int().transform(String), z.string()], statusRule).pipe(z.string().regex(/^[2-5](?:\d\d|xx)$/, statusRule)),
+  must('a list of status codes'),
+);
+const schema = z.strictObject({
+  url: z
+    .string(must('text'))
+    .refine(
+      (url) => /^https?:\/\//i.test(url) && URL.canParse(url),
+      'must be a URL that begins with https:// or http://',
+    ),
+  method: z
+    .string(must('text'))
+    .toUpperCase()
+    .pipe(
+      z.enum(
+        ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'],
+        must('GET, HEAD, POST, PUT, PATCH, DELETE or OPTIONS'),
+      ),
+    )
+    .optional(),
+  headers: z
+    .record(z.string(), z.union([z.string(), z.int().transform(String)], must('text')), must('an object of headers'))
+    .superRefine((headers, context) => {
+      for (const [name, value] of Object.entries(headers)) {
+        const message = headerProblem(name, value);
+        if (message !== undefined) context.addIssue({ code: 'custom', path: [name], message });
+      }
+    })
+    .default({}),
+  body: z.unknown().optional(),
+  success: statuses.default(['2xx']),
+  retry: statuses.default(['408', '425', '429', '5xx']),
+  callback: z.boolean(must('true or false')).default(false),
+});
+type Arguments = z.output<typeof schema>;
+
+const isIn = (list: readonly string[], status: number): boolean =>
+  list.includes(String(status)) || list.includes(`${Math.floor(status / 100)}xx`);
+
+/** Takes its arguments as bytes, so that the numbers in a body keep all their digits. */
+export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefined): BytesProcessor {
+  const userAgent = `taskd/${version()}`;
+  const run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
+    const json = payloadText(bytes);
+    const example = '{"url":"https://shop.example.com/health"}';
+    const args = checkArguments(schema, parsePayload(json, 'the arguments'), example);
+    const callback = args.callback ? await callbackUrl(callbacks, context) : undefined;
+    const request = requestOf(args, json, { 'user-agent': userAgent, ...runHeaders(context, callback) });
+    const answer = await callInTime(request, hosts, args, context);
+    const { status } = answer;
+    const secrets = callback === undefined ? hosts.secrets : [callback.split('.').at(-1)!, ...hosts.secrets];
+    const body = bodyText(answer, secrets);
+    const summary = `${request.method} ${shownUrl(answer.url)} answered ${status} ${STATUS_CODES[status] ?? ''}`.trim();
+    if (callback !== undefined && status === 202) {
+      context.log(`${summary}; waiting for the callback`);
+      return detached;
+    }
+    if (isIn(args.success, status)) {
+      context.log(summary);
+      const note = `the answer had ${answer.bytes} bytes, of which only the first ${keptBytes} are kept`;
+      return { status, body, ...(answer.bytes > keptBytes ? { notes: [note] } : {}) };
+    }
+    const text = `${summary}\n${body.slice(0, errorBodyLengthMax)}`.trim();
+    throw isIn(args.retry, status) ? failure(text, retryAfterMs(answer.retryAfter, Date.now())) : finalFailure(text);
+  };
+  return { bytes: true, run };
+}
+
+async function callbackUrl(callbacks: Callbacks | undefined, context: RunContext): Promise<string> {
+  if (callbacks === undefined) {
+    throw finalFailure('this worker takes no callbacks: start it with --callback-listen and --callback-key');
+  }
+  if (context.deadline === undefined) {
+    throw finalFailure('a run with a callback needs a timeout, or it could wait forever: give it one with --timeout');
+  }
+  return callbacks.urlFor(context).catch((error: Error) => Promise.reject(failure(error.message)));
+}
+
+function runHeaders({ runId, attempt, fireMs, traceparent }: RunContext, callback: string | undefined): Headers {
+  return {
+    'taskd-run': runId,
+    'taskd-attempt': String(attempt),
+    ...(fireMs === undefined ? {} : { 'taskd-fire-time': new Date(fireMs).toISOString() }),
+    ...(callback === undefined ? {} : { 'taskd-callback': callback }),
+    ...(traceparent ? { traceparent } : {}),
+  };
+}
+
+function requestOf({ url, method, headers, body }: Arguments, json: string, ownHeaders: Headers): HttpCall {
+  const isText = typeof body === 'string';
+  const hasBody = body !== undefined && body !== null;
+  return {
+    url: new URL(url),
+    method: method ?? (hasBody ? 'POST' : 'GET'),
+    headers: lowerCased(headers),
+    ownHeaders: { ...ownHeaders, 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
+    body: hasBody ? Buffer.from(isText ? body : jsonText((losslessValue(json) as Arguments).body)) : undefined,
+  };
+}
+
+async function callInTime(
+  request: HttpCall,
+  hosts: AllowedHosts,
+  { success }: Arguments,
+  { signal, deadline }: RunContext,
+): Promise<HttpAnswer> {
+  const stop = new AbortController();
+  signal.addEventListener('abort', () => stop.abort());
+  const timer = deadline === undefined ? setTimeout(() => stop.abort(), callMsDefault) : undefined;
+  try {
+    signal.throwIfAborted();
+    return await call(request, hosts, (status) => isIn(success, status), stop.signal);
+  } catch (error) {
+    if (error instanceof ReportedFailure) throw error;
+    const what = `${request.method} ${shownUrl(request.url)}`;
+    if (signal.aborted)
+      throw failure(`${what} had not answered completely: ${(signal.reason as AttemptStopped).message}`);
+    if (stop.signal.aborted) {
+      throw failure(
+        `${what} did not answer within ${callMsDefault / 60_000} minutes: to wait longer, give the run a timeout`,
+      );
+    }
+    throw failure(`${what} failed: ${networkProblem(error as NodeJS.ErrnoException)}`);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+function networkProblem({ code, message }: NodeJS.ErrnoException): string {
+  if (message === 'aborted') return 'the connection was closed in the middle of the answer';
+  if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code ?? '')) {
+    return `${message}. If the service has a private authority, name its certificate in the worker's NODE_EXTRA_CA_CERTS`;
+  }
+  // If a host has several addresses and all fail, the error has only a code.
+  return message || String(code);
+}
+
+/** The start of the body, without the secrets that the service has echoed. */
+function bodyText({ start, bytes }: HttpAnswer, secrets: readonly string[]): string {
+  if (start.includes(0)) return `(${bytes} bytes of binary data)`;
+  return secrets
+    .filter((secret) => secret.length >= secretLengthMin)
+    .reduce((text, secret) => text.replaceAll(secret, '[secret]'), start.toString());
+}
+
+/** Reads the header `Retry-After`: seconds, or a date. Returns undefined if it is missing or invalid. */
+export function retryAfterMs(header: string | undefined, nowMs: number): number | undefined {
+  if (header === undefined) return undefined;
+  // One of HTTP's three date formats doesn't name its zone, which is always GMT.
+  const dateMs = /^[A-Z][a-z]{2}.*\d\d:\d\d:\d\d/.test(header)
+    ? Date.parse(header.replace(/(?: GMT)?$/, ' GMT'))
+    : Number.NaN;
+  const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : dateMs - nowMs;
+  return Number.isNaN(ms) ? undefined : Math.min(Math.max(0, ms), retryDelayMsMax);
+}

@@ -1,0 +1,107 @@
+/**
+ * Finds and ends the processes of a command. The command leads a process group and a Unix session, which both have its
+ * process id. On Linux, the other groups of that session count too: `timeout` and `set -m` create such groups.
+ */
+import { readdirSync, readFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+
+/** The time between SIGTERM and SIGKILL. It is shorter than a lease, so a lost run ends before it starts elsewhere. */
+const termGraceMs = 5_000;
+/** A process that outlives SIGKILL this long hangs in the kernel, or belongs to another user. */
+const killWaitMs = 2_000;
+const pollMsMax = 200;
+
+interface Member {
+  /** `name (pid)` */
+  readonly label: string;
+  readonly group: number;
+}
+
+let nextScan: Promise<Map<number, Member[]>> | undefined;
+let scanAllowedMs = 0;
+
+/** Returns the live processes by their session. Leaves out zombies, which stay in a container without an init process. */
+function scan(): Map<number, Member[]> {
+  const found = new Map<number, Member[]>();
+  for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
+    try {
+      const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+      const [, name, state, group, id] = /\((.*)\) (\S) \d+ (\d+) (\d+) /s.exec(stat)!;
+      if (state === 'Z') continue;
+      const members = found.get(Number(id)) ?? found.set(Number(id), []).get(Number(id))!;
+      members.push({ label: `${name} (${pid})`, group: Number(group) });
+    } catch {
+      // The process has just ended.
+    }
+  }
+  return found;
+}
+
+/** All commands that ask at about the same time share one scan. Scans take at most a quarter of the time. */
+async function membersOf(leader: number): Promise<Member[]> {
+  nextScan ??= delay(Math.max(0, scanAllowedMs - performance.now())).then(() => {
+    nextScan = undefined;
+    const beganMs = performance.now();
+    const found = scan();
+    scanAllowedMs = beganMs + Math.min(pollMsMax, 4 * (performance.now() - beganMs));
+    return found;
+  });
+  try {
+    return (await nextScan).get(leader) ?? [];
+  } catch {
+    // The system has no /proc.
+    return signalGroup(leader, 0) ? [{ label: `group ${leader}`, group: leader }] : [];
+  }
+}
+
+/** Returns false if the group has no processes. */
+function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(-group, signal);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ESRCH';
+  }
+}
+
+/** Always includes the command's own group, because a process that forks and exits can slip through a scan. */
+function signalAll(leader: number, members: readonly Member[], ...signals: NodeJS.Signals[]): void {
+  for (const group of new Set([leader, ...members.map(({ group }) => group)])) {
+    for (const signal of signals) signalGroup(group, signal);
+  }
+}
+
+/** Waits until the command has no processes, `limitMs` have passed or `stop` is aborted. Returns those that are left. */
+export async function awaitEmpty(leader: number, limitMs: number, stop?: AbortSignal): Promise<Member[]> {
+  const endMs = performance.now() + limitMs;
+  for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
+    const members = await membersOf(leader);
+    if (members.length === 0 || performance.now() >= endMs || stop?.aborted) return members;
+    await delay(pauseMs);
+  }
+}
+
+/** Sends SIGTERM, and later SIGKILL. Resolves with sentences that say what did not go smoothly. */
+export async function endGroup(leader: number): Promise<string[]> {
+  const members = await membersOf(leader);
+  // A stopped process handles SIGTERM only when it continues.
+  signalAll(leader, members, 'SIGTERM', 'SIGCONT');
+  const stubborn = members.length === 0 ? [] : await awaitEmpty(leader, termGraceMs);
+  signalAll(leader, stubborn, 'SIGKILL');
+  if (stubborn.length === 0) return [];
+  let left = stubborn;
+  // Repeat the signal for groups that were created after the last scan.
+  for (const endMs = performance.now() + killWaitMs; left.length > 0 && performance.now() < endMs; ) {
+    left = await awaitEmpty(leader, pollMsMax);
+    signalAll(leader, left, 'SIGKILL');
+  }
+  return [
+    `${listed(stubborn)} did not end within ${termGraceMs / 1_000} s of SIGTERM, and got SIGKILL`,
+    ...(left.length === 0 ? [] : [`${listed(left)} could not be killed`]),
+  ];
+}
+
+/** Names the first few processes. */
+export function listed(members: readonly Member[]): string {
+  const first = members.slice(0, 5).map(({ label }) => label);
+  return first.join(', ') + (members.length > first.length ? ` and ${members.length - first.length} more` : '');
+}

@@ -1,0 +1,46 @@
+/** What the built-in processors share: checking a run's arguments, and failing an attempt with a plain text. */
+import type { z } from 'zod';
+import { nearestName } from '../../base/options.js';
+import { taskd } from '../../wire/generated/messages.js';
+import { ReportedFailure } from '../../worker/report.js';
+import { errorTextMax } from '../../worker/run-error.js';
+
+/** An error whose text becomes the run's error, without a stack. The run is retried, after `retryAfterMs` if given. */
+export function failure(text: string, retryAfterMs?: number): Error {
+  const error = text.slice(0, errorTextMax);
+  return new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_FAILED, error, retryAfterMs: retryAfterMs ?? null });
+}
+
+/** Like `failure`, but the run becomes a dead letter at once. */
+export function finalFailure(text: string): Error {
+  const error = text.slice(0, errorTextMax);
+  return new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_FAILED, error, nonRetryable: true });
+}
+
+/** Returns the checked value, or a text that names the first fault. */
+export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z.output<S> | string {
+  const found = schema.safeParse(value);
+  if (found.success) return found.data;
+  const { issues } = found.error;
+  // A misspelt field also causes a missing one.
+  const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0]!;
+  if (issue.code === 'unrecognized_keys') {
+    const names = Object.keys(schema.shape);
+    const near = nearestName(issue.keys[0]!, names);
+    return `there is no field ${issue.keys[0]}: ${near === undefined ? `use ${names.join(', ')}` : `did you mean ${near}?`}`;
+  }
+  if (issue.path.length === 0) return 'it is not a JSON object';
+  return `${issue.path.join('.')} ${/received undefined$/.test(issue.message) ? 'is missing' : issue.message}`;
+}
+
+/** Returns the arguments of a run, or throws a final failure that shows `example`. */
+export function checkArguments<S extends z.ZodObject>(schema: S, value: unknown, example: string): z.output<S> {
+  const checked = checkFields(schema, value);
+  if (typeof checked !== 'string') return checked;
+  throw finalFailure(`the arguments are invalid (${checked}). Example: ${example}`);
+}
+
+/** The message for a field with a wrong value. A missing field keeps Zod's message, which `checkFields` replaces. */
+export function must(be: string): { error: (issue: { readonly input?: unknown }) => string | undefined } {
+  return { error: ({ input }) => (input === undefined ? undefined : `must be ${be}`) };
+}

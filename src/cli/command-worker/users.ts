@@ -1,0 +1,54 @@
+/** The users as whom a worker runs commands. */
+import { execFileSync } from 'node:child_process';
+import { userInfo } from 'node:os';
+import { InvalidArgumentError } from 'commander';
+
+export interface User {
+  readonly name: string;
+  readonly uid: number;
+  readonly gid: number;
+  readonly home: string;
+}
+
+/** Returns the default user, followed by the others. Throws an `InvalidArgumentError`. */
+export function usersOf(name: string | undefined, others: readonly string[]): User[] {
+  const self = ownUser();
+  if (name === undefined && self.uid === 0) {
+    throw new InvalidArgumentError(
+      'this worker runs as root: name the user for its commands with --user, or give --user root if you mean it',
+    );
+  }
+  return [name ?? self.name, ...others].map((each) => {
+    const user = each === self.name ? self : lookUp(each);
+    if (self.uid === 0 || user.uid === self.uid) return user;
+    throw new InvalidArgumentError(
+      `only root can run commands as ${each}, and this worker runs as ${self.name}: start it as root, or as ${each}`,
+    );
+  });
+}
+
+function ownUser(): User {
+  try {
+    const { username: name, uid, gid, homedir: home } = userInfo();
+    return { name, uid, gid, home };
+  } catch {
+    // A container may run with an id that has no name.
+    const uid = process.getuid!();
+    return { name: String(uid), uid, gid: process.getgid!(), home: process.env['HOME'] ?? '/' };
+  }
+}
+
+/** Asks `getent`, which also knows the users of LDAP and other directories. */
+function lookUp(given: string): User {
+  try {
+    const entry = execFileSync('getent', ['passwd', '--', given], { encoding: 'utf8', stdio: 'pipe' });
+    const [name, , uid, gid, , home] = entry.split(':');
+    return { name: name!, uid: Number(uid), gid: Number(gid), home: home! };
+  } catch (error) {
+    const problem =
+      (error as NodeJS.ErrnoException).code === 'ENOENT'
+        ? `the program getent is needed to look up the user ${given}: install it`
+        : `there is no user ${JSON.stringify(given)} on this machine: correct the name, or create the user`;
+    throw new InvalidArgumentError(problem);
+  }
+}
