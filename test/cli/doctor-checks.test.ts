@@ -1,6 +1,5 @@
 /** Tests the checks and the report with substituted readings. test/e2e/doctor.test.ts uses the real kernel. */
 import t, { type Test } from 'tap';
-import { shellWord } from '../../src/cli/doctor/check.js';
 import type {
   CpuCgroup,
   DiskReading,
@@ -12,6 +11,7 @@ import type {
   TcpSocket,
 } from '../../src/cli/doctor/readings.js';
 import { diagnose, type Finding, reportJson, reportText } from '../../src/cli/doctor/report.js';
+import { shellWord } from '../../src/cli/shell-word.js';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
 const none = { total: 0, recent: 0 };

@@ -1,4 +1,5 @@
 /** What a check is, and the helpers that all checks use. A check is a pure function of the readings and the load. */
+import { shellWord } from '../shell-word.js';
 import type { Load, Readings, SysctlName } from './readings.js';
 
 /** Only `fix` affects the exit code. A `note` is worth knowing, but needs no action for this load. */
@@ -49,11 +50,6 @@ type Writable = SysctlName | 'net.ipv4.ip_local_port_range' | 'net.ipv4.ip_local
 export function sysctl(values: { readonly [name in Writable]?: number | string }): string {
   const pairs = Object.entries(values).map(([name, value]) => `${name}=${shellWord(String(value))}`);
   return `sysctl -w ${pairs.join(' ')}`;
-}
-
-/** Quotes `text` for a POSIX shell, if necessary. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /** Formats 15000 as `15,000`. */

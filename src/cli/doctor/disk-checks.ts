@@ -1,9 +1,11 @@
 /** Checks the data folder, its disk, and the kernel's limits for unwritten data. */
+
 import { writeGroupBytesMax } from '../../base/limits.js';
 import { brokersName } from '../../log/data-folder.js';
 import { defaultMinFreeBytes } from '../../log/disk-space.js';
 import { byteSize, duration } from '../quantities.js';
-import { type Check, count, counted, fix, note, ok, type Result, shellWord, sysctl, unavailable } from './check.js';
+import { shellWord } from '../shell-word.js';
+import { type Check, count, counted, fix, note, ok, type Result, sysctl, unavailable } from './check.js';
 import type { DiskProblem, Load } from './readings.js';
 
 const GIB = 2 ** 30;

@@ -1,18 +1,8 @@
 /** Checks file descriptors, the clock, and the limits of the process's cgroups. */
+
 import { byteSize, duration } from '../quantities.js';
-import {
-  type Check,
-  count,
-  counted,
-  fix,
-  note,
-  ok,
-  type Remedy,
-  type Result,
-  shellWord,
-  sysctl,
-  unavailable,
-} from './check.js';
+import { shellWord } from '../shell-word.js';
+import { type Check, count, counted, fix, note, ok, type Remedy, type Result, sysctl, unavailable } from './check.js';
 import type { Cgroup, CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readings.js';
 
 const MIB = 2 ** 20;
