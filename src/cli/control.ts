@@ -20,6 +20,7 @@ import { addConnections } from './commands/connections.js';
 import { addConsume } from './commands/consume.js';
 import { addDeadLetters } from './commands/dead-letters.js';
 import { addDelayed } from './commands/delayed.js';
+import { addExport } from './commands/export.js';
 import { addFileLogs } from './commands/file-logs.js';
 import { addGroups } from './commands/groups.js';
 import { addImport } from './commands/import.js';
@@ -187,6 +188,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addTokens(program, withNameServers);
   addLogs(program, withOffline);
   addImport(program, withSession, withOffline, nowMs);
+  addExport(program, withSession);
 
   try {
     // `--server` may be given twice. The last value wins, so that a user can override the one in a shell alias.

@@ -1,25 +1,26 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import { isTaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError } from '../../base/errors.js';
+import type { Job } from '../../client/job.js';
 import { checkName } from '../../client/job-definition.js';
 import { applyJobs, stillPaused } from '../apply-jobs.js';
-import type { Draft } from '../import/draft.js';
+import { type CrontabFlags, CrontabImport } from '../crontab/crontab-import.js';
+import { parseUser, thisMachine } from '../crontab/machine.js';
+import type { Conversion, Draft } from '../import/draft.js';
 import { dumpBytesMax } from '../import/export-file.js';
 import { fileEntryOf, planImport, type System } from '../import/plan.js';
 import { exitCodeFor, findingsJson, noteFindings, summaryOf } from '../import/report.js';
+import { parseText } from '../job-settings.js';
 import { changedJobColumns, jobJson, noteJobs } from '../job-views.js';
 import { jsonText } from '../json.js';
 import { checkZone, findJob, newName } from '../new-names.js';
+import type { Output } from '../output.js';
 import { parsePath } from '../paths.js';
 import { readFileBytes } from '../text-file.js';
 import { parseChoice, parseZone } from '../typed-text.js';
 import type { WithOffline } from './logs.js';
 import type { CommandContext, WithSession } from './session.js';
 
-interface ImportFlags {
-  readonly app?: string;
-  readonly zone?: string;
-  readonly active?: true;
-  readonly replace?: true;
+interface ImportFlags extends CrontabFlags {
   readonly dryRun?: true;
 }
 
@@ -28,47 +29,64 @@ Examples:
   taskctl import xxl-job xxl_job.sql --zone Asia/Shanghai --dry-run > jobs.json
   taskctl import powerjob job.json --app orders --zone Asia/Shanghai
   taskctl import quartz quartz.sql --replace --active
+  crontab -l | taskctl import crontab -
+  taskctl import crontab --system /etc/crontab /etc/cron.d/* --dry-run
 
-The exit code is 1 if some jobs are not imported. docs/moving.md explains how to export.`;
+The exit code is 1 if some jobs are not imported. See docs/moving.md and docs/crontab.md.`;
 
 /** Adds the command that creates jobs from the export of another scheduler. */
 export function addImport(program: Command, withSession: WithSession, withOffline: WithOffline, nowMs: number): void {
   program
     .command('import')
-    .description('create jobs from an export of XXL-JOB, PowerJob or Quartz, and list what differs')
-    .argument('<system>', 'xxl-job, powerjob or quartz', parseChoice(['xxl-job', 'powerjob', 'quartz']))
-    .argument('<file>', 'an SQL dump, JSON or XML; - for standard input', parsePath)
-    .option('--app <name>', 'put all jobs into this app (default: the apps in the file)', asFlag(parseApp))
-    .option('--zone <zone>', 'the time zone of the old server, such as Asia/Shanghai', asFlag(parseKnownZone))
+    .description('create jobs from crontabs or an export of XXL-JOB, PowerJob or Quartz, and list what differs')
+    .argument(
+      '<system>',
+      'crontab, xxl-job, powerjob or quartz',
+      parseChoice(['crontab', 'xxl-job', 'powerjob', 'quartz']),
+    )
+    .argument('<file...>', 'crontabs, or one SQL dump, JSON or XML file; - for standard input', addPath)
+    .option('--app <name>', 'put all jobs into this app (default: the apps in the file, or cron)', asFlag(parseApp))
+    .option('--zone <zone>', 'the time zone of the old server, such as Asia/Shanghai', parseKnownZone)
     .option('--active', 'start the jobs that were running there (default: all jobs are paused)')
     .option('--replace', 'replace jobs that exist already (default: leave them unchanged)')
     .option('--dry-run', 'print the jobs as a job file, without a server')
+    .option('--system', 'crontab: the lines have a column for the user, as in /etc/crontab')
+    .option('--user <name>', 'crontab: the user whose crontab it is (default: you)', parseUser)
+    .option('--scripts <folder>', 'crontab: where the scripts are written (default: see docs/crontab.md)', parsePath)
+    .option('--worker <id>', 'crontab: the worker that runs the jobs (default: HOST, or USER@HOST)', parseText)
     .addHelpText('after', examples)
-    .action(async (system: System, path: string, flags: ImportFlags) => {
-      const file = path === '-' ? 'standard input' : path;
-      const plan = planImport(system, readFileBytes(path, dumpBytesMax), { ...flags, file, nowMs });
+    .action(async (system: System | 'crontab', paths: string[], flags: ImportFlags) => {
+      const { plan, place, crontabs } = readSource(system, paths, flags, nowMs);
       const valid = (): Draft[] => plan.drafts.filter(({ refusal }) => refusal === undefined);
       if (flags.dryRun) {
         await withOffline(async ({ output, sink }) => {
           sink.out(`${jsonText(valid().map(fileEntryOf), 2)}\n`);
           noteFindings(output, plan);
           output.note(summaryOf(plan, 'can be imported'));
+          noteWorker(output, crontabs);
           return exitCodeFor(plan);
         });
         return;
       }
       await withSession(async ({ client, output }) => {
         if (!flags.replace) await refuseExisting(client, valid());
+        crontabs?.warnOfLeftovers(await jobsOf(client, crontabs.app));
+        crontabs?.writeScripts();
         const entries = valid().map(({ app, name, source, job }) => ({
           ...{ app, name, isFormat1: false, notes: [] },
           job: flags.replace ? job : { ...job, expectedVersion: 0 },
-          place: `${file}, ${source}`,
+          place: place + source,
         }));
         const jobs = await applyJobs(client, entries);
         // A job that was paused with `jobs pause` stays paused when it is replaced, but --active must start it.
         for (const job of stillPaused(entries, jobs))
           jobs[jobs.indexOf(job)] = await client.jobs.resume(job.app, job.name);
-        if (output.isJson) output.one({ jobs: jobs.map(jobJson), ...findingsJson(plan) });
+        if (output.isJson)
+          output.one({
+            jobs: jobs.map(jobJson),
+            ...findingsJson(plan),
+            ...(crontabs && { workerCommand: crontabs.workerCommand() ?? null }),
+          });
         else {
           if (jobs.length > 0) output.list(jobs, changedJobColumns(nowMs), jobJson, '');
           noteJobs(output, jobs);
@@ -77,10 +95,49 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
           if (jobs.length > 0 && !flags.active) {
             output.note('to start them, stop the old scheduler, and repeat this command with --replace --active');
           }
+          noteWorker(output, crontabs);
         }
         return exitCodeFor(plan);
       });
     });
+}
+
+interface Source {
+  readonly plan: Conversion;
+  /** Stands before the source of a draft in error messages. */
+  readonly place: string;
+  readonly crontabs?: CrontabImport;
+}
+
+function readSource(system: System | 'crontab', paths: readonly string[], flags: ImportFlags, nowMs: number): Source {
+  if (system === 'crontab') {
+    const crontabs = new CrontabImport(paths, flags, thisMachine(), nowMs);
+    return { plan: crontabs.plan, place: '', crontabs };
+  }
+  const misplaced = (['system', 'user', 'scripts', 'worker'] as const).find((name) => flags[name] !== undefined);
+  if (misplaced !== undefined) throw new InvalidArgumentError(`--${misplaced} is only for crontabs: omit it`);
+  if (paths.length > 1) throw new InvalidArgumentError(`${paths.length} files are given: import one at a time`);
+  const path = paths[0]!;
+  const file = path === '-' ? 'standard input' : path;
+  return { plan: planImport(system, readFileBytes(path, dumpBytesMax), { ...flags, file, nowMs }), place: `${file}, ` };
+}
+
+function noteWorker(output: Output, crontabs: CrontabImport | undefined): void {
+  const command = crontabs?.workerCommand();
+  if (command !== undefined) output.note(`the jobs need this worker on this machine: ${command}`);
+}
+
+async function jobsOf(client: CommandContext['client'], app: string): Promise<readonly Job[]> {
+  try {
+    return await client.jobs.list(app);
+  } catch (error) {
+    if (isTaskdError(error, ErrorCode.NOT_FOUND, ErrorCode.FORBIDDEN)) return [];
+    throw error;
+  }
+}
+
+function addPath(text: string, before: readonly string[] = []): string[] {
+  return [...before, parsePath(text)];
 }
 
 async function refuseExisting(client: CommandContext['client'], drafts: readonly Draft[]): Promise<void> {
@@ -95,11 +152,11 @@ function parseApp(text: string): string {
   return newName('the app', text);
 }
 
-function parseKnownZone(text: string): string {
+export const parseKnownZone: (text: string) => string = asFlag((text) => {
   const zone = parseZone(text);
   checkZone(zone);
   return zone;
-}
+});
 
 /** Reports a parser's error as a wrong flag. Otherwise each job would be refused for it. */
 function asFlag(parse: (text: string) => string): (text: string) => string {

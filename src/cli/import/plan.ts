@@ -12,12 +12,16 @@ const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz
 
 /** Throws InvalidArgumentError if the file as a whole can't be read. A draft without a refusal is valid. */
 export function planImport(system: System, bytes: Buffer, options: ImportOptions): Conversion {
-  const { drafts, warnings } = converters[system](bytes, options);
+  return planConversion(converters[system](bytes, options), options.active);
+}
+
+/** Orders and checks the drafts. Unless `active` is true, all jobs are paused. */
+export function planConversion({ drafts, warnings }: Conversion, active: boolean | undefined): Conversion {
   makeNamesUnique(drafts);
   const ordered = parentsFirst(drafts);
   for (const draft of ordered) link(draft);
   for (const draft of ordered) {
-    if (draft.staysPaused || !options.active) draft.job.paused = true;
+    if (draft.staysPaused || !active) draft.job.paused = true;
     draft.attempt(() => {
       checkNewProcessor(draft.job.processor);
       jobPut(0, draft.name, draft.job);

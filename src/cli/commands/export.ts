@@ -1,0 +1,70 @@
+import type { Command } from 'commander';
+import { crontabText, type ExportOptions, exportJob } from '../crontab/crontab-export.js';
+import { defaultWorkerId, localZone, parseUser, thisMachine } from '../crontab/machine.js';
+import { ExitCode } from '../exit-codes.js';
+import { parseText } from '../job-settings.js';
+import { appName } from '../new-names.js';
+import { parseChoice } from '../typed-text.js';
+import { parseKnownZone } from './import.js';
+import type { WithSession } from './session.js';
+
+interface ExportFlags {
+  readonly system?: true;
+  readonly user?: string;
+  readonly worker?: string;
+  readonly zone?: string;
+}
+
+const examples = `
+Examples:
+  taskctl export crontab cron > my.crontab
+  taskctl export crontab cron --system --worker web1 --zone Europe/Berlin > web1.crontab
+
+The exit code is 1 if some jobs are not exported. docs/crontab.md has the rules.`;
+
+/** Adds the command that prints the jobs of an app as a crontab. */
+export function addExport(program: Command, withSession: WithSession): void {
+  program
+    .command('export')
+    .description('print the jobs of an app that run commands as a crontab, and list what differs')
+    .argument('<format>', 'crontab', parseChoice(['crontab']))
+    .argument('<app>', 'the app of the jobs')
+    .option('--system', 'write a column for the user, as in /etc/cron.d')
+    .option('--user <name>', "the crontab's owner, and the user of jobs that name none (default: you)", parseUser)
+    .option('--worker <id>', 'leave out the jobs of other workers than this one (default: as for import)', parseText)
+    .option('--zone <zone>', "the time zone in which cron runs (default: this machine's)", parseKnownZone)
+    .addHelpText('after', examples)
+    .action((_format: string, typedApp: string, flags: ExportFlags) => {
+      const machine = thisMachine();
+      const { worker = defaultWorkerId(machine), zone = localZone(), user: owner = machine.user } = flags;
+      // A job that names no user must not become root's by default.
+      const defaultUser = flags.user ?? (machine.isRoot ? undefined : owner);
+      return withSession(async ({ client, output, nowMs }) => {
+        const options: ExportOptions = { system: flags.system === true, owner, defaultUser, zone, nowMs };
+        const app = await appName(client, typedApp);
+        const all = await client.jobs.list(app);
+        const jobs = all.filter((job) => (job.worker ?? worker) === worker).map((job) => exportJob(job, options));
+        const otherWorkers = [...new Set(all.map((job) => job.worker ?? worker))].filter((id) => id !== worker);
+        const differences = jobs.flatMap(({ name, ...job }) =>
+          'line' in job ? job.differences.map((each) => ({ app, name, ...each })) : [],
+        );
+        const notExported = jobs.flatMap(({ name, ...job }) => ('line' in job ? [] : [{ app, name, ...job.refusal }]));
+        const crontab = crontabText(app, jobs, options);
+        if (output.isJson) output.one({ crontab, differences, notExported, otherWorkers });
+        else {
+          output.frame(crontab);
+          for (const [label, findings] of Object.entries({ DIFFERS: differences, 'NOT EXPORTED': notExported })) {
+            for (const { name, reason, remedy } of findings) {
+              output.note(`${label}: ${app}/${name}: ${reason}. Remedy: ${remedy}.`);
+            }
+          }
+          if (otherWorkers.length > 0) {
+            output.note(`the jobs of other workers are left out; --worker selects one of: ${otherWorkers.join(', ')}`);
+          }
+          output.note(`${jobs.length - notExported.length} of ${jobs.length} jobs exported for the worker ${worker}`);
+          output.note('cron has no allow-list: read the lines before you install them, and then pause the jobs');
+        }
+        return notExported.length > 0 || jobs.length === 0 ? ExitCode.FAILED : ExitCode.OK;
+      });
+    });
+}

@@ -1,0 +1,227 @@
+/** Turns each line of some crontabs into a job and a script. */
+import { createHash } from 'node:crypto';
+import { basename, dirname, join, resolve } from 'node:path';
+import { planCron } from '../../timer/cron-plan.js';
+import { readZone } from '../../timer/zone-names.js';
+import { type Conversion, Draft } from '../import/draft.js';
+import { Refusal } from '../import/row.js';
+import { shellWord } from '../shell-word.js';
+import { type Entry, type Line, linesOf, readEntry, WrongLine } from './entries.js';
+import type { Machine } from './machine.js';
+import { differsAtClockChanges, translateSchedule, withListedTimes } from './schedule.js';
+import { scriptFor } from './script.js';
+import type { Script } from './script-folder.js';
+import { programOf } from './shell-text.js';
+
+export interface Crontab {
+  /** Undefined for standard input. */
+  readonly path: string | undefined;
+  readonly text: string;
+  /** The user of all lines. Undefined if the crontab has a user column. */
+  readonly owner: string | undefined;
+  /** True if all users may read the crontab, so that its scripts need not be secret. */
+  readonly isPublic: boolean;
+}
+
+export interface CrontabOptions {
+  readonly app: string;
+  readonly zone: string;
+  readonly worker: string;
+  /** The first part of the jobs' names. It keeps the jobs of several machines apart. */
+  readonly host: string;
+  /** The absolute path of the scripts' folder. */
+  readonly folder: string;
+  readonly machine: Machine;
+  readonly nowMs: number;
+}
+
+export interface CrontabConversion extends Conversion {
+  readonly scripts: ReadonlyMap<Draft, Script>;
+}
+
+/** A line while it is converted. `entry` is missing if the line can't be read. */
+interface Item {
+  readonly crontab: Crontab;
+  readonly line: Line;
+  readonly draft: Draft;
+  entry?: Entry;
+}
+
+/**
+ * cron lets runs overlap, and starts none for the time in which its machine was off. taskd keeps the runs of an absent
+ * worker, and they start together when it returns. So their number is small.
+ */
+const policy = { overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 } as const;
+const randomDelayMinutesMax = 1_440;
+
+export function convertCrontabs(crontabs: readonly Crontab[], options: CrontabOptions): CrontabConversion {
+  const items: Item[] = crontabs.flatMap((crontab) =>
+    linesOf(crontab.text).map((line) => {
+      const draft = new Draft(`${fileOf(crontab)}, line ${line.number}`, options.app, '');
+      return { crontab, line, draft };
+    }),
+  );
+  const wrong = new Set<Crontab>();
+  const attempt = ({ draft, crontab }: Item, step: () => void): void =>
+    void draft.attempt(() => {
+      try {
+        step();
+      } catch (error) {
+        if (error instanceof WrongLine) wrong.add(crontab);
+        throw error;
+      }
+    });
+  for (const item of items) {
+    attempt(item, () => {
+      item.entry = readEntry(item.line.text, item.crontab.owner === undefined);
+    });
+  }
+  nameJobs(items, options);
+  const scripts = new Map<Draft, Script>();
+  for (const item of items) {
+    attempt(item, () => {
+      setSchedule(item, options);
+      scripts.set(item.draft, setCommand(item, options));
+    });
+  }
+  const warnings = crontabs.flatMap((crontab) => warningsFor(crontab, wrong.has(crontab)));
+  return { drafts: items.map(({ draft }) => draft), warnings, scripts };
+}
+
+function fileOf({ path }: Crontab): string {
+  return path ?? 'standard input';
+}
+
+/** Keeps only characters that need no quotes in a shell or a crontab. */
+export function fileWord(text: string, lengthMax: number): string {
+  return text
+    .replace(/[^\w.-]+/g, '-')
+    .slice(0, lengthMax)
+    .replace(/^[.-]+|[.-]+$/g, '');
+}
+
+/** The start of the names of a crontab's jobs: `HOST/FILE/` or `HOST/user-NAME/`. */
+export function namePrefix({ path, owner }: Crontab, host: string): string {
+  const label = owner === undefined ? basename(path ?? 'system') : `user-${owner}`;
+  return `${host}/${fileWord(label.replaceAll('.', '-'), 37) || 'system'}/`;
+}
+
+/**
+ * Names a job after its program. If several lines start the same program, each gets a hash of its times, so that the
+ * names don't depend on the order of the lines. The command is not hashed, because it may contain a password.
+ */
+function nameJobs(items: readonly Item[], { host }: CrontabOptions): void {
+  const counts = new Map<string, number>();
+  const count = (name: string): number => counts.set(name, (counts.get(name) ?? 0) + 1).get(name)!;
+  for (const { crontab, draft, entry } of items) {
+    draft.name = namePrefix(crontab, host) + (fileWord(programOf(entry?.command ?? ''), 32) || 'line');
+    count(draft.name);
+  }
+  for (const { draft, entry } of items) {
+    if (entry === undefined || counts.get(draft.name) === 1) continue;
+    const name = `${draft.name}-${createHash('sha256').update(entry.schedule).digest('hex').slice(0, 4)}`;
+    const number = count(name);
+    draft.name = number === 1 ? name : `${name}-${number}`;
+  }
+}
+
+function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): void {
+  const translation = translateSchedule(entry!.schedule, draft.name);
+  draft.differences.push(...translation.differences);
+  const ownZone = line.variables.get('CRON_TZ') || undefined;
+  const zone = ownZone === undefined ? options.zone : readZone(ownZone).name;
+  if (zone !== options.zone) {
+    draft.differs(
+      `its zone is ${zone}, from CRON_TZ; cronie obeys this variable, but Debian's cron ignores it`,
+      `if the line has run in ${options.zone}, remove CRON_TZ and import again`,
+    );
+  }
+  let { cron } = translation;
+  // Refuses a date that doesn't exist.
+  planCron(cron, zone, 'cron');
+  if (differsAtClockChanges(cron, zone, options.nowMs)) {
+    const listed = withListedTimes(cron);
+    if (listed !== undefined) cron = listed;
+    else {
+      draft.differs(
+        "when the clocks change, it omits the skipped times and fires twice at the repeated ones; Debian's cron doesn't",
+        'split it into lines with fewer times',
+      );
+    }
+  }
+  Object.assign(draft.job, { cron, zone }, policy);
+  const delay = Number.parseInt(line.variables.get('RANDOM_DELAY') ?? '', 10);
+  if (delay > 0 && delay <= randomDelayMinutesMax) {
+    draft.job.jitterMs = delay * 60_000;
+    draft.differs(
+      `RANDOM_DELAY delays each fire by up to ${delay} min; cronie keeps one delay until it restarts, and Debian's cron has none`,
+      'for exact times, remove RANDOM_DELAY and import again',
+    );
+  }
+}
+
+function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptions): Script {
+  const { machine, folder, worker } = options;
+  const user = entry!.user ?? crontab.owner!;
+  if (entry!.user === undefined && /^(?:root|www-data|nobody)[ \t]/.test(entry!.command)) {
+    throw new Refusal('its command begins with the name of a user', 'give --system for a crontab with a user column');
+  }
+  const group = machine.groupOf(user);
+  if (group === undefined) {
+    throw new Refusal(`this machine has no user ${user}`, "create the user, or omit --system for a user's crontab");
+  }
+  const name = draft.name.split('/').slice(-2).join('.');
+  const path = join(folder, name);
+  Object.assign(draft.job, { processor: 'exec', arguments: { command: path, user }, worker });
+  const { text, waits } = scriptFor(entry!, user, line.variables);
+  if (waits) {
+    draft.differs(
+      "its & starts a background process: the run lasts until that has ended, and doesn't get its exit code",
+      'remove the &, and write >FILE 2>&1 instead of &>FILE; start a daemon with systemd',
+    );
+  }
+  if (entry!.hasDoubleBackslash) {
+    draft.differs(
+      "its \\\\ becomes one backslash, as in Debian's cron; cronie keeps both",
+      `if it comes from cronie, correct ${path}`,
+    );
+  }
+  if (isIgnoredByName(crontab)) draft.hold("Debian's cron ignores a file with this name", 'check that it should run');
+  const script = { name, text, user };
+  if (user === machine.user) return { ...script, mode: 0o700 };
+  if (crontab.isPublic) return { ...script, mode: 0o755 };
+  if (group.name === user) return { ...script, mode: 0o750, groupId: group.id };
+  draft.hold(
+    `its script may contain secrets, and ${user} has no group of the same name that could get the right to read it`,
+    `run setfacl -m u:${user}:rx ${shellWord(path)}`,
+  );
+  return { ...script, mode: 0o700 };
+}
+
+export function isInCronD(path: string): boolean {
+  return basename(dirname(resolve(path))) === 'cron.d';
+}
+
+/** Editors and package managers leave files such as `backup~` and `backup.dpkg-old`. */
+function isIgnoredByName({ path }: Crontab): boolean {
+  return path !== undefined && isInCronD(path) && !/^[\w-]+$/.test(basename(path));
+}
+
+function warningsFor(crontab: Crontab, hasWrongLine: boolean): string[] {
+  const file = fileOf(crontab);
+  const lines = linesOf(crontab.text);
+  if (lines.length === 0) return [`${file} has no line with a command`];
+  const warnings: string[] = [];
+  if (lines.some(({ variables }) => variables.get('MAILTO'))) {
+    warnings.push(
+      `${file} sets MAILTO, but taskd keeps the output in the run's log, and doesn't mail it. Remedy: for a mail when a run fails, see docs/alarms.md.`,
+    );
+  }
+  if (hasWrongLine || !/\n[ \t]*(?:#.*)?$/.test(crontab.text)) {
+    const fault = hasWrongLine ? 'a wrong line' : 'no line break at its end';
+    warnings.push(
+      `${file} has ${fault}, and Debian's cron ignores all lines of such a file. Remedy: check that its jobs should run.`,
+    );
+  }
+  return warnings;
+}

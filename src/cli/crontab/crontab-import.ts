@@ -1,0 +1,159 @@
+/** The part of `taskctl import crontab` that concerns this machine: its crontabs, the scripts and the worker. */
+import { existsSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import type { Job } from '../../client/job.js';
+import type { Conversion, Draft } from '../import/draft.js';
+import { planConversion } from '../import/plan.js';
+import { shellWord } from '../shell-word.js';
+import { decodeText, encodingOf, readFileBytes } from '../text-file.js';
+import { type Crontab, convertCrontabs, fileWord, isInCronD, namePrefix } from './conversion.js';
+import { defaultWorkerId, localZone, type Machine } from './machine.js';
+import { closedFolderTo, type Script, ScriptFolder } from './script-folder.js';
+
+export interface CrontabFlags {
+  readonly app?: string;
+  readonly zone?: string;
+  readonly active?: true;
+  readonly replace?: true;
+  readonly system?: true;
+  readonly user?: string;
+  readonly worker?: string;
+  readonly scripts?: string;
+}
+
+const crontabBytesMax = 256 * 1024;
+
+export class CrontabImport {
+  readonly app: string;
+  readonly plan: Conversion;
+  readonly #warnings: string[];
+  readonly #machine: Machine;
+  readonly #worker: string;
+  readonly #prefixes: readonly string[];
+  readonly #folder: ScriptFolder;
+  readonly #scripts: ReadonlyMap<Draft, Script>;
+
+  /** Reads and converts the crontabs, and changes nothing. */
+  constructor(paths: readonly string[], flags: CrontabFlags, machine: Machine, nowMs: number) {
+    if (flags.system && flags.user !== undefined) {
+      throw new InvalidArgumentError('with --system, each line names its user: omit --user');
+    }
+    if (new Set(paths.map((path) => resolve(path))).size < paths.length) {
+      throw new InvalidArgumentError('a file is given twice, so its commands would run twice: give it once');
+    }
+    const crontabs = paths.map((path) => readCrontab(path, flags, machine));
+    const { app = 'cron', zone = localZone(), worker = defaultWorkerId(machine) } = flags;
+    const host = flags.worker ?? machine.host;
+    const folder = resolve(flags.scripts ?? defaultFolder(app, machine));
+    this.app = app;
+    this.#machine = machine;
+    this.#worker = worker;
+    this.#prefixes = crontabs.map((crontab) => namePrefix(crontab, host));
+    this.#folder = new ScriptFolder(folder);
+    const conversion = convertCrontabs(crontabs, { app, zone, worker, host, folder, machine, nowMs });
+    const { drafts, warnings } = planConversion(conversion, flags.active);
+    if (drafts.length === 0) throw new InvalidArgumentError('there is no line with a command: check the crontab');
+    this.#scripts = conversion.scripts;
+    this.#warnings = [...warnings];
+    this.plan = { drafts, warnings: this.#warnings };
+    for (const [draft, script] of this.#scripts) {
+      if (flags.replace || !this.#folder.hasOther(script)) continue;
+      const reason = `${join(folder, script.name)} exists with other content`;
+      draft.refusal ??= { reason, remedy: 'give --replace, or another folder with --scripts' };
+    }
+    const closed = this.#otherUser() === undefined ? undefined : closedFolderTo(folder);
+    if (closed !== undefined) {
+      this.#warnings.push(
+        `${this.#otherUser()} may be unable to enter ${closed}, and then can't run the scripts. Remedy: name another folder with --scripts.`,
+      );
+    }
+  }
+
+  #validScripts(): Script[] {
+    return [...this.#scripts].flatMap(([{ refusal }, script]) => (refusal === undefined ? [script] : []));
+  }
+
+  /** A user of the new scripts who is not the one who imports them. */
+  #otherUser(): string | undefined {
+    return this.#validScripts().find(({ user }) => user !== this.#machine.user)?.user;
+  }
+
+  /** Writes the scripts of the jobs that are imported. */
+  writeScripts(): void {
+    const { isRoot } = this.#machine;
+    if (!isRoot && this.#otherUser() !== undefined) {
+      throw new InvalidArgumentError(`only root can write scripts for ${this.#otherUser()}: run this command as root`);
+    }
+    this.#folder.write(this.#validScripts(), isRoot ? 0o755 : 0o700);
+  }
+
+  /** Warns about jobs from an earlier import of these crontabs whose lines are gone or now have other names. */
+  warnOfLeftovers(existing: readonly Job[]): void {
+    const names = new Set(this.plan.drafts.map(({ name }) => name));
+    for (const { name } of existing) {
+      if (names.has(name) || !this.#prefixes.some((prefix) => name.startsWith(prefix))) continue;
+      this.#warnings.push(
+        `${this.app}/${name} is from an earlier import, and no line has this name now. Remedy: if it should not run, delete it with "taskctl jobs rm", and delete its script.`,
+      );
+    }
+  }
+
+  /**
+   * The command that starts a worker for all scripts in the folder, or undefined if there are none. The users come from
+   * the scripts and not from the server's jobs, because a client could add a job for root.
+   */
+  workerCommand(): string | undefined {
+    const users = [...new Set([...this.#folder.users, ...this.#validScripts().map(({ user }) => user)])].sort();
+    // Runs that name no user get the first one, so root comes last.
+    const [first, ...others] = [...users.filter((user) => user !== 'root'), ...users.filter((user) => user === 'root')];
+    if (first === undefined) return undefined;
+    const flags = [
+      ['--app', this.app],
+      ['--worker-id', this.#worker],
+      ['--allow-exec', this.#folder.path],
+      ['--user', first],
+      ...others.map((user) => ['--allow-user', user]),
+    ];
+    return `taskd --role=worker ${flags.flat().map(shellWord).join(' ')}`;
+  }
+}
+
+function defaultFolder(app: string, { isRoot, home }: Machine): string {
+  if (fileWord(app, app.length) !== app) {
+    throw new InvalidArgumentError(`the app ${app} can't be the name of a folder: name a folder with --scripts`);
+  }
+  return join(isRoot ? '/var/lib' : join(home, '.local', 'share'), 'taskd-scripts', app);
+}
+
+function readCrontab(path: string, { system, user }: CrontabFlags, machine: Machine): Crontab {
+  const name = path === '-' ? 'standard input' : path;
+  if (path !== '-' && existsSync(path) && statSync(path).isDirectory()) {
+    throw new InvalidArgumentError(`${path} is a folder: name its files, as in ${join(path, '*')}`);
+  }
+  const bytes = readFileBytes(path, crontabBytesMax);
+  const text = decodeText(bytes, name);
+  // Decoding turns a carriage return into a line break, which would cut a command in two.
+  if (encodingOf(bytes) === 'utf-8' && bytes.includes('\n') && /\r[^\r\n]/.test(bytes.toString('latin1'))) {
+    throw new InvalidArgumentError(`${name} has a carriage return inside a line: write it as $(printf '\\r')`);
+  }
+  const file = path === '-' ? undefined : statSync(path);
+  const crontab = { path: file && path, text };
+  if (system) return { ...crontab, owner: undefined, isPublic: file !== undefined && isPublic(path) };
+  if (file !== undefined && (resolve(path) === '/etc/crontab' || isInCronD(path))) {
+    throw new InvalidArgumentError(`${path} has a column for the user: give --system`);
+  }
+  // The commands of another user must not run as root by mistake.
+  if (user === undefined && machine.isRoot && (machine.isSudo || (file?.uid ?? 0) !== 0)) {
+    throw new InvalidArgumentError(`${name} may be the crontab of another user than root: name its user with --user`);
+  }
+  if (user !== undefined && machine.groupOf(user) === undefined) {
+    throw new InvalidArgumentError(`this machine has no user ${user}: correct --user, or create the user`);
+  }
+  return { ...crontab, owner: user ?? machine.user, isPublic: false };
+}
+
+function isPublic(path: string): boolean {
+  const file = statSync(path);
+  return file.isFile() && (file.mode & 0o004) !== 0 && closedFolderTo(dirname(realpathSync(path))) === undefined;
+}

@@ -1,0 +1,107 @@
+/** Splits a crontab into entries, by the rules of Debian's cron. The options of cronie are accepted too. */
+import { Refusal } from '../import/row.js';
+
+/** A line that is not empty, not a comment and not a variable. */
+export interface Line {
+  readonly number: number;
+  readonly text: string;
+  /** The variables that are set above the line. */
+  readonly variables: ReadonlyMap<string, string>;
+}
+
+export interface Entry {
+  /** Five fields with one space between them, or a macro such as `@daily`. */
+  readonly schedule: string;
+  /** Undefined in a crontab without a user column. */
+  readonly user: string | undefined;
+  /** The text that the shell gets. */
+  readonly command: string;
+  /** The text for standard input. */
+  readonly input: string;
+  /** True if the command has `\\`. Debian's cron passes one backslash to the shell, and cronie passes both. */
+  readonly hasDoubleBackslash: boolean;
+}
+
+/** Thrown for a line that cron refuses too. */
+export class WrongLine extends Refusal {}
+
+export function linesOf(crontab: string): Line[] {
+  const lines: Line[] = [];
+  let variables = new Map<string, string>();
+  for (const [at, raw] of crontab.split('\n').entries()) {
+    const text = raw.replace(/^[ \t]+/, '');
+    if (text === '' || text.startsWith('#')) continue;
+    const variable = variableOf(text);
+    if (variable === undefined) {
+      lines.push({ number: at + 1, text, variables });
+      continue;
+    }
+    if (lines.at(-1)?.variables === variables) variables = new Map(variables);
+    variables.set(...variable);
+  }
+  return lines;
+}
+
+/** cron expands nothing in a value, and a `#` is part of it. */
+function variableOf(text: string): [name: string, value: string] | undefined {
+  const match = /^(?:"([^"=]+)"|'([^'=]+)'|([^"'= \t][^= \t]*))[ \t]*=[ \t]*(.*)$/s.exec(text);
+  if (match === null) return undefined;
+  const name = match[1] ?? match[2] ?? match[3]!;
+  const value = withoutEndBlanks(match[4]!);
+  if (!/^["']/.test(value)) return [name, value];
+  if (value.indexOf(value[0]!, 1) !== value.length - 1) return undefined;
+  // Debian's cron also removes blanks at the end inside the quotes, and then a second pair of quotes.
+  return [name, withoutEndBlanks(value.slice(1, -1)).replace(/^(["'])(.*)\1$/s, '$2')];
+}
+
+function withoutEndBlanks(text: string): string {
+  let end = text.length;
+  while (text[end - 1] === ' ' || text[end - 1] === '\t') end--;
+  return text.slice(0, end);
+}
+
+export function isUserName(text: string): boolean {
+  return /^\w[\w.@-]{0,63}\$?$/.test(text);
+}
+
+/** Throws WrongLine. Its message never has the command, which may contain a password. */
+export function readEntry(text: string, hasUserColumn: boolean): Entry {
+  if (/^[A-Za-z_][\w \t]*=/.test(text)) {
+    const remedy = 'write NAME=value, without "export", and with nothing after a closing quote';
+    throw new WrongLine('it is not a variable that cron can read', remedy);
+  }
+  // In cronie, a leading "-" turns off the message to syslog.
+  const match = /^-?(@[^ \t]*|[\d*~][^ \t]*(?:[ \t]+[^ \t]+){4})(?:[ \t]+(.*))?$/s.exec(text);
+  if (match === null) {
+    const remedy = 'write five time fields and a command on one line, with plain spaces, or begin the line with #';
+    throw new WrongLine('it is not a line of a crontab', remedy);
+  }
+  let rest = match[2] ?? '';
+  if (/^[*?](?:[ \t]|$)/.test(rest)) {
+    throw new WrongLine('it has more than five time fields', 'remove the field for seconds or years');
+  }
+  let user: string | undefined;
+  if (hasUserColumn) {
+    [, user = '', rest = ''] = /^([^ \t]*)[ \t]*(.*)$/s.exec(rest)!;
+    if (!isUserName(user)) {
+      throw new WrongLine('it has no user after the times', "add the user, or omit --system for a user's crontab");
+    }
+  }
+  // In cronie, "-n" sends mail only if the command fails.
+  const { command, ...others } = splitCommand(rest.replace(/^-n[ \t]+/, ''));
+  if (command.trim() === '') throw new WrongLine('it has no command', 'add one, or remove the line');
+  return { schedule: match[1]!.replace(/[ \t]+/g, ' '), user, command, ...others };
+}
+
+/** The command ends at the first `%` without a backslash. The rest is input, in which each such `%` ends a line. */
+function splitCommand(text: string): Omit<Entry, 'schedule' | 'user'> {
+  const written = /^(?:[^\\%]|\\.?)*/s.exec(text)![0];
+  const input = text
+    .slice(written.length + 1)
+    .replace(/\\+%?|%/g, (found) => (found === '%' ? '\n' : found.replace('\\%', '%')));
+  return {
+    command: written.replace(/\\([\\%])/g, '$1'),
+    input: input === '' || input.endsWith('\n') ? input : `${input}\n`,
+    hasDoubleBackslash: written.includes('\\\\'),
+  };
+}

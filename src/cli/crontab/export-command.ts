@@ -1,0 +1,79 @@
+/** Writes the arguments of the processor `exec` as the command of a crontab line. */
+import { isObject, Refusal } from '../import/row.js';
+import { payloadValue } from '../json.js';
+import { isUserName } from './entries.js';
+
+/** Debian's cron ignores a crontab with a longer command. */
+const commandBytesMax = 998;
+
+export interface ExecArguments {
+  readonly command: string;
+  readonly args?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+  readonly cwd?: string;
+  readonly user?: string;
+  readonly input?: string;
+}
+
+const isText = (value: unknown): boolean => typeof value === 'string' && !/[\0\p{Cs}]/u.test(value);
+
+const checks: ReadonlyMap<string, (value: unknown) => boolean> = new Map([
+  ['command', isText],
+  ['args', (value) => Array.isArray(value) && value.every(isText)],
+  [
+    'env',
+    (value) =>
+      isObject(value) && Object.entries(value).every(([name, text]) => /^[A-Za-z_]\w*$/.test(name) && isText(text)),
+  ],
+  ['cwd', isText],
+  ['user', (value) => typeof value === 'string' && isUserName(value)],
+  ['input', isText],
+  // These say what an exit code means, and cron ignores exit codes.
+  ['success', () => true],
+  ['retry', () => true],
+]);
+
+export function readExecArguments(bytes: Uint8Array): ExecArguments {
+  const value = payloadValue(bytes);
+  const remedy = 'correct the arguments of the job';
+  if (!isObject(value) || !('command' in value)) throw new Refusal('its arguments name no command', remedy);
+  const wrong = Object.keys(value).find((name) => !checks.get(name)?.(value[name]));
+  if (wrong !== undefined) throw new Refusal(`its argument "${wrong}" can't be written in a crontab`, remedy);
+  return value as unknown as ExecArguments;
+}
+
+/** The command for `/bin/sh`, as it is written in a crontab. */
+export function commandText({ command, args = [], env = {}, cwd, input = '' }: ExecArguments): string {
+  if (!command.startsWith('/')) {
+    throw new Refusal("its command is a name on the worker's allow-list", 'give the job the absolute path');
+  }
+  const variables = Object.entries(env);
+  const hasLineBreak = [command, ...args, ...Object.values(env), cwd, input].some((each) => each?.includes('\n'));
+  const line = [
+    // A line can't contain a line break, so $1 gets one. The dot keeps the shell from removing it.
+    ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
+    ...(cwd === undefined ? [] : ['cd', cronWord(cwd.startsWith('/') ? cwd : `./${cwd}`), '&&']),
+    ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),
+    ...variables.map(([name, value]) => `${name}=${cronWord(value)}`),
+    ...[command, ...args].map(cronWord),
+  ].join(' ');
+  if (Buffer.byteLength(line) <= commandBytesMax) return line;
+  throw new Refusal(`its command is longer than cron's limit of ${commandBytesMax} bytes`, 'move it into a script');
+}
+
+/** Quotes one word for cron and then for the shell. */
+function cronWord(word: string): string {
+  if (/^[\w@+=:,./-]+$/.test(word)) return word;
+  return `'${word.replace(/['%\\\p{Cc}]/gu, escaped)}'`;
+}
+
+/** Writes a special character inside single quotes. */
+function escaped(character: string): string {
+  if (character === "'") return "'\\''";
+  if (character === '%') return '\\%';
+  // Crons disagree about two backslashes in a row. Empty quotes separate a backslash from what follows.
+  if (character === '\\') return "\\''";
+  if (character === '\n') return `'"\${1\\%.}"'`;
+  const octal = [...Buffer.from(character)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`);
+  return `'"$(printf '${octal.join('')}')"'`;
+}

@@ -1,0 +1,85 @@
+/** Translates a job's cron expression into the five time fields of a crontab. */
+import type { Job } from '../../client/job.js';
+import type { CronRules } from '../../timer/cron-fields.js';
+import { readFormat1 } from '../../timer/cron-format-1.js';
+import { readCron } from '../../timer/cron-reader.js';
+import { splitCron } from '../../timer/cron-text.js';
+import { Refusal } from '../import/row.js';
+import { sortedSet, translateSchedule } from './schedule.js';
+
+const upTo = (from: number, to: number): number[] => Array.from({ length: to - from + 1 }, (_, at) => from + at);
+const days = upTo(1, 31);
+const weekdays = upTo(0, 6);
+
+export interface CrontabTimes {
+  readonly fields: string;
+  /** True if the job has fixed times of day by taskd's rule. */
+  readonly isFixedTime: boolean;
+}
+
+/**
+ * Tries a few spellings of each field, and keeps the first to which cron gives the job's meaning. Throws a Refusal if
+ * there is none.
+ */
+export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): CrontabTimes {
+  const rules = dialect === 'format-1' ? readFormat1(cron) : readCron(cron, dialect);
+  if (rules.seconds.some((second) => second !== 0)) {
+    throw new Refusal('cron has no seconds', 'let the job fire at second 0');
+  }
+  if (rules.years !== undefined) throw new Refusal('cron has no years', 'remove the year from the expression');
+  const written = splitCron(cron).map((text) => text.replace(/^\?$/, '*').replace(/^\//, '*/'));
+  const [minute, hour, day, month, weekday] = written.length === 5 ? written : written.slice(1);
+  const spell = (at: number, name: 'minutes' | 'hours' | 'months', text: string): string => {
+    const values = sortedSet(rules[name]);
+    // A star also tells cron that these are not fixed times of day.
+    const starred = rules.isFixedTime ? [] : [text.replace(/^0\//, '*/')];
+    const isSame = (each: string): boolean =>
+      sortedSet(readByCron(['*', '*', '*', '*', '*'].with(at, each))?.[name] ?? []).join() === values.join();
+    return [...starred, text].find(isSame) ?? listOf(values);
+  };
+  const [dayField, weekdayField] = dayFields(rules, day!, weekday!);
+  const fields = [spell(0, 'minutes', minute!), spell(1, 'hours', hour!), dayField, spell(3, 'months', month!)];
+  return { fields: [...fields, weekdayField].join(' '), isFixedTime: rules.isFixedTime };
+}
+
+function dayFields({ isDay }: CronRules, day: string, weekday: string): [string, string] {
+  // If both fields must match, a field has the values that fire sometimes. Otherwise it has those that always fire.
+  const quantifiers = ['some', 'every'] as const;
+  const dayLists = quantifiers.map((how) => days.filter((d) => weekdays[how]((w) => isDay(d, w, 31))));
+  const weekdayLists = quantifiers.map((how) => weekdays.filter((w) => days[how]((d) => isDay(d, w, 31))));
+  const isSame = (other: CronRules): boolean =>
+    upTo(28, 31).every((length) =>
+      upTo(1, length).every((d) => weekdays.every((w) => isDay(d, w, length) === other.isDay(d, w, length))),
+    );
+  for (const dayField of [day, '*', ...dayLists.map(listOf)]) {
+    for (const weekdayField of [weekday, '*', ...weekdayLists.map(listOf)]) {
+      const read = readByCron(['*', '*', dayField, '*', weekdayField]);
+      if (read !== undefined && isSame(read)) return [dayField, weekdayField];
+    }
+  }
+  throw new Refusal(
+    `cron can't express the days "${day}" and "${weekday}": it has no L, W or #`,
+    'write a line for more days, and let the command check the date',
+  );
+}
+
+/** The meaning that cron gives to five fields. Undefined if it refuses them, or ignores a part. */
+function readByCron(fields: readonly string[]): CronRules | undefined {
+  try {
+    const { cron, differences } = translateSchedule(fields.join(' '), '');
+    return differences.length === 0 ? readCron(cron, 'cron') : undefined;
+  } catch (error) {
+    if (error instanceof Refusal) return undefined;
+    throw error;
+  }
+}
+
+/** Sorted values as a list with ranges, such as `0-2,22,23`. */
+function listOf(values: readonly number[]): string {
+  const items: string[] = [];
+  for (let from = 0, to = 0; from < values.length; from = ++to) {
+    while (values[to + 1] === values[to]! + 1) to++;
+    items.push(to - from < 2 ? values.slice(from, to + 1).join() : `${values[from]}-${values[to]}`);
+  }
+  return items.join();
+}

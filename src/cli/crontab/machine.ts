@@ -1,0 +1,81 @@
+/** What the commands for crontabs need to know about the machine on which they run. */
+import { spawnSync } from 'node:child_process';
+import { homedir, hostname, userInfo } from 'node:os';
+import { InvalidArgumentError } from 'commander';
+import { isTaskdError } from '../../base/errors.js';
+import { readZone } from '../../timer/zone-names.js';
+import { isUserName } from './entries.js';
+
+export interface Group {
+  readonly id: number;
+  readonly name: string;
+}
+
+export interface Machine {
+  readonly host: string;
+  /** The user who runs taskctl. */
+  readonly user: string;
+  readonly home: string;
+  readonly isRoot: boolean;
+  readonly isSudo: boolean;
+  /** The primary group of a user. Undefined if there is no such user. */
+  groupOf(user: string): Group | undefined;
+}
+
+export function thisMachine(): Machine {
+  if (process.platform === 'win32') {
+    throw new InvalidArgumentError('Windows has no cron: run this command on the machine of the crontab');
+  }
+  const { username, uid } = account();
+  const groups = new Map<string, Group | undefined>();
+  return {
+    host: hostname(),
+    user: username,
+    home: homedir(),
+    isRoot: uid === 0,
+    isSudo: (process.env['SUDO_USER'] ?? 'root') !== 'root',
+    groupOf(user) {
+      if (!groups.has(user)) groups.set(user, findGroup(user));
+      return groups.get(user);
+    },
+  };
+}
+
+function account(): { username: string; uid: number } {
+  try {
+    return userInfo();
+  } catch {
+    throw new InvalidArgumentError('your user id has no name on this machine: run this command as a user who has one');
+  }
+}
+
+/** Asks `id`, which also knows users from LDAP and similar directories. */
+function findGroup(user: string): Group | undefined {
+  const ask = (flag: string): string => {
+    const { error, stdout } = spawnSync('id', [flag, user], { encoding: 'utf8', timeout: 10_000 });
+    if (error === undefined) return stdout.trim();
+    throw new InvalidArgumentError(`"id ${flag} ${user}" has failed (${error.message}): check that it works here`);
+  };
+  const id = ask('-g');
+  return id === '' ? undefined : { id: Number(id), name: ask('-gn') };
+}
+
+/** Each user but root needs a worker of their own, and the workers of an app need different ids. */
+export function defaultWorkerId({ host, user, isRoot }: Machine): string {
+  return isRoot ? host : `${user}@${host}`;
+}
+
+export function localZone(): string {
+  const zone: string | undefined = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  try {
+    if (zone !== undefined) return readZone(zone).name;
+  } catch (error) {
+    if (!isTaskdError(error)) throw error;
+  }
+  throw new InvalidArgumentError("this machine's time zone is unknown: name it, such as --zone Europe/Berlin");
+}
+
+export function parseUser(text: string): string {
+  if (isUserName(text)) return text;
+  throw new InvalidArgumentError('it is not the name of a user: give a login name, such as www-data.');
+}

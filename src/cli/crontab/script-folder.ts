@@ -1,0 +1,139 @@
+/** The folder of the scripts. A worker may run everything in it, so it must contain no other programs. */
+import { randomUUID } from 'node:crypto';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  fchmodSync,
+  fchownSync,
+  fsyncSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { isUserName } from './entries.js';
+import { userOfScript } from './script.js';
+
+/**
+ * The file belongs to the user who imports it, never to the user of the line. Otherwise that user could remove the check
+ * of the user, and submit the script as root.
+ */
+export interface Script {
+  readonly name: string;
+  readonly text: string;
+  readonly user: string;
+  readonly mode: number;
+  readonly groupId?: number;
+}
+
+/** Larger files are not read: no crontab gives such a script. */
+const scriptBytesMax = 8 * 1024 * 1024;
+const ownFolder = 'name a new folder with --scripts';
+
+export class ScriptFolder {
+  readonly path: string;
+  /** The users of the scripts that were in the folder before the import. */
+  readonly users: string[] = [];
+  /** The texts of the files that were there, by name. */
+  readonly #texts = new Map<string, string>();
+
+  /** Reads the folder, if it exists. Throws InvalidArgumentError if it is not safe to put it on an allow-list. */
+  constructor(path: string) {
+    this.path = path;
+    this.#explained('read', () => {
+      const folder = statSync(path, { throwIfNoEntry: false });
+      if (folder === undefined) return;
+      if (!folder.isDirectory()) throw new InvalidArgumentError(`${path} is not a folder: ${ownFolder}`);
+      if (folder.uid !== process.getuid!() || (folder.mode & 0o022) !== 0) {
+        throw new InvalidArgumentError(`other users can put programs into ${path}: ${ownFolder}`);
+      }
+      for (const name of readdirSync(path)) this.#read(name);
+    });
+  }
+
+  #read(name: string): void {
+    const file = lstatSync(join(this.path, name));
+    const text = file.isFile() && file.size <= scriptBytesMax ? readFileSync(join(this.path, name), 'utf8') : '';
+    const user = userOfScript(text);
+    this.#texts.set(name, text);
+    if (user !== undefined && isUserName(user)) this.users.push(user);
+    else if (!file.isFile() || (file.mode & 0o111) !== 0) {
+      const problem = `${this.path} contains ${name}, which is not an imported script`;
+      throw new InvalidArgumentError(`${problem}, and the worker may run everything there: ${ownFolder}`);
+    }
+  }
+
+  hasOther({ name, text }: Script): boolean {
+    return (this.#texts.get(name) ?? text) !== text;
+  }
+
+  /** Leaves equal scripts untouched. `folderMode` applies to the folders that are created. */
+  write(scripts: readonly Script[], folderMode: number): void {
+    const changed = scripts.filter(({ name, text }) => this.#texts.get(name) !== text);
+    if (changed.length === 0) return;
+    this.#explained('written', () => {
+      for (const folder of foldersTo(this.path).filter((each) => !existsSync(each))) {
+        mkdirSync(folder, folderMode);
+        // The umask may have removed rights that other users need.
+        chmodSync(folder, folderMode);
+      }
+      for (const script of changed) this.#writeOne(script);
+      withFile(this.path, 'r', fsyncSync);
+    });
+  }
+
+  #writeOne({ name, text, mode, groupId }: Script): void {
+    const temporary = join(this.path, `.${randomUUID()}`);
+    try {
+      withFile(temporary, 'wx', (file) => {
+        writeFileSync(file, text);
+        if (groupId !== undefined) fchownSync(file, -1, groupId);
+        fchmodSync(file, mode);
+        fsyncSync(file);
+      });
+      // Unlike a rename, a link fails if another import has just created the file.
+      (this.#texts.has(name) ? renameSync : linkSync)(temporary, join(this.path, name));
+    } finally {
+      rmSync(temporary, { force: true });
+    }
+  }
+
+  #explained(verb: string, action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      const { code, syscall } = error as NodeJS.ErrnoException;
+      if (syscall === undefined) throw error;
+      const remedy = 'check its rights and its free space, or name another folder with --scripts';
+      throw new InvalidArgumentError(`${this.path} cannot be ${verb} (${code}): ${remedy}`);
+    }
+  }
+}
+
+/** The first folder on the way to `path` that not all users may enter. */
+export function closedFolderTo(path: string): string | undefined {
+  return foldersTo(path).find((each) => existsSync(each) && (statSync(each).mode & 0o001) === 0);
+}
+
+/** `/a/b` gives `/`, `/a` and `/a/b`. */
+function foldersTo(path: string): string[] {
+  return dirname(path) === path ? [path] : [...foldersTo(dirname(path)), path];
+}
+
+function withFile(path: string, flags: string, use: (file: number) => void): void {
+  const file = openSync(path, flags, 0o600);
+  try {
+    use(file);
+  } finally {
+    closeSync(file);
+  }
+}

@@ -1,0 +1,56 @@
+/** Looks into a shell command, to name its job and to find background processes. The command is never rewritten. */
+import { posix } from 'node:path';
+
+/** A comment, a redirection, an operator or a word. */
+const token: RegExp = /#.*|\d*[<>]+[&|]?|&&|&>+|\|[|&]?|[;&()`]|(?:[^\s;&|()<>`'"\\]|\\.|'[^']*'|"(?:[^"\\]|\\.)*")+/gs;
+
+/** Words that may stand before a command. */
+const prefixes: RegExp = /^(?:if|then|elif|else|while|until|do|[{!]|\w+=.*)$/s;
+/** Commands that only prepare or test something. */
+const minor: RegExp = /^(?:test|\[\[?|cd|command|which|sleep|export|source|set|umask|for|true|fi|done|[.:}])$/;
+/** Programs that start the file which a later word names. */
+const starters: RegExp =
+  /^(?:exec|env|nice|ionice|nohup|setsid|timeout|flock|chronic|sudo|run-parts|(?:ba|da|z)?sh|node|perl|ruby|php[\d.]*|python[\d.]*)$/;
+
+/** True if the command has the operator `&`. Shells such as dash read `&>` as `&` and `>`. */
+export function startsBackground(command: string, shell: string): boolean {
+  const knowsBoth = /(?:bash|zsh)$/.test(shell);
+  return (command.match(token) ?? []).some((each) => each === '&' || (!knowsBoth && each.startsWith('&>')));
+}
+
+/** The file name of the first program that does the work, or '' if there is none. */
+export function programOf(command: string): string {
+  for (const words of simpleCommands(command)) {
+    const start = words.findIndex((word) => !prefixes.test(word));
+    if (start === -1 || minor.test(words[start]!)) continue;
+    const name = startedBy(words.slice(start));
+    if (name !== '') return name;
+  }
+  return '';
+}
+
+function startedBy([first, ...rest]: readonly string[]): string {
+  const name = posix.basename(first!.replace(/["']/g, ''));
+  if (!starters.test(name)) return name;
+  // Skip options, numbers and variables. Stop at anything but a plain path, because it may be code with a secret.
+  const operands = rest.filter((word) => !/^(?:-|\d+[smhd]?$|\w+=)/.test(word)).slice(name === 'flock' ? 1 : 0);
+  if (name === 'perl' && /^["']sleep /.test(operands[0] ?? '')) return '';
+  return /^[\w./~$-]+$/.test(operands[0] ?? '') ? startedBy(operands) : name;
+}
+
+/** The words of each simple command, without redirections, and without commands inside `$(…)`. */
+function simpleCommands(command: string): string[][] {
+  const commands: string[][] = [[]];
+  let depth = 0;
+  let before = '';
+  for (const each of command.match(token) ?? []) {
+    if (each === '(' && (depth > 0 || before.endsWith('$'))) depth++;
+    else if (depth > 0) depth -= each === ')' ? 1 : 0;
+    else if (/^(?:&&|\|[|&]?|[;&()`])$/.test(each)) commands.push([]);
+    else if (!each.startsWith('#') && ![before, each].some((word) => /^[\d&]*[<>]/.test(word))) {
+      commands.at(-1)!.push(each);
+    }
+    before = each;
+  }
+  return commands;
+}
