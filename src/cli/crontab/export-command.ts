@@ -1,31 +1,33 @@
 /** Writes the arguments of the processor `exec` as the command of a crontab line. */
 import { isObject, Refusal } from '../import/row.js';
-import { payloadValue } from '../json.js';
 import { isUserName } from './entries.js';
 
 /** Debian's cron ignores a crontab with a longer command. */
 const commandBytesMax = 998;
 
+type Word = string | number;
+
 export interface ExecArguments {
   readonly command: string;
-  readonly args?: readonly string[];
-  readonly env?: Readonly<Record<string, string>>;
+  readonly args?: readonly Word[];
+  readonly env?: Readonly<Record<string, Word>>;
   readonly cwd?: string;
   readonly user?: string;
   readonly input?: string;
 }
 
 const isText = (value: unknown): boolean => typeof value === 'string' && !/[\0\p{Cs}]/u.test(value);
+const isWord = (value: unknown): boolean => isText(value) || Number.isSafeInteger(value);
 
 const checks: ReadonlyMap<string, (value: unknown) => boolean> = new Map([
   ['command', isText],
-  ['args', (value) => Array.isArray(value) && value.every(isText)],
+  ['args', (value) => Array.isArray(value) && value.every(isWord)],
   [
     'env',
     (value) =>
-      isObject(value) && Object.entries(value).every(([name, text]) => /^[A-Za-z_]\w*$/.test(name) && isText(text)),
+      isObject(value) && Object.entries(value).every(([name, word]) => /^[A-Za-z_]\w*$/.test(name) && isWord(word)),
   ],
-  ['cwd', isText],
+  ['cwd', (value) => isText(value) && String(value).startsWith('/')],
   ['user', (value) => typeof value === 'string' && isUserName(value)],
   ['input', isText],
   // These say what an exit code means, and cron ignores exit codes.
@@ -34,12 +36,20 @@ const checks: ReadonlyMap<string, (value: unknown) => boolean> = new Map([
 ]);
 
 export function readExecArguments(bytes: Uint8Array): ExecArguments {
-  const value = payloadValue(bytes);
+  const value = parsed(bytes);
   const remedy = 'correct the arguments of the job';
   if (!isObject(value) || !('command' in value)) throw new Refusal('its arguments name no command', remedy);
   const wrong = Object.keys(value).find((name) => !checks.get(name)?.(value[name]));
   if (wrong !== undefined) throw new Refusal(`its argument "${wrong}" can't be written in a crontab`, remedy);
   return value as unknown as ExecArguments;
+}
+
+function parsed(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(Buffer.from(bytes).toString());
+  } catch {
+    return undefined;
+  }
 }
 
 /** The command for `/bin/sh`, as it is written in a crontab. */
@@ -48,11 +58,13 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
     throw new Refusal("its command is a name on the worker's allow-list", 'give the job the absolute path');
   }
   const variables = Object.entries(env);
-  const hasLineBreak = [command, ...args, ...Object.values(env), cwd, input].some((each) => each?.includes('\n'));
+  const hasLineBreak = [command, ...args, ...Object.values(env), cwd, input].some((each) =>
+    String(each).includes('\n'),
+  );
   const line = [
     // A line can't contain a line break, so $1 gets one. The dot keeps the shell from removing it.
     ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
-    ...(cwd === undefined ? [] : ['cd', cronWord(cwd.startsWith('/') ? cwd : `./${cwd}`), '&&']),
+    ...(cwd === undefined ? [] : ['cd', cronWord(cwd), '&&']),
     ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),
     ...variables.map(([name, value]) => `${name}=${cronWord(value)}`),
     ...[command, ...args].map(cronWord),
@@ -62,7 +74,8 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
 }
 
 /** Quotes one word for cron and then for the shell. */
-function cronWord(word: string): string {
+function cronWord(given: Word): string {
+  const word = String(given);
   if (/^[\w@+=:,./-]+$/.test(word)) return word;
   return `'${word.replace(/['%\\\p{Cc}]/gu, escaped)}'`;
 }

@@ -124,7 +124,7 @@ t.test('an import writes private scripts, replaces only on request, and can be e
 
 t.test("an export lists what cron can't express", (t) =>
   onStage(async (stage) => {
-    const exec = { processor: 'exec', arguments: { command: '/bin/true' } };
+    const exec = { processor: 'exec', arguments: { command: '/bin/true', env: { N: 1 } } };
     const daily = { ...exec, cron: '@daily', zone: 'Europe/Paris' };
     const cases: [JobDefinition, RegExp][] = [
       [daily, /DIFFERS.*doesn't retry/],
@@ -142,7 +142,11 @@ t.test("an export lists what cron can't express", (t) =>
     for (const [at, [job]] of cases.entries()) await stage.client.jobs.put('shop', `job${at}`, job);
     const { code, out, err } = await taskctl(stage, 'export', 'crontab', 'shop', ...here);
     t.equal(code, 1);
-    t.same(out.match(/^.*true$/gm), ['0 0 * * * /bin/true', '0 1-3 * * * /bin/true', '# 0 0 * * * /bin/true']);
+    t.same(out.match(/^.*true$/gm), [
+      '0 0 * * * N=1 /bin/true',
+      '0 1-3 * * * N=1 /bin/true',
+      '# 0 0 * * * N=1 /bin/true',
+    ]);
     for (const [at, [, finding]] of cases.entries()) {
       t.match(err.match(new RegExp(`.*shop/job${at}:.*`, 'g'))!.join('\n'), finding);
     }

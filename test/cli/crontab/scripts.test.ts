@@ -43,7 +43,7 @@ t.test("a script waits for the background processes of its command, and keeps th
 
 t.test('any text survives the export, the rules of cron, the import and the shell', async (t) => {
   const through = (exec: ExecArguments): string => run(`* * * * * ${commandText(exec)}\n`).stdout;
-  t.equal(through({ command: '/bin/pwd', cwd: "it's 100%" }), `${home}/it's 100%\n`);
+  t.equal(through({ command: '/bin/pwd', cwd: `${home}/it's 100%` }), `${home}/it's 100%\n`);
   const unit = fc.constantFrom(...'%\\\'"$`&;#*~=- \t\n\r\x1b\x85aé日', '$(id)', '\\%');
   const text = fc.string({ unit, maxLength: 8 });
   const print = 'printf "[%s]" "$V" "$@"; cat';
