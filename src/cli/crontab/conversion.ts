@@ -6,7 +6,7 @@ import { readZone } from '../../timer/zone-names.js';
 import { type Conversion, Draft } from '../import/draft.js';
 import { Refusal } from '../import/row.js';
 import { shellWord } from '../shell-word.js';
-import { type Entry, type Line, linesOf, readEntry, WrongLine } from './entries.js';
+import { type Entry, type Line, linesOf, readEntry, variablesLengthMax, variablesMax, WrongLine } from './entries.js';
 import type { Machine } from './machine.js';
 import { differsAtClockChanges, translateSchedule, withListedTimes } from './schedule.js';
 import { scriptFor } from './script.js';
@@ -169,6 +169,12 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   const group = machine.groupOf(user);
   if (group === undefined) {
     throw new Refusal(`this machine has no user ${user}`, "create the user, or omit --system for a user's crontab");
+  }
+  if (line.variables.size > variablesMax || [...line.variables].join().length > variablesLengthMax) {
+    throw new Refusal(
+      `it has more than ${variablesMax} variables, or they have more than ${variablesLengthMax} characters`,
+      'move them into a file that the command reads',
+    );
   }
   const name = draft.name.split('/').slice(-2).join('.');
   const path = join(folder, name);

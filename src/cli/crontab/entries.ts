@@ -22,6 +22,10 @@ export interface Entry {
   readonly hasDoubleBackslash: boolean;
 }
 
+/** Each script has a copy of the variables, so they are limited. */
+export const variablesMax = 200;
+export const variablesLengthMax = 16_384;
+
 /** Thrown for a line that cron refuses too. */
 export class WrongLine extends Refusal {}
 
@@ -36,6 +40,8 @@ export function linesOf(crontab: string): Line[] {
       lines.push({ number: at + 1, text, variables });
       continue;
     }
+    // All later lines are refused, so copying more variables would only cost time.
+    if (variables.size > variablesMax) continue;
     if (lines.at(-1)?.variables === variables) variables = new Map(variables);
     variables.set(...variable);
   }
@@ -101,7 +107,8 @@ function splitCommand(text: string): Omit<Entry, 'schedule' | 'user'> {
     .replace(/\\+%?|%/g, (found) => (found === '%' ? '\n' : found.replace('\\%', '%')));
   return {
     command: written.replace(/\\([\\%])/g, '$1'),
-    input: input === '' || input.endsWith('\n') ? input : `${input}\n`,
+    // cron ends the last line, unless that is empty or has only backslashes.
+    input: /[^\n\\]\\*$/.test(input) ? `${input}\n` : input,
     hasDoubleBackslash: written.includes('\\\\'),
   };
 }

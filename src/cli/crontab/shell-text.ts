@@ -12,6 +12,9 @@ const minor: RegExp = /^(?:test|\[\[?|cd|command|which|sleep|export|source|set|u
 const starters: RegExp =
   /^(?:exec|env|nice|ionice|nohup|setsid|timeout|flock|chronic|sudo|run-parts|(?:ba|da|z)?sh|node|perl|ruby|php[\d.]*|python[\d.]*)$/;
 
+/** A program is looked for in this many words of a command. */
+const wordsMax = 32;
+
 /** True if the command has the operator `&`. Shells such as dash read `&>` as `&` and `>`. */
 export function startsBackground(command: string, shell: string): boolean {
   const knowsBoth = /(?:bash|zsh)$/.test(shell);
@@ -23,7 +26,7 @@ export function programOf(command: string): string {
   for (const words of simpleCommands(command)) {
     const start = words.findIndex((word) => !prefixes.test(word));
     if (start === -1 || minor.test(words[start]!)) continue;
-    const name = startedBy(words.slice(start));
+    const name = startedBy(words.slice(start, start + wordsMax));
     if (name !== '') return name;
   }
   return '';

@@ -95,12 +95,13 @@ t.test("what can't be kept is listed with a remedy, and without the command", as
     ['CRON_TZ=Mars\n@daily x\n', /zone "Mars"/],
     ['MAILTO=a\n@daily x\n', /sets MAILTO/],
     ['@daily x', /no line break/],
+    [`A=${'a'.repeat(20_000)}\n@daily x\n`, /move them into a file/],
     ['@daily x a\\\\b\n', /one backslash/],
     ['@daily x &>/dev/null\n', /background/],
     ['MAILTO=""\n@daily x 2>&1 && y "&" \\& # &\n', /^$/],
   ] as const) {
     const report = reportOf(convert(text));
-    t.match(report, finding, text);
+    t.match(report, finding, text.slice(0, 40));
     t.notMatch(report, 'hunter2');
   }
 });
