@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import { ClusterNetwork } from '../client/client-network.js';
 import { Schedulers } from '../client/schedulers.js';
@@ -19,9 +19,10 @@ const finalStates: readonly taskd.RunState[] = [
   RunState.DEAD,
 ];
 
-/** Identifies one attempt. `jobsTopicId` differs between data folders, whose run ids may be equal. */
+/** Identifies one attempt. In another data folder or a restored one, a different run may have the same id. */
 export interface LeaseId {
   readonly jobsTopicId: number;
+  readonly createdMs: number;
   readonly shard: number;
   readonly run: number;
   readonly token: number;
@@ -39,18 +40,23 @@ export class DetachedReports {
     this.#schedulers = new Schedulers(this.#network);
   }
 
-  /** Returns the `jobsTopicId` for a `LeaseId`. Rejects with NOT_READY if the schedulers can't detach leases. */
-  async prepare(): Promise<number> {
-    const { app } = await this.#schedulers.locate(this.#app, false, 'work');
-    await this.#schedulers.awaitRules(app, rulesDetached, 'a callback');
-    return app.jobsTopicId;
+  /** Returns the rest of a run's `LeaseId`. Rejects with NOT_READY if its shard can't detach leases. */
+  async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
+    const { jobsTopicId, rules } = (await this.#schedulers.locateIn(this.#app, shard)).app;
+    if (rules < rulesDetached) {
+      const message =
+        'callbacks are unavailable while a scheduler of an older release is still running: update it first';
+      throw new TaskdError(ErrorCode.NOT_READY, message);
+    }
+    const answer = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
+    return { jobsTopicId, createdMs: answer.run!.createdMs! };
   }
 
   /** Resolves with true when the report is on disk and has ended the attempt, and with false if it came too late. */
-  async report({ jobsTopicId, shard, run, token }: LeaseId, report: Report): Promise<boolean> {
+  async report({ jobsTopicId, createdMs, shard, run, token }: LeaseId, report: Report): Promise<boolean> {
     try {
       const before = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });
-      if (finalStates.includes(before.run!.state!)) return false;
+      if (before.run!.createdMs !== createdMs || finalStates.includes(before.run!.state!)) return false;
       const record = { type: RecordType.RUN_REPORT, value: taskd.RunReport.encode({ ...report, run, token }).finish() };
       const [offset] = await this.#network.sender.sendAll(jobsTopicId, shard, [record], BatchClass.WORKER);
       const after = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId, atLeast: offset! });

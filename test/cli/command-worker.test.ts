@@ -23,6 +23,7 @@ t.test('a host is allowed by its scheme, name and port', async (t) => {
     [...yes, ...no].filter((url) => hosts.allows(new URL(url))),
     yes,
   );
+  t.notOk(hostsOf('shop.example:443').allows(new URL('http://shop.example:443')));
   for (const text of ['', '*', 'a.example/path', 'a.example,b.example', 'ftp://a.example', 'u@a.example', 'a:99999']) {
     t.throws(() => parseHostPattern(text), /one host/, text);
   }

@@ -80,11 +80,15 @@ t.test('a command that can never start is dead at once, and its error names the 
   fs.symlinkSync('/bin', join(jobs, 'link'));
   fs.mkdirSync(`${jobs}-other`);
   const fine = script('fine.sh', 'true');
+  fs.mkdirSync(join(jobs, 'open'));
+  fs.chmodSync(join(jobs, 'open'), 0o777);
+  script('open/fine.sh', 'true');
   const cases: [unknown, RegExp][] = [
     [{ command: '/bin/sh', args: ['-c', 'true'] }, /not allowed on this worker.*--allow-exec/],
     [{ command: `${jobs}/../../../../../../bin/sh` }, /not allowed/],
     [{ command: `${jobs}-other/x` }, /not allowed/],
     [{ command: 'link/sh' }, /not allowed/],
+    [{ command: 'open/fine.sh' }, /every user may write to .*open: /],
     [{ command: 'missing.sh' }, /was not found among the commands/],
     [{ command: 'fine.sh --full' }, /put its arguments into "args"/],
     [{ command: join(jobs, 'missing.sh') }, /does not exist/],
@@ -142,6 +146,25 @@ t.test('if the guard is killed, the worker ends its commands and starts another 
   process.kill(Number(await firstLine(id)), 'SIGKILL');
   t.match(await client.runs.result(id), { state: 'SUCCEEDED', attempt: 2 });
   t.same(processesOf(id), []);
+});
+
+t.test('that also holds if the guard dies before it has named the command, or hangs', async (t) => {
+  const once = { retry: { attemptsMax: 1 } };
+  const killer = await run({ command: script('killer.sh', 'kill -KILL $PPID; sleep 600') }, once);
+  t.match(killer, { state: 'DEAD', error: /guard process was killed by SIGKILL/ });
+  const pauser = await run(
+    { command: script('pauser.sh', 'kill -STOP $PPID; sleep 600') },
+    { ...once, timeoutMs: 1_000 },
+  );
+  t.match(pauser, { state: 'TIMED_OUT' });
+  t.same([...processesOf(killer.id), ...processesOf(pauser.id)], []);
+});
+
+t.test('a result is never so large that it needs an artifact', async (t) => {
+  const { result } = await run({
+    command: script('odd.sh', "head -c 20000 /dev/zero | tr '\\0' '\\1' | tee /dev/stderr"),
+  });
+  t.ok(result.length > 20_000 && result.length <= 65_536);
 });
 
 t.test('no command outlives its worker', async (t) => {

@@ -20,6 +20,8 @@ const serve: RequestListener = async (request, response) => {
   response.writeHead(Number(searchParams.get('status') ?? 200), Object.fromEntries(searchParams));
   const more = (): void => void response.write(Buffer.alloc(1 << 20, 'x'), (error) => error ?? more());
   if (pathname === '/endless') more();
+  else if (pathname === '/encoded')
+    response.end(`${encodeURIComponent(`${headers.authorization}`)} ${'x'.repeat(32_740)}${headers.authorization}`);
   else response.end(`you sent ${headers.authorization}`);
 };
 async function listen(): Promise<string> {
@@ -41,7 +43,7 @@ const flags = [
   ...['--allow-host', shop, '--allow-host', other, '--headers', join(folder, 'headers.yaml')],
   ...['--callback-listen', `127.0.0.1:${await freePort()}`, '--callback-key', join(folder, 'key')],
 ];
-const startWorker = () => startCommandWorker(servers, 'web', flags, { SHOP_TOKEN: 'Bearer top-secret' });
+const startWorker = () => startCommandWorker(servers, 'web', flags, { SHOP_TOKEN: 'Bearer top/secret-of-the-shop' });
 let worker = await startWorker();
 t.teardown(async () => {
   await client.close();
@@ -68,8 +70,18 @@ t.test("a call has the run's body and the worker's secret, which no result shows
   t.match(seen.at(-1), {
     method: 'POST',
     body: '{"id":12345678901234567890}',
-    headers: { authorization: 'Bearer top-secret', 'x-day': '1', 'taskd-run': id, 'content-type': 'application/json' },
+    headers: {
+      authorization: 'Bearer top/secret-of-the-shop',
+      'x-day': '1',
+      'taskd-run': id,
+      'content-type': 'application/json',
+    },
   });
+});
+
+t.test('a secret is also hidden if it is encoded, cut or in a redirect', async (t) => {
+  t.match((await run({ url: `${shop}/encoded` })).value, { body: /^\[secret\] x+\[secret\]$/ });
+  t.match(await run({ url: redirect(302, `${forbidden}/top/secret-of-the-shop`) }), { error: /\/\[secret\], which/ });
 });
 
 t.test('the status decides about success and retries', async (t) => {
@@ -127,7 +139,8 @@ async function detachedAttempt(id: string, attempt = 1) {
   return async (body: string, change = (same: string) => same) =>
     (await fetch(change(url), { method: 'POST', body })).status;
 }
-const longWork = { url: `${shop}/?status=202`, callback: true };
+// The status alone counts, whatever happens to the body.
+const longWork = { url: `${shop}/endless?status=202`, callback: true };
 
 t.test('an attempt stays open for its callback while the worker and the server restart', async (t) => {
   const id = await submit(longWork, { timeoutMs: 600_000, retry: { attemptsMax: 1 } });

@@ -5,13 +5,13 @@
  * allowed folder. The last part of the path is not resolved: a program may behave differently under each of its names,
  * as BusyBox and a Python virtual environment do.
  */
-import { existsSync, lstatSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { lstatSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { finalFailure } from './run-arguments.js';
 
 /** Programs that execute code or other programs from their arguments. The list catches common mistakes only. */
-const interpreters = ['sh', 'bash', 'dash', 'zsh', 'env', 'sudo', 'python', 'python3', 'node', 'perl', 'ruby', 'php'];
+const interpreter = /^(?:(?:ba|da|z|k)?sh|busybox|env|sudo|node|(?:python|perl|ruby|php)[\d.]*)$/;
 
 interface Entry {
   readonly path: string;
@@ -26,20 +26,16 @@ export class AllowedCommands {
     this.#entries = paths.map((given) => {
       const path = resolve(given);
       const stats = statOf(path);
-      if ((stats.mode & 0o002) === 0) return { path, isFolder: stats.isDirectory() };
-      throw new InvalidArgumentError(`--allow-exec: every user may write to ${path}: remove that right with chmod o-w`);
+      if (!isOpenToAll(path)) return { path, isFolder: stats.isDirectory() };
+      throw new InvalidArgumentError(`--allow-exec: ${openToAll(path)}`);
     });
   }
 
   /** The allowed programs with which a submitter could run any code. */
   get interpreters(): string[] {
-    return this.#entries.flatMap(({ path, isFolder }) =>
-      isFolder
-        ? interpreters.map((name) => join(path, name)).filter((each) => existsSync(each))
-        : interpreters.includes(basename(path))
-          ? [path]
-          : [],
-    );
+    return this.#entries
+      .flatMap(({ path, isFolder }) => (isFolder ? filesOf(path) : [path]))
+      .filter((path) => interpreter.test(basename(path)));
   }
 
   /** Returns the path to execute. A relative `command` is looked up in the list. Throws a final failure. */
@@ -47,7 +43,11 @@ export class AllowedCommands {
     const candidates = isAbsolute(command) ? [resolve(command)] : this.#lookUp(command);
     for (const candidate of candidates) {
       const path = withRealFolder(candidate);
-      if (this.#allows(path)) return path;
+      if (!this.#allows(path)) continue;
+      for (let part = path; this.#allows(part) && part !== '/'; part = dirname(part)) {
+        if (isOpenToAll(part)) throw finalFailure(`${path} is not allowed, because ${openToAll(part)}`);
+      }
+      return path;
     }
     const allowed = this.#entries.map(({ path }) => path).join(', ');
     const remedy = /\s/.test(command)
@@ -78,6 +78,27 @@ function statOf(path: string): Stats {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new InvalidArgumentError(`--allow-exec: ${path} can't be found (${code}): give an existing file or folder`);
+  }
+}
+
+function isOpenToAll(path: string): boolean {
+  try {
+    return (statSync(path).mode & 0o002) !== 0;
+  } catch {
+    return false;
+  }
+}
+
+function openToAll(path: string): string {
+  return `every user may write to ${path}: remove that right with chmod o-w`;
+}
+
+/** Empty if the folder can't be listed. Its programs may still be executable. */
+function filesOf(folder: string): string[] {
+  try {
+    return readdirSync(folder).map((name) => join(folder, name));
+  } catch {
+    return [];
   }
 }
 

@@ -24,7 +24,8 @@ const ownHeaders = ['host', 'content-length', 'transfer-encoding', 'connection',
 /** Parses `[SCHEME://][*.]HOST[:PORT]`. */
 export function parseHostPattern(text: string): HostPattern {
   const [, scheme, star, host] = /^(?:(https?):\/\/)?(\*\.)?([^\s/\\?#@*,]+)\/?$/i.exec(text) ?? [];
-  const urls = (scheme === undefined ? ['https', 'http'] : [scheme]).map((each) => `${each}://${host}`);
+  const usual = /:443$/.test(host ?? '') ? ['https'] : ['https', 'http'];
+  const urls = (scheme === undefined ? usual : [scheme]).map((each) => `${each}://${host}`);
   if (host === undefined || !urls.every((url) => URL.canParse(url))) {
     throw new InvalidArgumentError(
       'give one host without a path, such as api.example.com, https://*.example.com or http://10.0.0.5:8080.',

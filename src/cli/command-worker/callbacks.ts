@@ -30,7 +30,7 @@ const connectionsMax = 512;
 /** How long a stopping worker waits for callbacks in progress. */
 const closeMsMax = 5_000;
 /** A proxy may put its own path in front. */
-const callbackPath = /\/callback\/(\d{1,15}(?:\.\d{1,15}){3})\.([\w-]{43})$/;
+const callbackPath = /\/callback\/(\d{1,15}(?:\.\d{1,15}){4})\.([\w-]{43})$/;
 
 const schema = z.strictObject({
   result: z.unknown().optional(),
@@ -78,11 +78,11 @@ export interface CallbackSettings {
 
 export class Callbacks {
   readonly #settings: CallbackSettings;
-  readonly #reports: Pick<DetachedReports, 'prepare' | 'report'>;
+  readonly #reports: DetachedReports;
   readonly #logger: Logger;
   readonly #server: Server;
 
-  constructor(settings: CallbackSettings, reports: Pick<DetachedReports, 'prepare' | 'report'>, logger: Logger) {
+  constructor(settings: CallbackSettings, reports: DetachedReports, logger: Logger) {
     this.#settings = settings;
     this.#reports = reports;
     this.#logger = logger;
@@ -113,7 +113,8 @@ export class Callbacks {
   /** Returns the URL that ends this attempt. */
   async urlFor({ runId, leaseToken }: Pick<RunContext, 'runId' | 'leaseToken'>): Promise<string> {
     const { shard, run } = parseRunId(runId);
-    const name = [await this.#reports.prepare(), shard, run, leaseToken].join('.');
+    const { jobsTopicId, createdMs } = await this.#reports.prepare(shard, run);
+    const name = [jobsTopicId, createdMs, shard, run, leaseToken].join('.');
     return `${this.#settings.baseUrl}/callback/${name}.${this.#sign(name)}`;
   }
 
@@ -126,8 +127,8 @@ export class Callbacks {
     const [, name, signature] = callbackPath.exec(url.split('?')[0]!) ?? [];
     if (name === undefined || !timingSafeEqual(Buffer.from(signature!), Buffer.from(this.#sign(name))))
       return undefined;
-    const [jobsTopicId, shard, run, token] = name.split('.').map(Number) as [number, number, number, number];
-    return { jobsTopicId, shard, run, token };
+    const [jobsTopicId = 0, createdMs = 0, shard = 0, run = 0, token = 0] = name.split('.').map(Number);
+    return { jobsTopicId, createdMs, shard, run, token };
   }
 
   async #handle(request: IncomingMessage): Promise<Answer> {

@@ -47,6 +47,8 @@ export async function commandWorker(argv: readonly string[]): Promise<number> {
 async function work(flags: WorkerFlags): Promise<void> {
   const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
+  // Every user can read a command line, and this one may contain a token or the value of a variable.
+  process.title = `taskd --role=worker --app ${app}`;
   const runtime = nodeRuntime(logger);
   const exec = execProcessorOf(flags, logger);
   const hosts = flags.allowHost && new AllowedHosts(flags.allowHost);

@@ -1,6 +1,7 @@
 /** The processor `exec`: checks a run against what the operator allows, and turns its command's end into a report. */
 import { isAbsolute } from 'node:path';
 import { z } from 'zod';
+import { runArgumentsBytesMax } from '../../base/limits.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { Attempt } from '../../worker/attempt.js';
 import type { ManagedProcessor, RunContext } from '../../worker/processor.js';
@@ -12,7 +13,7 @@ import type { LastOutput, OutputLines } from './command-output.js';
 import { type CommandEnd, type Ended, leftoverGraceMs, outputBytesMax } from './execute.js';
 import { Guard, type GuardLost } from './guard.js';
 
-import { checkArguments, failure, finalFailure, must } from './run-arguments.js';
+import { checkArguments, failure, finalFailure, fitted, must } from './run-arguments.js';
 import type { User } from './users.js';
 
 export interface ExecSettings {
@@ -47,6 +48,8 @@ const schema = z.strictObject({
 });
 type Arguments = z.output<typeof schema>;
 
+/** Two streams and the notes must fit into a result. */
+const streamBytesMax = runArgumentsBytesMax / 2 - 1_024;
 const logSources = {
   stdout: taskd.LogSource.LOG_SOURCE_STDOUT,
   stderr: taskd.LogSource.LOG_SOURCE_STDERR,
@@ -159,7 +162,8 @@ function resultOf(
   }
   const isSuccess = code !== null && args.success.includes(code);
   if (isSuccess && end.leftovers === '') {
-    const { stdout, stderr, notes } = output;
+    const { notes } = output;
+    const [stdout, stderr] = [output.stdout, output.stderr].map((text) => fitted(text, streamBytesMax, 'end'));
     return { exitCode: code, stdout, stderr, ...(notes.length === 0 ? {} : { notes }) };
   }
   const isRetried = !isSuccess && (code === null || (args.retry?.includes(code) ?? true));

@@ -103,7 +103,7 @@ async function supervise(
   const notes = await endGroup(child.pid!);
   await within(outputGraceMs, Promise.all([exited, ...closed]));
   if (readers.some((reader) => !reader.closed)) {
-    notes.push("a process has left the command's group and still runs; its further output is discarded");
+    notes.push("a process has left the command's group and still runs; it gets SIGPIPE if it prints more");
     listener.lines({ source: 'cut', text: notes.at(-1)! });
   }
   for (const reader of readers) reader.destroy();
@@ -117,7 +117,7 @@ async function supervise(
   };
 }
 
-/** Waits for `done`, or for `limitMs` and then for the input that is waiting. */
+/** Waits at most `limitMs` for `done`, and then 10 ms for unread output. */
 async function within(limitMs: number, done: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([done, new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))]);

@@ -14,6 +14,7 @@ export type ToGuard =
 export type FromGuard = { readonly id: number } & (
   | { readonly group: number }
   | { readonly lines: OutputLines }
+  | { readonly isStopping: true }
   | { readonly end: CommandEnd }
 );
 
@@ -44,6 +45,7 @@ process.on('message', (message: ToGuard) => {
   const { id } = message;
   if ('stop' in message) {
     running.get(id)?.abort();
+    send({ id, isStopping: true });
     return;
   }
   if (!process.connected) return;

@@ -1,8 +1,9 @@
 import { type ChildProcess, fork } from 'node:child_process';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { OutputLines } from './command-output.js';
 import type { CommandEnd, CommandSpec } from './execute.js';
 import type { FromGuard, ToGuard } from './guard-main.js';
-import { endGroup } from './process-group.js';
+import { endGroup, leadersWith } from './process-group.js';
 import type { User } from './users.js';
 
 /** The guard has died while the command ran. Its group has been ended. */
@@ -11,15 +12,23 @@ export interface GuardLost {
   readonly problem: string;
 }
 
+/** A guard that doesn't confirm a stop within this many ticks is killed. Ticks leave out a pause of this process. */
+const silentTicksMax = 8;
+const tickMs = 500;
+/** After this time, a dead guard's last messages have arrived, and its newest command shows its own variables. */
+const settleMs = 200;
+
 interface Running {
+  readonly spec: CommandSpec;
   group: number | undefined;
+  isStopping: boolean;
   readonly log: (lines: OutputLines) => void;
   readonly resolve: (end: CommandEnd | GuardLost) => void;
 }
 
 /**
- * The worker's end of a guard: see guard-main.ts. Starts the process when it is needed. If the guard dies, this class
- * ends the guard's commands.
+ * The worker's end of a guard: see guard-main.ts. Starts the process when it is needed. If the guard dies or
+ * hangs, this class ends the guard's commands.
  */
 export class Guard {
   readonly user: User;
@@ -36,16 +45,24 @@ export class Guard {
     const id = ++this.#lastId;
     // If the message can't be sent, the guard is gone, and `#start` handles that.
     const send = (message: ToGuard): unknown => child.connected && child.send(message, () => {});
-    const onStop = (): unknown => send({ id, stop: true });
+    let watch: NodeJS.Timeout | undefined;
+    const onStop = (): void => {
+      send({ id, stop: true });
+      let ticks = 0;
+      watch = setInterval(() => {
+        if (++ticks >= silentTicksMax && running.get(id)?.isStopping === false) child.kill('SIGKILL');
+      }, tickMs);
+    };
     stop.addEventListener('abort', onStop);
     try {
       return await new Promise((resolve) => {
-        running.set(id, { group: undefined, log, resolve });
+        running.set(id, { spec, group: undefined, isStopping: false, log, resolve });
         send({ id, spec });
         if (stop.aborted) onStop();
       });
     } finally {
       stop.removeEventListener('abort', onStop);
+      clearInterval(watch);
     }
   }
 
@@ -70,6 +87,7 @@ export class Guard {
       if (command === undefined) return;
       if ('group' in message) command.group = message.group;
       else if ('lines' in message) command.log(message.lines);
+      else if ('isStopping' in message) command.isStopping = true;
       else {
         running.delete(message.id);
         command.resolve(message.end);
@@ -77,15 +95,28 @@ export class Guard {
     });
     const lost = (problem: string): void => {
       if (this.#process?.child === child) this.#process = undefined;
-      for (const { group, resolve } of running.values()) {
-        const ended = group === undefined ? Promise.resolve() : endGroup(group);
-        void ended.then(() => resolve({ kind: 'guard-lost', problem }));
+      for (const command of running.values()) {
+        void endOrphan(command).then(() => command.resolve({ kind: 'guard-lost', problem }));
       }
       running.clear();
     };
     child.on('error', ({ message }) => lost(`could not start (${message})`));
-    // Unlike `exit`, `close` comes after the guard's last message.
-    child.on('close', (code, signal) => lost(signal === null ? `exited with ${code}` : `was killed by ${signal}`));
+    child.on('exit', (code, signal) => {
+      const problem = child.killed
+        ? 'did not respond'
+        : signal === null
+          ? `exited with ${code}`
+          : `was killed by ${signal}`;
+      // `close` would also wait for a child of the guard that hangs before its `exec`.
+      void delay(settleMs).then(() => lost(problem));
+      if (this.#process?.child === child) this.#process = undefined;
+    });
     return { child, running };
   }
+}
+
+/** Ends a command of a dead guard. The guard may have died before it reported the command's group. */
+async function endOrphan({ group, spec: { env } }: Running): Promise<void> {
+  const variables = ['RUN_APP', 'RUN_ID', 'RUN_LEASE_TOKEN'].map((name) => `${name}=${env[name]}`);
+  await Promise.all((group === undefined ? leadersWith(variables) : [group]).map(endGroup));
 }

@@ -15,18 +15,23 @@ export interface HttpCall {
   /** The headers that describe the run and the body. */
   readonly ownHeaders: Headers;
   readonly body: Buffer | undefined;
+  /** True if the status 202 is the whole answer. A fault in its body must not repeat the accepted work. */
+  readonly hasCallback: boolean;
 }
 
 export interface HttpAnswer {
+  /** The URL and the method after the redirects. */
   readonly url: URL;
+  readonly method: string;
   readonly status: number;
   readonly retryAfter: string | undefined;
-  /** At most `keptBytes` of the body. */
+  /** The start of the body. */
   readonly start: Buffer;
   readonly bytes: number;
 }
 
-export const keptBytes: number = 32 * 1024;
+/** Twice what a result keeps, so that a secret at the cut is still recognized. */
+const startBytes = 64 * 1024;
 const answerBytesMax = 64 * 1024 * 1024;
 const redirectsMax = 10;
 const redirects = [301, 302, 303, 307, 308];
@@ -58,8 +63,12 @@ export async function call(
     const response = await send(next, hosts, signal);
     const { statusCode: status = 0, headers } = response;
     const { location = '' } = headers;
+    if (status === 202 && first.hasCallback) {
+      response.destroy();
+      return { url, method, status, retryAfter: undefined, start: Buffer.alloc(0), bytes: 0 };
+    }
     if (!redirects.includes(status) || isWanted(status) || location === '' || !URL.canParse(location, url.href)) {
-      return { url, status, retryAfter: headers['retry-after'], ...(await read(response, url)) };
+      return { url, method, status, retryAfter: headers['retry-after'], ...(await read(response, url)) };
     }
     response.destroy();
     const target = new URL(location, url);
@@ -90,11 +99,11 @@ async function read(response: IncomingMessage, url: URL): Promise<{ start: Buffe
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
-    if (bytes < keptBytes) chunks.push(chunk);
+    if (bytes < startBytes) chunks.push(chunk);
     bytes += chunk.length;
     if (bytes <= answerBytesMax) continue;
     const limit = `${answerBytesMax / 1024 ** 2} MiB`;
     throw finalFailure(`${shownUrl(url)} answered with more than ${limit}: let the service send a short answer`);
   }
-  return { start: Buffer.concat(chunks).subarray(0, keptBytes), bytes };
+  return { start: Buffer.concat(chunks).subarray(0, startBytes), bytes };
 }

@@ -1,6 +1,7 @@
 /** The processor `http`: builds a call from a run's arguments, and turns the answer into a report. */
 import { STATUS_CODES } from 'node:http';
 import { z } from 'zod';
+import { runArgumentsBytesMax } from '../../base/limits.js';
 import { retryDelayMsMax } from '../../client/job-definition.js';
 import { parsePayload, payloadText } from '../../client/payload.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
@@ -10,13 +11,14 @@ import { jsonText, losslessValue } from '../json.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
-import { call, type HttpAnswer, type HttpCall, keptBytes, shownUrl } from './http-call.js';
-import { checkArguments, failure, finalFailure, must } from './run-arguments.js';
+import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
+import { checkArguments, failure, finalFailure, fitted, must } from './run-arguments.js';
 
 /** The time limit of a call whose run has no timeout. */
 const callMsDefault = 300_000;
 /** Hiding a shorter value would garble answers. */
 const secretLengthMin = 8;
+const keptBytes = 32 * 1024;
 const errorBodyLengthMax = 1_000;
 
 const statusRule = must('a status code such as 404, or a class such as "5xx"');
@@ -69,19 +71,27 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
     const args = checkArguments(schema, parsePayload(json, 'the arguments'), example);
     const callback = args.callback ? await callbackUrl(callbacks, context) : undefined;
     const request = requestOf(args, json, { 'user-agent': userAgent, ...runHeaders(context, callback) });
-    const answer = await callInTime(request, hosts, args, context);
-    const { status } = answer;
     const secrets = callback === undefined ? hosts.secrets : [callback.split('.').at(-1)!, ...hosts.secrets];
-    const body = bodyText(answer, secrets);
-    const summary = `${request.method} ${shownUrl(answer.url)} answered ${status} ${STATUS_CODES[status] ?? ''}`.trim();
+    const answer = await callInTime(request, hosts, args, context).catch(({ report }: ReportedFailure) => {
+      throw new ReportedFailure({ ...report, error: hidden(report.error!, secrets) });
+    });
+    const { method, url, status } = answer;
+    const whole = answer.start.includes(0)
+      ? `(${answer.bytes} bytes of binary data)`
+      : hidden(answer.start.toString(), secrets);
+    const body = fitted(Buffer.from(whole).subarray(0, keptBytes).toString(), runArgumentsBytesMax - 1_024, 'start');
+    const summary = hidden(
+      `${method} ${shownUrl(url)} answered ${status} ${STATUS_CODES[status] ?? ''}`.trim(),
+      secrets,
+    );
     if (callback !== undefined && status === 202) {
       context.log(`${summary}; waiting for the callback`);
       return detached;
     }
     if (isIn(args.success, status)) {
       context.log(summary);
-      const note = `the answer had ${answer.bytes} bytes, of which only the first ${keptBytes} are kept`;
-      return { status, body, ...(answer.bytes > keptBytes ? { notes: [note] } : {}) };
+      const note = `the answer had ${answer.bytes} bytes, of which only the start is kept`;
+      return { status, body, ...(answer.bytes > keptBytes || body !== whole ? { notes: [note] } : {}) };
     }
     const text = `${summary}\n${body.slice(0, errorBodyLengthMax)}`.trim();
     throw isIn(args.retry, status) ? failure(text, retryAfterMs(answer.retryAfter, Date.now())) : finalFailure(text);
@@ -109,18 +119,20 @@ function runHeaders({ runId, attempt, fireMs, traceparent }: RunContext, callbac
   };
 }
 
-function requestOf({ url, method, headers, body }: Arguments, json: string, ownHeaders: Headers): HttpCall {
+function requestOf({ url, method, headers, body, callback }: Arguments, json: string, ownHeaders: Headers): HttpCall {
   const isText = typeof body === 'string';
   const hasBody = body !== undefined && body !== null;
   return {
     url: new URL(url),
     method: method ?? (hasBody ? 'POST' : 'GET'),
     headers: lowerCased(headers),
+    hasCallback: callback,
     ownHeaders: { ...ownHeaders, 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
     body: hasBody ? Buffer.from(isText ? body : jsonText((losslessValue(json) as Arguments).body)) : undefined,
   };
 }
 
+/** Rejects only with a `ReportedFailure`. */
 async function callInTime(
   request: HttpCall,
   hosts: AllowedHosts,
@@ -158,12 +170,15 @@ function networkProblem({ code, message }: NodeJS.ErrnoException): string {
   return message || String(code);
 }
 
-/** The start of the body, without the secrets that the service has echoed. */
-function bodyText({ start, bytes }: HttpAnswer, secrets: readonly string[]): string {
-  if (start.includes(0)) return `(${bytes} bytes of binary data)`;
+/** Hides the secrets that a service has echoed: as they are, in JSON, or in a URL. */
+function hidden(text: string, secrets: readonly string[]): string {
   return secrets
     .filter((secret) => secret.length >= secretLengthMin)
-    .reduce((text, secret) => text.replaceAll(secret, '[secret]'), start.toString());
+    .flatMap((secret) => {
+      const inJson = JSON.stringify(secret).slice(1, -1);
+      return [secret, inJson, inJson.replaceAll('/', '\\/'), encodeURIComponent(secret)];
+    })
+    .reduce((rest, form) => rest.replaceAll(form, '[secret]'), text);
 }
 
 /** Reads the header `Retry-After`: seconds, or a date. Returns undefined if it is missing or invalid. */

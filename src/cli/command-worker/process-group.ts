@@ -2,7 +2,7 @@
  * Finds and ends the processes of a command. The command leads a process group and a Unix session, which both have its
  * process id. On Linux, the other groups of that session count too: `timeout` and `set -m` create such groups.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The time between SIGTERM and SIGKILL. It is shorter than a lease, so a lost run ends before it starts elsewhere. */
@@ -12,8 +12,8 @@ const killWaitMs = 2_000;
 const pollMsMax = 200;
 
 interface Member {
-  /** `name (pid)` */
-  readonly label: string;
+  readonly name: string;
+  readonly pid: number;
   readonly group: number;
 }
 
@@ -29,7 +29,7 @@ function scan(): Map<number, Member[]> {
       const [, name, state, group, id] = /\((.*)\) (\S) \d+ (\d+) (\d+) /s.exec(stat)!;
       if (state === 'Z') continue;
       const members = found.get(Number(id)) ?? found.set(Number(id), []).get(Number(id))!;
-      members.push({ label: `${name} (${pid})`, group: Number(group) });
+      members.push({ name: name!, pid: Number(pid), group: Number(group) });
     } catch {
       // The process has just ended.
     }
@@ -50,7 +50,7 @@ async function membersOf(leader: number): Promise<Member[]> {
     return (await nextScan).get(leader) ?? [];
   } catch {
     // The system has no /proc.
-    return signalGroup(leader, 0) ? [{ label: `group ${leader}`, group: leader }] : [];
+    return signalGroup(leader, 0) ? [{ name: 'process group', pid: leader, group: leader }] : [];
   }
 }
 
@@ -100,8 +100,21 @@ export async function endGroup(leader: number): Promise<string[]> {
   ];
 }
 
+/** Finds a command whose process id is unknown. Returns the sessions of the processes that have all these variables. */
+export function leadersWith(variables: readonly string[]): number[] {
+  const hasAll = ({ pid }: Member): boolean => {
+    try {
+      const environment = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0');
+      return variables.every((variable) => environment.includes(variable));
+    } catch {
+      return false;
+    }
+  };
+  return existsSync('/proc') ? [...scan()].flatMap(([leader, members]) => (members.some(hasAll) ? [leader] : [])) : [];
+}
+
 /** Names the first few processes. */
 export function listed(members: readonly Member[]): string {
-  const first = members.slice(0, 5).map(({ label }) => label);
+  const first = members.slice(0, 5).map(({ name, pid }) => `${name} (${pid})`);
   return first.join(', ') + (members.length > first.length ? ` and ${members.length - first.length} more` : '');
 }

@@ -1,4 +1,4 @@
-/** What the built-in processors share: checking a run's arguments, and failing an attempt with a plain text. */
+/** What the built-in processors share: checking a run's arguments, and building its error or result. */
 import type { z } from 'zod';
 import { nearestName } from '../../base/options.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -43,4 +43,14 @@ export function checkArguments<S extends z.ZodObject>(schema: S, value: unknown,
 /** The message for a field with a wrong value. A missing field keeps Zod's message, which `checkFields` replaces. */
 export function must(be: string): { error: (issue: { readonly input?: unknown }) => string | undefined } {
   return { error: ({ input }) => (input === undefined ? undefined : `must be ${be}`) };
+}
+
+/** Shortens a text at its start or end until its JSON has at most `bytesMax`. A larger result would be an artifact. */
+export function fitted(text: string, bytesMax: number, keep: 'start' | 'end'): string {
+  let kept = text;
+  while (Buffer.byteLength(JSON.stringify(kept)) > bytesMax) {
+    const cut = Math.ceil(kept.length / 4);
+    kept = keep === 'start' ? kept.slice(0, -cut) : kept.slice(cut);
+  }
+  return kept;
 }

@@ -45,7 +45,7 @@ Examples:
 Signals: after SIGTERM or SIGINT, the worker takes no new runs, and waits for the running ones. A second signal ends them.
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag, 5 the server refuses the token, 9 address unusable.`;
 
-/** Each flag on the left is useless without the one on the right. */
+/** Pairs of a flag and the flag that it needs. */
 const needs = [
   ['--user', '--allow-exec'],
   ['--allow-user', '--allow-exec'],
