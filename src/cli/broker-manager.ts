@@ -51,7 +51,13 @@ export class BrokerClient implements BrokerManager {
   async health(): Promise<ClusterHealth> {
     const registered = await this.#registered();
     const addresses = listedBrokers(registered);
-    return addresses.length === 0 ? withoutReplicas(registered) : judge((await this.#report(addresses)).health);
+    if (addresses.length === 0) return withoutReplicas(registered);
+    const asked = this.#askAll(addresses);
+    const { health } = await bestReport(addresses, asked);
+    // Don't wait for brokers that are known to be down.
+    const up = asked.filter((_, i) => health.brokers[i]?.isUp);
+    const answers = await Promise.all(up.map((each) => each.catch(() => undefined)));
+    return judge(health, withoutKeys(answers.flatMap((each) => each?.health ?? [])));
   }
 
   async moveLeader(to: number): Promise<number> {
@@ -59,25 +65,35 @@ export class BrokerClient implements BrokerManager {
     if (addresses.length === 0) {
       throw new TaskdError(ErrorCode.INVALID, 'there is no leader to move: no registered broker runs with --brokers');
     }
-    const { address, health } = await this.#report(addresses);
+    const { address, health } = await bestReport(addresses, this.#askAll(addresses));
     if (health.leader === health.id) return (await this.#ask(address, moveLeader, { to })).leader;
     throw new TaskdError(ErrorCode.NOT_LEADER, 'no leader answers; see "taskctl cluster health"');
   }
 
-  /** Asks all brokers at once. Returns the report of the serving leader, or else the best one of the others. */
-  async #report(addresses: readonly Address[]): Promise<Report> {
-    const asked = addresses.map(async (address) => ({ address, health: await this.#ask(address, clusterHealth, {}) }));
-    const serving = asked.map(async (each) => ((await each).health.isServing ? each : Promise.reject()));
-    const leader = await Promise.any(serving).catch(() => undefined);
-    if (leader !== undefined) return leader;
-    const answers = await Promise.all(asked.map((each) => each.catch((error: TaskdError) => error)));
-    const reports = answers.flatMap((each) => (isTaskdError(each) ? [] : each));
-    const best = reports.find(({ health }) => health.leader === health.id) ?? reports[0];
-    if (best !== undefined) return best;
-    const refusal = answers.find((each) => isTaskdError(each, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED));
-    const where = addresses.map(formatAddress).join(', ');
-    throw refusal ?? new TaskdError(ErrorCode.NOT_SENT, `no broker answers at ${where}`, { cause: answers[0] });
+  #askAll(addresses: readonly Address[]): Promise<Report>[] {
+    return addresses.map(async (address) => ({ address, health: await this.#ask(address, clusterHealth, {}) }));
   }
+}
+
+/** Returns the report of the serving leader, or else the best one of the others. */
+async function bestReport(addresses: readonly Address[], asked: readonly Promise<Report>[]): Promise<Report> {
+  const serving = asked.map(async (each) => ((await each).health.isServing ? each : Promise.reject()));
+  const leader = await Promise.any(serving).catch(() => undefined);
+  if (leader !== undefined) return leader;
+  const answers = await Promise.all(asked.map((each) => each.catch((error: TaskdError) => error)));
+  const reports = answers.flatMap((each) => (isTaskdError(each) ? [] : each));
+  const best = reports.find(({ health }) => health.leader === health.id) ?? reports[0];
+  if (best !== undefined) return best;
+  const refusal = answers.find((each) => isTaskdError(each, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED));
+  const where = addresses.map(formatAddress).join(', ');
+  throw refusal ?? new TaskdError(ErrorCode.NOT_SENT, `no broker answers at ${where}`, { cause: answers[0] });
+}
+
+/** Returns the ids of the brokers that lack the keys. If none has them, security is off or they are on another server. */
+function withoutKeys(reports: readonly taskd.ClusterHealthResponse[]): number[] {
+  if (!reports.some(({ hasKeys }) => hasKeys)) return [];
+  // An older release doesn't say. It must count as healthy, because a rolling update waits for that after each restart.
+  return reports.filter(({ hasKeys }) => hasKeys === false).map(({ id }) => id);
 }
 
 function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
@@ -97,7 +113,7 @@ function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
   return { kind: 'single', brokers, partitions: undefined, problems };
 }
 
-function judge(health: taskd.ClusterHealthResponse): ClusterHealth {
+function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]): ClusterHealth {
   const brokers = (health.brokers as taskd.BrokerHealth[]).map(
     ({ id, address, isUp, problem }): BrokerHealth => ({
       id,
@@ -121,6 +137,8 @@ function judge(health: taskd.ClusterHealthResponse): ClusterHealth {
     if (!each.isUp) problems.push(`broker ${each.id} is down or cut off`);
     else if (each.problem !== '') problems.push(`broker ${each.id}: ${each.problem}`);
   }
+  for (const each of keyless)
+    problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers run`);
   if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
   if (underReplicated > 0) problems.push(`partitions that some broker lacks: ${underReplicated} of ${partitions}`);
   if (missingFiles > 0) problems.push(`artifacts and history files that some broker lacks: ${missingFiles}`);

@@ -25,9 +25,11 @@ import { sharedKeeper } from './kafka/shared-keys.js';
 import { openLog } from './logs.js';
 import { loadPlugin } from './plugins.js';
 import { type RunningRoles, startRoles } from './roles.js';
-import { hasCreatedCluster, withoutSelf } from './security/creator.js';
+import { BrokerKeys } from './security/broker-keys.js';
+import { hasClusterKeys, withoutSelf } from './security/creator.js';
 import { ClusterKeeper } from './security/keeper.js';
 import { ClusterMember } from './security/member.js';
+import { refuseSecondKeys, withOtherBrokers } from './security/other-brokers.js';
 import { OwnCertificate } from './security/own-certificate.js';
 import { Protection } from './security/protection.js';
 import { reachable } from './security/reachable.js';
@@ -116,12 +118,20 @@ export class Daemon {
       const own = await this.#ownCertificate(runtime);
       const alarms = this.#startAlarms(runtime);
       await this.#chooseLog(runtime);
-      const cluster = await this.#joinOrCreate(runtime);
-      this.#protection = cluster === undefined ? undefined : new Protection(runtime, cluster, own);
+      const advertise = config.advertise ?? (isLoopback(config.listen.host) ? undefined : reachable(config.listen));
+      const early = config.brokers === undefined ? undefined : brokerList(config.brokers, advertise ?? config.listen);
+      const others = early?.addresses.filter((_, i) => i + 1 !== early.id) ?? [];
+      const nodeId = config.nodeId ?? `${runtime.process.hostName}-${config.listen.port}`;
+      const cluster = await this.#joinOrCreate(runtime, nodeId, others);
+      if (cluster !== undefined) {
+        const { dataFolder } = config;
+        const keys = early === undefined ? cluster : new BrokerKeys(runtime, cluster, { dataFolder, nodeId, others });
+        this.#protection = new Protection(runtime, keys, own);
+      }
       const options = {
         ...config,
-        advertise: config.advertise ?? (isLoopback(config.listen.host) ? undefined : reachable(config.listen)),
-        nameServers: cluster instanceof ClusterKeeper ? withoutSelf(config) : config.nameServers,
+        advertise,
+        nameServers: cluster instanceof ClusterKeeper && early === undefined ? withoutSelf(config) : config.nameServers,
         protection: this.#protection,
         kafka: this.#kafka,
         space,
@@ -130,8 +140,6 @@ export class Daemon {
       };
       // Several brokers wait for each other, and the others need the line with which they join.
       const keeper = cluster instanceof ClusterKeeper ? cluster : undefined;
-      const early =
-        config.brokers === undefined ? undefined : brokerList(config.brokers, options.advertise ?? config.listen);
       if (keeper !== undefined && early !== undefined) {
         const own = early.addresses[early.id - 1]!;
         await this.#invite(keeper, [own, ...otherNameServers(options.nameServers, own)]);
@@ -158,7 +166,7 @@ export class Daemon {
     );
   }
 
-  /** Starts the stall alarm before a scheduler waits for Kafka, or for the server that created the cluster. */
+  /** Starts the stall alarm before a scheduler waits for Kafka, or for its certificate. */
   #startAlarms(runtime: Runtime): AlarmOptions | undefined {
     const outlet = this.#alarms;
     if (outlet === undefined) return undefined;
@@ -206,12 +214,18 @@ export class Daemon {
 
   /**
    * Sets up TLS and tokens. Returns:
-   * - a `ClusterKeeper` if this server creates the cluster, created it earlier, or has its keys (--keys);
+   * - a `ClusterKeeper` if this server creates the cluster, or has its keys in its data folder or in --keys;
    * - a `ClusterMember` if this server joins a cluster with --join;
    * - undefined if security is off.
+   *
+   * `others` are the other brokers, if this server is one of several.
    */
-  async #joinOrCreate(runtime: Runtime): Promise<ClusterKeeper | ClusterMember | undefined> {
-    const { listen, isProtected, dataFolder, join, roles, nodeId, hasFolder } = this.#config;
+  async #joinOrCreate(
+    runtime: Runtime,
+    nodeId: string,
+    others: readonly Address[],
+  ): Promise<ClusterKeeper | ClusterMember | undefined> {
+    const { listen, isProtected, dataFolder, join, roles, hasFolder } = this.#config;
     if (!isProtected) {
       if (!isLoopback(listen.host)) {
         this.#log.warn(
@@ -224,12 +238,14 @@ export class Daemon {
     }
     const { keysFolder } = this.#config;
     if (keysFolder !== undefined) return sharedKeeper(this.#kafka!, keysFolder, dataFolder);
-    const hasCreated = join !== undefined && hasFolder && (await hasCreatedCluster(dataFolder, join, roles));
-    if (hasCreated) this.#log.warn({ dataFolder }, '--join (TASKD_JOIN) is ignored: this server created the cluster');
-    if (join === undefined || hasCreated)
-      return ClusterKeeper.open(dataFolder, () => runtime.clock.wallMs(), this.#log);
-    const name = nodeId ?? `${runtime.process.hostName}-${listen.port}`;
-    return ClusterMember.join(runtime, join, name, hasFolder ? dataFolder : undefined);
+    const isReplica = others.length > 0;
+    if (join === undefined) await refuseSecondKeys(runtime, dataFolder, others);
+    else if (!hasFolder || !(await hasClusterKeys(dataFolder, join, roles, isReplica))) {
+      return ClusterMember.join(runtime, withOtherBrokers(join, others), nodeId, hasFolder ? dataFolder : undefined);
+    } else if (!isReplica) {
+      this.#log.warn({ dataFolder }, '--join (TASKD_JOIN) is ignored: this server created the cluster');
+    }
+    return ClusterKeeper.open(dataFolder, () => runtime.clock.wallMs(), this.#log);
   }
 
   /**

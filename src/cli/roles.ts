@@ -248,6 +248,7 @@ class RolesProcess implements RunningRoles {
         brokers: brokerList(brokers, this.address),
         client: this.#self,
         connections: this.#connections,
+        hasKeys: () => this.#options.protection?.hasKeys ?? false,
         onOutdated: ({ message }) => {
           runtime.logger.error({ reason: message }, 'this server must stop');
           runtime.process.exit(ExitCode.DATA);
@@ -293,7 +294,8 @@ class RolesProcess implements RunningRoles {
     protection?.register(server);
     refuseAbsentRoles(server, this.#options.roles);
     protection?.addMetrics(metrics);
-    await protection?.inviteLocalAdmin(this.#listen, brokers === undefined ? [] : this.nameServers.slice(1));
+    if (brokers === undefined) await protection?.inviteLocalAdmin(this.#listen);
+    else if (this.#has('nameserver')) await protection?.inviteLocalAdmin(this.#listen, this.nameServers.slice(1));
     await server.listen(this.#listen, this.#options.isProtected === false);
     protection?.start(this.#renew);
     if (this.#replicated !== undefined) {

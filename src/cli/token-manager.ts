@@ -1,4 +1,4 @@
-/** Issues, lists and revokes tokens for taskctl. Only the server that created the cluster can do this. */
+/** Issues, lists and revokes tokens for taskctl. Only a server with the cluster's keys can do this. */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { type ClusterEntry, formatConnectionString } from '../discovery/connection-string.js';
 import { type Address, formatAddress } from '../runtime/net.js';
@@ -89,6 +89,8 @@ export class TokenClient implements TokenManager {
     // Prefer to report a timeout or lost connection, because that request may have taken effect.
     const lost = others.find((error) => isTaskdError(error, ErrorCode.DEADLINE, ErrorCode.CONNECTION_LOST));
     if (lost !== undefined) return lost;
+    const refusal = others.find(isUnable);
+    if (refusal !== undefined) return refusal;
     if (others.length === failures.length) return failures[0]!;
     const where = asked.join(', ');
     if (this.#cluster.credentials === undefined) {
@@ -98,15 +100,21 @@ export class TokenClient implements TokenManager {
         `${text}: start taskd with --security on; for other machines, add --listen 0.0.0.0:7400`,
       );
     }
-    const text = `only the server that created the cluster manages tokens, and it was not found (asked: ${where})`;
-    return new TaskdError(ErrorCode.NOT_SENT, `${text}: start it, or specify it with --server`, { retry: Retry.OTHER });
+    const text = `only a server with the cluster's keys manages tokens, and none was found (asked: ${where})`;
+    const remedy = 'start the server that created the cluster, or specify it with --server';
+    return new TaskdError(ErrorCode.NOT_SENT, `${text}: ${remedy}`, { retry: Retry.OTHER });
   }
 }
 
 /** True if another server may be able to answer. */
 function shouldTryNextServer(error: TaskdError): boolean {
   const { UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING } = ErrorCode;
-  return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING);
+  return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING) || isUnable(error);
+}
+
+/** True if a server has answered, but has a bad disk or can't reach the other brokers. */
+function isUnable(error: TaskdError): boolean {
+  return isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED);
 }
 
 function tokenView(message: taskd.TokenView.$Properties): TokenView {

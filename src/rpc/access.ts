@@ -144,7 +144,7 @@ export class Principal {
     const rights = this.rights.join(' ');
     const text = `the token "${this.name}" does not allow ${what}: it has the rights ${rights}, and this needs ${wanted}`;
     const remedy =
-      "use an administrator's token, or run taskctl on the machine of the server that created the cluster. There, " +
+      "use an administrator's token, or run taskctl on the machine of a server with the cluster's keys. There, " +
       "run it as the same user as taskd, set TASKD_DATA to taskd's data folder, and unset TASKD_SERVER";
     return new TaskdError(ErrorCode.FORBIDDEN, wanted === 'admin' ? `${text}: ${remedy}` : text);
   }

@@ -1,7 +1,7 @@
 /**
  * The table of all RPC methods. The client, the server, the decoder and the metrics all use these rows. The id of a
  * method is `service << 8 | number`. The comments between the rows give the service numbers. Ids are never reused.
- * The services from 9 on have their own files.
+ * Service 6 and the services from 9 on have their own files.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
@@ -13,6 +13,7 @@ export type { MethodOf } from './method-rows.js';
 export * from './mirror-methods.js';
 export * from './policy-methods.js';
 export * from './replica-methods.js';
+export * from './security-methods.js';
 export * from './split-methods.js';
 
 // 0: the connection itself
@@ -422,43 +423,6 @@ export const storeRunLogs: MethodOf<typeof taskd.StoreRunLogsRequest, typeof tas
   taskd.StoreRunLogsRequest,
   taskd.StoreRunLogsResponse,
   { role: 'worker' },
-);
-
-// 6: security, served by the server that created the cluster
-export const joinCluster: MethodOf<typeof taskd.JoinRequest, typeof taskd.JoinResponse> = method(
-  0x0601,
-  'security.join',
-  taskd.JoinRequest,
-  taskd.JoinResponse,
-  { role: 'node', idempotent: true },
-);
-export const issueToken: MethodOf<typeof taskd.IssueTokenRequest, typeof taskd.IssueTokenResponse> = method(
-  0x0602,
-  'security.issueToken',
-  taskd.IssueTokenRequest,
-  taskd.IssueTokenResponse,
-  { role: 'admin' },
-);
-export const listTokens: MethodOf<typeof taskd.ListTokensRequest, typeof taskd.ListTokensResponse> = method(
-  0x0603,
-  'security.listTokens',
-  taskd.ListTokensRequest,
-  taskd.ListTokensResponse,
-  { role: 'admin', idempotent: true, size: 'data' },
-);
-export const revokeToken: MethodOf<typeof taskd.RevokeTokenRequest, typeof taskd.RevokeTokenResponse> = method(
-  0x0604,
-  'security.revokeToken',
-  taskd.RevokeTokenRequest,
-  taskd.RevokeTokenResponse,
-  { role: 'admin', idempotent: true },
-);
-export const listRevocations: MethodOf<typeof taskd.RevocationsRequest, typeof taskd.RevocationsResponse> = method(
-  0x0605,
-  'security.revocations',
-  taskd.RevocationsRequest,
-  taskd.RevocationsResponse,
-  { role: 'node', idempotent: true, size: 'data' },
 );
 
 // 7: alarms, served by any scheduler

@@ -61,6 +61,12 @@ t.test("cluster health shows the leader's view", async (t) => {
   });
 });
 
+t.test('cluster health names the brokers that lack the keys', async (t) => {
+  const reports = [report(1, 2, [], { hasKeys: true }), report(2, 2, [], { hasKeys: false }), report(3, 2)];
+  const { out } = await taskctl('health --json', three, ...reports);
+  t.same(JSON.parse(out).problems, ["broker 2 lacks the cluster's keys; it gets them once all brokers run"]);
+});
+
 t.test('cluster health falls back to what another broker knows', async (t) => {
   t.match(await taskctl('health', three, report(3, 0, [1, 2])), { code: 1, out: /broker 3 knows no leader/ });
   t.match(await taskctl('health', three, report(3, 1)), { code: 1, out: /the leader does not answer/ });

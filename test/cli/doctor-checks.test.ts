@@ -213,7 +213,7 @@ t.test('doctor: the folder of one of several brokers', async (t) => {
   const file = '{"id":2,"count":3}';
   expect(t, 'replicas', {}, 'ok', 'does not belong');
   expect(t, 'replicas', { replica: { file, hasKeys: false } }, 'ok', 'broker 2 of 3');
-  expect(t, 'replicas', { replica: { file, hasKeys: true } }, 'note', 'keys of the cluster');
+  expect(t, 'replicas', { replica: { file, hasKeys: true } }, 'ok', "the cluster's keys");
   expect(t, 'replicas', { replica: { file: '', hasKeys: false } }, 'fix', 'damaged');
 });
 

@@ -64,6 +64,7 @@ export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms:
     'On the leader: artifacts and history files that some broker lacks',
     (health) => health.missingFiles,
   );
+  gauge('replicas_has_keys', "1 if this broker has the cluster's private keys", ({ hasKeys }) => hasKeys);
   metrics.counter('replicas_terms_total', 'Times that this broker has become the leader', () => terms.count);
   metrics.gauge('replicas_disk_left_bytes', 'Free bytes on the disk of the data folder, also on followers', () =>
     Math.max(0, store.space.leftBytes),

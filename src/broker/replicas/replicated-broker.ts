@@ -39,6 +39,8 @@ export interface ReplicatedBrokerOptions extends BrokerOptions {
   readonly brokers: BrokerList;
   readonly client: ClientIdentity;
   readonly connections: Connections;
+  /** True if this server has the cluster's private keys. Only for the report of its health. */
+  readonly hasKeys?: () => boolean;
   /** Called if the other brokers have seen a newer state of this broker's folder. The process must exit. */
   readonly onOutdated: (error: TaskdError) => void;
 }
@@ -294,8 +296,9 @@ export class ReplicatedBroker {
   }
 
   #health(): taskd.ClusterHealthResponse.$Properties {
-    const { brokers } = this.#options;
-    return healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, this.#mirror.missing);
+    const { brokers, hasKeys } = this.#options;
+    const health = healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, this.#mirror.missing);
+    return { ...health, hasKeys: hasKeys?.() ?? false };
   }
 
   async #moveLeader(id: number): Promise<number> {

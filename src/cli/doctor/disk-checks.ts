@@ -159,8 +159,8 @@ const dirtyPages: Check = {
 const replicas: Check = {
   id: 'replicas',
   why:
-    'With --brokers, the data survives the loss of this disk, but the keys of the cluster have no replica. The doctor ' +
-    'sees only this folder; "taskctl cluster health" checks the running brokers.',
+    'With --brokers, the file "brokers" says which broker this folder belongs to. The doctor sees only this folder; ' +
+    '"taskctl cluster health" checks the running brokers.',
   run({ disk, replica }, load) {
     if (disk.state !== 'found') return withoutDisk(disk);
     if (replica === undefined) return ok('the folder does not belong to one of several brokers');
@@ -169,12 +169,8 @@ const replicas: Check = {
       const advice = 'Start this broker with an empty folder, and it copies everything from the others.';
       return fix(`${load.dataFolder}/${brokersName} is damaged`, { advice });
     }
-    const found = `the folder belongs to broker ${id} of ${brokers}`;
-    if (!replica.hasKeys) return ok(found);
-    return note(`${found}, and only it has the keys of the cluster`, {
-      advice: `Keep a copy of ${load.dataFolder}/security in a safe place.`,
-      inspect: 'taskctl cluster health',
-    });
+    const keys = replica.hasKeys ? ", and has the cluster's keys" : '';
+    return ok(`the folder belongs to broker ${id} of ${brokers}${keys}`);
   },
 };
 

@@ -1,7 +1,7 @@
 /**
- * Handles `--join` on the server that created the cluster. An administrator may set `TASKD_JOIN` for all servers of a
- * machine, or for all machines, so the creator can get the setting too. The creator can't join itself, so it ignores
- * the setting.
+ * Handles `--join` on a server that has the cluster's keys. An administrator may set `TASKD_JOIN` for all servers of a
+ * machine, or for all machines, so the cluster's creator can get the setting too. It has no need to join, so it ignores
+ * the setting. So does each of several brokers, once it has the keys.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
@@ -11,26 +11,30 @@ import { authorityHash } from './authority.js';
 import { SecurityFolder } from './security-folder.js';
 
 /**
- * True if this server itself created the cluster that `join` refers to. Only the creator has `authority.pem` in its
- * data folder. Rejects with CONFLICT if that file exists but:
- * - this process is not a name server, or
+ * True if this server has the keys of the cluster that `join` refers to: it created the cluster, or is one of several
+ * brokers. Only such a server has `authority.pem` in its data folder. Rejects with CONFLICT if that file exists but:
+ * - this process is neither a name server nor one of several brokers, or
  * - `join` refers to a different cluster.
  */
-export async function hasCreatedCluster(
+export async function hasClusterKeys(
   dataFolder: string,
   join: ClusterEntry,
   roles: readonly Role[],
+  isReplica = false,
 ): Promise<boolean> {
   const authority = await new SecurityFolder(dataFolder).read('authority.pem');
   if (authority === undefined) return false;
-  if (!roles.includes('nameserver')) {
+  if (!roles.includes('nameserver') && !isReplica) {
     const text = `${dataFolder} belongs to the name server that created the cluster: choose another folder with --data`;
     throw new TaskdError(ErrorCode.CONFLICT, text);
   }
   const wanted = join.credentials?.authority;
   if (wanted?.startsWith('sha256:') && wanted !== authorityHash(authority)) {
-    const text = `--join (TASKD_JOIN) refers to another cluster, not the one created in ${dataFolder}`;
-    throw new TaskdError(ErrorCode.CONFLICT, `${text}: leave it out, or choose another folder with --data`);
+    const text = `--join (TASKD_JOIN) refers to another cluster, not the one whose keys are in ${dataFolder}`;
+    const remedy = isReplica
+      ? 'correct it. If you are replacing all keys, delete the subfolder security'
+      : 'leave it out, or choose another folder with --data';
+    throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
   }
   return true;
 }

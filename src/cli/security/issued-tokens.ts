@@ -4,6 +4,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
 import type { SecurityFolder } from './security-folder.js';
+import { mergedTokens, newerTokens } from './token-copies.js';
 import type { TokenClaims } from './tokens.js';
 
 export interface IssuedToken extends TokenClaims {
@@ -70,37 +71,58 @@ export class TokenFile implements TokenStore {
 
 export class IssuedTokens {
   readonly #store: TokenStore;
+  /** The latest save. Undefined before the first one. */
+  #saving: Promise<void> | undefined;
 
   constructor(store: TokenStore) {
     this.#store = store;
   }
 
-  get #tokens(): readonly IssuedToken[] {
+  /** The whole list. A change replaces the array. */
+  get all(): readonly IssuedToken[] {
     return this.#store.tokens;
   }
 
   /** All tokens, except those that expired long ago. */
   listed(nowMs: number): readonly IssuedToken[] {
-    return this.#tokens
+    return this.all
       .filter((each) => isRecent(each, nowMs))
       .map((each) => (each.isRevoked ? { ...each, revokedMs: Math.min(each.revokedMs!, nowMs) } : each));
   }
 
   /** Ids of revoked tokens. Includes expired tokens, because a server whose clock is behind may still accept them. */
   revoked(nowMs: number): string[] {
-    return this.#tokens.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
+    return this.all.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
   }
 
   /** Sets `isRevoked` on every token whose `revokedMs` has passed, and saves the list. Repeats a failed save. */
   async settle(nowMs: number): Promise<void> {
-    if (!this.#store.isUnsaved && !this.#tokens.some((each) => isDue(each, nowMs))) return;
-    await this.#store.save(this.#tokens.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
+    if (!this.#store.isUnsaved && !this.all.some((each) => isDue(each, nowMs))) return;
+    await this.#save(this.all.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
+  }
+
+  /** Resolves once the present list is durable. Repeats a failed save. */
+  saved(): Promise<void> {
+    // A list that was read at the start may be from a write that was killed before its last sync.
+    return this.#saving?.catch(() => this.#save(this.all)) ?? this.#save(this.all);
+  }
+
+  /** Adds what another copy of the list knows, and begins to save it. Returns false if nothing was new. */
+  merge(others: readonly IssuedToken[], nowMs: number): boolean {
+    const newer = newerTokens(others, this.all);
+    if (newer.length === 0) return false;
+    const merged = mergedTokens(this.all, newer);
+    // The other copy may still have the expired tokens that `add` has dropped here, or the other way round.
+    const kept = merged.length <= tokensMax ? merged : merged.filter((each) => isRecent(each, nowMs));
+    // `saved` and `settle` report a failure.
+    this.#save(kept).catch(() => {});
+    return true;
   }
 
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
     // Drop expired tokens only when the list is full. If the clock is ahead, valid tokens look expired and would be
     // dropped by mistake.
-    const kept = this.#tokens.length < tokensMax ? this.#tokens : this.#tokens.filter((each) => isRecent(each, nowMs));
+    const kept = this.all.length < tokensMax ? this.all : this.all.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
@@ -111,11 +133,10 @@ export class IssuedTokens {
     }
     const token = { ...claims, revokedMs: undefined };
     try {
-      await this.#store.save([...kept, token]);
+      await this.#save([...kept, token]);
     } catch (error) {
       // Nobody receives this token, so don't list it.
-      if (this.#store.isUnsaved)
-        await this.#store.save(this.#tokens.filter(({ id }) => id !== token.id)).catch(() => {});
+      if (this.#store.isUnsaved) await this.#save(this.all.filter(({ id }) => id !== token.id)).catch(() => {});
       throw error;
     }
     return token;
@@ -127,22 +148,25 @@ export class IssuedTokens {
    */
   async revoke(idOrName: string, atMs: number): Promise<readonly IssuedToken[]> {
     const isMeant = ({ id, name }: IssuedToken): boolean => id === idOrName || name === idOrName;
-    if (!this.#tokens.some(isMeant)) {
+    if (!this.all.some(isMeant)) {
       // Don't echo input that is too long to be a name, because it may be the secret token itself.
       const what = idOrName.length > nameLengthMax ? 'token with this id or name' : `token "${idOrName}"`;
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no ${what}: "taskctl tokens ls" lists them`);
     }
     try {
-      await this.#store.save(
-        this.#tokens.map((each) =>
-          isMeant(each) ? { ...each, revokedMs: Math.min(each.revokedMs ?? atMs, atMs) } : each,
-        ),
+      await this.#save(
+        this.all.map((each) => (isMeant(each) ? { ...each, revokedMs: Math.min(each.revokedMs ?? atMs, atMs) } : each)),
       );
     } catch (cause) {
       if (!this.#store.isUnsaved || !isTaskdError(cause)) throw cause;
       const text = 'the revocation is not stored, so it holds only until this server restarts';
       throw new TaskdError(cause.code, `${text}. ${cause.message}. Then revoke the token again`, { cause });
     }
-    return this.#tokens.filter(isMeant);
+    return this.all.filter(isMeant);
+  }
+
+  #save(tokens: readonly IssuedToken[]): Promise<void> {
+    this.#saving = this.#store.save(tokens);
+    return this.#saving;
   }
 }

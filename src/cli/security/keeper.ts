@@ -1,8 +1,9 @@
 /**
- * The server that created the cluster. It holds the CA key and the token signing key. It issues
- * certificates to servers that join, and it issues and revokes tokens.
+ * A *keeper* is a server that holds the CA key and the token signing key. It issues certificates to servers that join,
+ * and it issues and revokes tokens.
  *
- * On Kafka, every server that has the keys is a keeper. They share the list of tokens.
+ * The server that created the cluster is a keeper. So is each of several brokers (see broker-keys.ts), and on Kafka every
+ * server with `--keys`.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -16,6 +17,7 @@ import { issueToken, joinCluster, listRevocations, listTokens, revokeToken } fro
 import { authorityHash, createAuthority, isRenewalDue, issueCertificate, newServerKey } from './authority.js';
 import { type IssuedToken, IssuedTokens, TokenFile, type TokenStore } from './issued-tokens.js';
 import { identityIn, optionalWrite, SecurityFolder, textOfIdentity } from './security-folder.js';
+import { viewOf } from './token-copies.js';
 import { newTokenKey, publicTokenKey, TokenCheck, TokenIssuer } from './tokens.js';
 
 /** The private keys of a cluster. */
@@ -24,8 +26,17 @@ export interface ClusterKeys {
   readonly tokenKey: string;
 }
 
+/** The other brokers' copies of the list of tokens. */
+export interface TokenCopies {
+  /** Resolves once this server's list has all acknowledged changes. */
+  gather(): Promise<void>;
+  /** Resolves once the changes in this server's list survive the loss of its disk. */
+  spread(): Promise<void>;
+}
+
 export class ClusterKeeper {
   readonly access: TokenCheck;
+  readonly tokens: IssuedTokens;
   /** The credentials that this process uses when it connects to a server of the cluster. */
   readonly credentials: Credentials;
   /** True if the cluster was created during this startup. */
@@ -36,7 +47,6 @@ export class ClusterKeeper {
   readonly #cluster: string;
   readonly #tokenKey: string;
   readonly #issuer: TokenIssuer;
-  readonly #tokens: IssuedTokens;
   readonly #now: () => number;
   readonly #logger: Logger;
 
@@ -52,6 +62,7 @@ export class ClusterKeeper {
     isNew: boolean;
     now: () => number;
     logger: Logger;
+    access: TokenCheck | undefined;
   }) {
     this.#folder = fields.folder;
     this.#authority = fields.authority;
@@ -59,17 +70,22 @@ export class ClusterKeeper {
     this.#cluster = clusterName(fields.hash);
     this.#tokenKey = publicTokenKey(fields.tokenKey);
     this.#issuer = fields.issuer;
-    this.#tokens = fields.tokens;
+    this.tokens = fields.tokens;
     this.#now = fields.now;
     this.#logger = fields.logger;
     this.isNew = fields.isNew;
     this.credentials = { token: fields.own, authority: fields.hash };
-    this.access = new TokenCheck(this.#cluster, this.#tokenKey, fields.now);
-    this.access.revoked = new Set(this.#tokens.revoked(this.#now()));
+    this.access = fields.access ?? new TokenCheck(this.#cluster, this.#tokenKey, fields.now);
+    this.#applyRevocations();
   }
 
-  /** Opens the keys in the data folder, or creates them. */
-  static async open(dataFolder: string, now: () => number, logger: Logger = silentLogger): Promise<ClusterKeeper> {
+  /** Opens the keys in the data folder, or creates them. `access` is given if the server already checks tokens. */
+  static async open(
+    dataFolder: string,
+    now: () => number,
+    logger: Logger = silentLogger,
+    access?: TokenCheck,
+  ): Promise<ClusterKeeper> {
     const folder = new SecurityFolder(dataFolder);
     const isNew = (await folder.read('authority.pem')) === undefined;
     if (isNew) {
@@ -87,7 +103,7 @@ export class ClusterKeeper {
     if (kept === undefined) await optionalWrite(logger, folder.write('server.pem', textOfIdentity(identity)));
     const tokenKey = (await folder.read('token-key.pem')) ?? '';
     const store = await TokenFile.open(folder);
-    return ClusterKeeper.#create(folder, { authority, tokenKey }, identity, store, isNew, now, logger);
+    return ClusterKeeper.#create(folder, { authority, tokenKey }, identity, store, isNew, now, logger, access);
   }
 
   /** Uses keys and tokens that other servers have too. */
@@ -112,6 +128,7 @@ export class ClusterKeeper {
     isNew: boolean,
     now: () => number,
     logger: Logger,
+    access?: TokenCheck,
   ): Promise<ClusterKeeper> {
     const hash = authorityHash(authority.certificate);
     const issuer = new TokenIssuer(clusterName(hash), tokenKey);
@@ -129,6 +146,7 @@ export class ClusterKeeper {
       isNew,
       now,
       logger,
+      access,
     });
     await keeper.renewed();
     return keeper;
@@ -145,8 +163,13 @@ export class ClusterKeeper {
 
   /** Applies the revocations that are now due. */
   async refresh(): Promise<void> {
-    this.access.revoked = new Set(this.#tokens.revoked(this.#now()));
-    await this.#tokens.settle(this.#now());
+    this.#applyRevocations();
+    await this.tokens.settle(this.#now());
+  }
+
+  /** Adds what another broker's list knows. Its revocations apply at once, even if they can't be saved. */
+  merge(tokens: readonly IssuedToken[]): void {
+    if (this.tokens.merge(tokens, this.#now())) this.#applyRevocations();
   }
 
   /** Issues a token and returns a connection string that contains it. */
@@ -162,12 +185,16 @@ export class ClusterKeeper {
     await optionalWrite(this.#logger, this.#folder.write('admin', `${text}\n`));
   }
 
-  register(server: ServiceRegistry): void {
-    const answer = <T>(call: ServerCall<T>, work: Promise<T>): void => {
-      work.then(
-        (message) => call.reply(message),
-        (error: unknown) => call.fail(error),
-      );
+  /** `copies` is given on each of several brokers. */
+  register(server: ServiceRegistry, copies?: TokenCopies): void {
+    const read = async <T>(work: () => T | Promise<T>): Promise<T> => {
+      await copies?.gather();
+      return work();
+    };
+    const change = async <T>(work: () => Promise<T>): Promise<T> => {
+      const result = await read(work);
+      await copies?.spread();
+      return result;
     };
     server.onCall(joinCluster, (request, call) =>
       answer(call, this.#join(request.nodeId, Buffer.from(request.publicKey))),
@@ -175,15 +202,29 @@ export class ClusterKeeper {
     server.onCall(issueToken, ({ name, rights, expiresMs }, call) => {
       answer(
         call,
-        this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs).then(({ token, issued }) => ({
+        change(() => this.#issue(name, rights, expiresMs === 0 ? undefined : expiresMs)).then(({ token, issued }) => ({
           token,
           view: viewOf(issued),
         })),
       );
     });
-    server.onCall(listTokens, (_, call) => call.reply({ tokens: this.#tokens.listed(this.#now()).map(viewOf) }));
-    server.onCall(revokeToken, ({ token, afterMs }, call) => answer(call, this.#revoke(token, afterMs)));
-    server.onCall(listRevocations, (_, call) => call.reply({ ids: this.#tokens.revoked(this.#now()) }));
+    server.onCall(listTokens, (_, call) =>
+      answer(
+        call,
+        read(() => ({ tokens: this.tokens.listed(this.#now()).map(viewOf) })),
+      ),
+    );
+    server.onCall(revokeToken, ({ token, afterMs }, call) =>
+      answer(
+        call,
+        change(() => this.#revoke(token, afterMs)),
+      ),
+    );
+    server.onCall(listRevocations, (_, call) => call.reply({ ids: this.tokens.revoked(this.#now()) }));
+  }
+
+  #applyRevocations(): void {
+    this.access.revoked = new Set(this.tokens.revoked(this.#now()));
   }
 
   async #join(nodeId: string, publicKey: Uint8Array): Promise<taskd.JoinResponse.$Properties> {
@@ -209,14 +250,21 @@ export class ClusterKeeper {
       throw new TaskdError(ErrorCode.INVALID, "the token's expiry time has already passed: choose a later time");
     }
     const { token, claims } = await this.#issuer.issue(name, rights, now, expiresMs);
-    return { token, issued: await this.#tokens.add(claims, now) };
+    return { token, issued: await this.tokens.add(claims, now) };
   }
 
   async #revoke(idOrName: string, afterMs: number): Promise<taskd.RevokeTokenResponse.$Properties> {
-    const revoked = await this.#tokens.revoke(idOrName, this.#now() + afterMs);
+    const revoked = await this.tokens.revoke(idOrName, this.#now() + afterMs);
     await this.refresh();
     return { tokens: revoked.map(viewOf) };
   }
+}
+
+export function answer<T>(call: ServerCall<T>, work: Promise<T>): void {
+  work.then(
+    (message) => call.reply(message),
+    (error: unknown) => call.fail(error),
+  );
 }
 
 /** Returns the name used as the issuer (`iss`) of the cluster's tokens. */
@@ -232,8 +280,4 @@ async function newIdentity(authority: TlsIdentity, nowMs: number): Promise<TlsId
 function checkName(name: string): void {
   if (name !== '' && name.length <= nameLengthMax && !/\p{C}/u.test(name)) return;
   throw new TaskdError(ErrorCode.INVALID, `a name must have 1 to ${nameLengthMax} printable characters`);
-}
-
-function viewOf({ id, name, rights, issuedMs, expiresMs, revokedMs }: IssuedToken): taskd.TokenView.$Properties {
-  return { id, name, rights: [...rights], issuedMs, expiresMs: expiresMs ?? 0, revokedMs: revokedMs ?? 0 };
 }

@@ -1,9 +1,8 @@
 /**
  * A *member* is a server that joins an existing cluster, using a token with the `node` right. The member gets its
- * certificate from the server that created the cluster (the creator), and polls the creator for revoked tokens every
- * few seconds.
+ * certificate from a server with the cluster's keys (a keeper), and polls a keeper for revoked tokens every few seconds.
  *
- * While the creator is unreachable or can't be verified, the member keeps using its last certificate and revocation
+ * While no keeper can be reached and verified, the member keeps using its last certificate and revocation
  * list. If the member has a data folder, both survive a restart.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
@@ -22,7 +21,7 @@ import { TokenCheck } from './tokens.js';
 const dialMs = 3_000;
 const retryMs = 1_000;
 
-interface Admission {
+export interface Admission {
   readonly identity: TlsIdentity;
   readonly cluster: string;
   readonly tokenKey: string;
@@ -36,6 +35,7 @@ export class ClusterMember {
   readonly #entry: ClusterEntry;
   readonly #nodeId: string;
   readonly #folder: SecurityFolder | undefined;
+  #polls = 0;
 
   private constructor(
     runtime: Runtime,
@@ -56,10 +56,9 @@ export class ClusterMember {
   }
 
   /**
-   * Joins the cluster. If the cluster's creator doesn't answer, falls back to the certificate stored by an earlier
-   * start. If no certificate is stored, retries until the creator answers. Rejects if the token is refused, or if the
-   * creator can't be verified and no certificate of that cluster is stored. Without `dataFolder`, the certificate is not
-   * stored.
+   * Joins the cluster. If no keeper answers, falls back to the certificate stored by an earlier start. If no certificate
+   * is stored, retries until a keeper answers. Rejects if the token is refused, or if the keeper can't be verified and no
+   * certificate of that cluster is stored. Without `dataFolder`, the certificate is not stored.
    */
   static async join(
     runtime: Runtime,
@@ -79,7 +78,7 @@ export class ClusterMember {
     const logged = new LoggedReasons();
     const create = async (admission: Admission): Promise<ClusterMember> => {
       const member = new ClusterMember(runtime, { ...entry, credentials }, nodeId, folder, admission);
-      member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n'));
+      member.access.revoked = new Set((await folder?.read('revoked'))?.split('\n').filter(Boolean));
       return member;
     };
     for (;;) {
@@ -91,7 +90,7 @@ export class ClusterMember {
         if (isUnverifiedServer(error) && kept !== undefined && isOfCluster(kept, credentials)) {
           runtime.logger.warn(
             { reason: (error as TaskdError).message },
-            'the server that created the cluster could not be verified: using the certificate from the last start',
+            "the server with the cluster's keys could not be verified: using the certificate from the last start",
           );
           return create(kept);
         }
@@ -100,7 +99,7 @@ export class ClusterMember {
         if (kept !== undefined) {
           runtime.logger.warn(
             { reason: error.message },
-            'the server that created the cluster does not answer: using the certificate from the last start',
+            "no server with the cluster's keys answers: using the certificate from the last start",
           );
           return create(kept);
         }
@@ -108,7 +107,7 @@ export class ClusterMember {
         if (logged.add(error.message))
           runtime.logger.warn(
             { servers, error: error.message },
-            'waiting for the server that created the cluster, to get a certificate: is it running?',
+            "waiting for a server with the cluster's keys, to get a certificate: is it running?",
           );
         await new Promise<void>((resolve) => runtime.clock.timer(retryMs, resolve));
       }
@@ -116,8 +115,8 @@ export class ClusterMember {
   }
 
   /**
-   * Replaces this server's certificate if it expires soon, and returns the new one. Rejects if the server that created
-   * the cluster can't be reached.
+   * Replaces this server's certificate if it expires soon, and returns the new one. Rejects if no keeper can be
+   * reached.
    */
   async renewed(): Promise<TlsIdentity | undefined> {
     if (!isRenewalDue(this.identity.certificate, this.#runtime.clock.wallMs())) return undefined;
@@ -129,11 +128,14 @@ export class ClusterMember {
   }
 
   /**
-   * Updates the list of revoked tokens. Rejects if the server that created the cluster can't be reached. If that server
-   * refuses this server's own token, the list would stay outdated forever. So no tokens are accepted from then on.
+   * Updates the list of revoked tokens. Rejects if no keeper can be reached. If a keeper refuses this server's own
+   * token, the list would stay outdated forever. So no tokens are accepted from then on.
    */
   async refresh(): Promise<void> {
-    const entry = { ...this.#entry, credentials: this.credentials };
+    // One of several keepers may be cut off from the others, and lack revocations. So ask them in turn, and only add.
+    const { servers } = this.#entry;
+    const first = this.#polls++ % servers.length;
+    const entry = { servers: [...servers.slice(first), ...servers.slice(0, first)], credentials: this.credentials };
     const { ids } = await callKeeper(this.#runtime, entry, this.#nodeId, listRevocations, {}).catch(
       (error: unknown) => {
         if (!isTaskdError(error) || !isTokenRefused(error)) throw error;
@@ -143,10 +145,10 @@ export class ClusterMember {
       },
     );
     this.access.outOfService = undefined;
-    this.access.revoked = new Set(ids);
-    const text = ids.join('\n');
+    this.access.revoked = new Set([...this.access.revoked, ...ids]);
+    const text = [...this.access.revoked].join('\n');
     if (text === ((await this.#folder?.read('revoked')) ?? '')) return;
-    // Persist the list, so that tokens stay revoked if this server restarts while the cluster's creator is down.
+    // Persist the list, so that tokens stay revoked if this server restarts while no keeper answers.
     await this.#folder?.write('revoked', text);
   }
 }
@@ -169,10 +171,7 @@ async function ask(
   return { identity: { certificate, key }, tokenKey, cluster };
 }
 
-/**
- * Sends a request to the server that created the cluster. To find that server, tries each address in the connection
- * string.
- */
+/** Sends a request to a keeper. To find one, tries each address in the connection string. */
 async function callKeeper<Q, A, QIn, AIn>(
   runtime: Runtime,
   { servers, credentials }: ClusterEntry,
@@ -200,24 +199,29 @@ async function callKeeper<Q, A, QIn, AIn>(
   }
   if (!isTaskdError(failure, ErrorCode.UNKNOWN_METHOD)) throw failure;
   const text =
-    'the --join connection string does not list the server that created the cluster: add that address, because only that server can admit others';
+    "the --join connection string does not list the server that created the cluster: add that address, because only a server with the cluster's keys can admit others";
   throw new TaskdError(ErrorCode.NOT_FOUND, text, { cause: failure });
 }
 
 const separator = '\n\n';
 
+/** The content of a member's `token-key.pem`. */
+export function textOfTokenKey(cluster: string, tokenKey: string): string {
+  return `${cluster}${separator}${tokenKey}`;
+}
+
 async function keep(folder: SecurityFolder, admission: Admission): Promise<void> {
   const { identity, cluster, tokenKey } = admission;
   const files = {
     'server.pem': textOfIdentity(identity),
-    'token-key.pem': `${cluster}${separator}${tokenKey}`,
+    'token-key.pem': textOfTokenKey(cluster, tokenKey),
   } as const;
   if ((await keptAdmission(folder)) === undefined) return folder.create(files);
   await folder.write('token-key.pem', files['token-key.pem']);
   await folder.write('server.pem', files['server.pem']);
 }
 
-async function keptAdmission(folder: SecurityFolder | undefined): Promise<Admission | undefined> {
+export async function keptAdmission(folder: SecurityFolder | undefined): Promise<Admission | undefined> {
   const server = await folder?.read('server.pem');
   const [cluster, tokenKey] = ((await folder?.read('token-key.pem')) ?? '').split(separator);
   if (server === undefined || cluster === undefined || tokenKey === undefined) return undefined;

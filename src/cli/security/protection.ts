@@ -9,8 +9,9 @@ import type { Timer } from '../../runtime/clock.js';
 import type { Address, Credentials, ServerIdentity } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { authorityHash, validToMs } from './authority.js';
+import { BrokerKeys } from './broker-keys.js';
 import { ClusterKeeper } from './keeper.js';
-import type { ClusterMember } from './member.js';
+import { ClusterMember } from './member.js';
 import type { OwnCertificate } from './own-certificate.js';
 import { isEveryAddress } from './reachable.js';
 
@@ -37,14 +38,14 @@ const failures = {
 } as const;
 
 export class Protection {
-  readonly #cluster: ClusterKeeper | ClusterMember;
+  readonly #cluster: ClusterKeeper | ClusterMember | BrokerKeys;
   readonly #own: OwnCertificate | undefined;
   readonly #runtime: Runtime;
   readonly #timers = new Map<string, Timer>();
   #renew: (identity: ServerIdentity) => void = () => {};
   #isStopped = false;
 
-  constructor(runtime: Runtime, cluster: ClusterKeeper | ClusterMember, own?: OwnCertificate) {
+  constructor(runtime: Runtime, cluster: ClusterKeeper | ClusterMember | BrokerKeys, own?: OwnCertificate) {
     this.#runtime = runtime;
     this.#cluster = cluster;
     this.#own = own;
@@ -63,6 +64,11 @@ export class Protection {
     return this.#cluster.access.outOfService !== undefined;
   }
 
+  /** True if this server has the cluster's private keys. */
+  get hasKeys(): boolean {
+    return this.#cluster instanceof BrokerKeys ? this.#cluster.hasKeys : this.#cluster instanceof ClusterKeeper;
+  }
+
   /** The hash of the cluster's certificate authority. */
   get authority(): string {
     return authorityHash(this.#cluster.identity.certificate);
@@ -78,13 +84,13 @@ export class Protection {
    * The string also names the name servers `others`.
    */
   async inviteLocalAdmin({ host, port }: Address, others: readonly Address[] = []): Promise<void> {
-    if (!(this.#cluster instanceof ClusterKeeper)) return;
+    if (this.#cluster instanceof ClusterMember) return;
     await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port }, others);
   }
 
-  /** If this server created the cluster, registers the handlers that let other servers join and that manage tokens. */
+  /** Registers the handlers that let other servers join and that manage tokens, unless this server only is a member. */
   register(server: ServiceRegistry): void {
-    if (this.#cluster instanceof ClusterKeeper) this.#cluster.register(server);
+    if (!(this.#cluster instanceof ClusterMember)) this.#cluster.register(server);
   }
 
   addMetrics(metrics: MetricSet): void {
@@ -118,6 +124,7 @@ export class Protection {
   stop(): void {
     this.#isStopped = true;
     for (const timer of this.#timers.values()) timer.cancel();
+    if (this.#cluster instanceof BrokerKeys) this.#cluster.stop();
   }
 
   #remainingMs(): number {
@@ -130,7 +137,7 @@ export class Protection {
 
   #warnBeforeEnd(): void {
     if (this.#remainingMs() < warningMs) {
-      this.#warn(this.#remainingMs(), 'start the server that created the cluster, which renews certificates');
+      this.#warn(this.#remainingMs(), "start a server with the cluster's keys, which renews certificates");
     }
     const own = this.#own;
     if (own !== undefined && this.#ownRemainingMs() < Math.min(warningMs, warningShare * own.lifetimeMs)) {
@@ -168,12 +175,12 @@ export class Protection {
   }
 }
 
-/** The end of the warning about a failed periodic task. Empty if the cause is not the cluster's creator. */
+/** The end of the warning about a failed periodic task. Empty if the cause is not the server with the keys. */
 function causeOf(error: unknown): string {
-  const creator = ': the server that created the cluster';
+  const keeper = ": the server with the cluster's keys";
   if (isUnverifiedServer(error)) {
-    return `${creator} could not be verified; check that it uses its original data folder, and compare the clocks`;
+    return `${keeper} could not be verified; check that it uses its original data folder, and compare the clocks`;
   }
   const isUnanswered = isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
-  return isUnanswered ? `${creator} does not answer` : '';
+  return isUnanswered ? `${keeper} does not answer` : '';
 }

@@ -2,15 +2,16 @@
  * The subfolder `security` of the data folder. A server needs it to accept connections from other hosts. Only the user
  * who runs taskd can read the folder.
  *
- * The first server creates the cluster and its certificate authority. All other servers *join* that cluster.
+ * The first server creates the cluster and its certificate authority. All other servers *join* that cluster. A *keeper*
+ * has the cluster's private keys: the first server, and each of several brokers. Other servers are *members*.
  *
  * | file            | content                                                                                   |
  * | --------------- | ----------------------------------------------------------------------------------------- |
  * | `server.pem`    | this server's certificate, the authority's certificate, the server's private key          |
- * | `token-key.pem` | the key that signs tokens; at a server that joined, the public key that checks them       |
- * | `authority.pem` | certificate and private key of the authority; only at the server that created the cluster |
- * | `tokens.json`   | the issued tokens without their secrets; only at the server that created the cluster      |
- * | `revoked`       | ids of revoked tokens; only at a server that joined                                       |
+ * | `token-key.pem` | the key that signs tokens; at a member, the public key that checks them                   |
+ * | `authority.pem` | certificate and private key of the authority; only at a keeper                            |
+ * | `tokens.json`   | the issued tokens without their secrets; only at a keeper                                 |
+ * | `revoked`       | ids of revoked tokens; only at a member                                                   |
  * | `admin`         | connection string for administrators on this machine, read by `taskctl`                   |
  */
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';

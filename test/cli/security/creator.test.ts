@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { hasCreatedCluster, withoutSelf } from '../../../src/cli/security/creator.js';
+import { hasClusterKeys, withoutSelf } from '../../../src/cli/security/creator.js';
 import { ClusterKeeper } from '../../../src/cli/security/keeper.js';
 import { parseServers } from '../../../src/discovery/name-servers.js';
 
@@ -15,10 +15,10 @@ t.test('--join at the server that created the cluster', async (t) => {
   const entry = await entryOf(await ClusterKeeper.open(own, () => Date.now()));
   const foreign = await entryOf(await ClusterKeeper.open(other, () => Date.now()));
 
-  t.equal(await hasCreatedCluster(own, entry, ['nameserver']), true);
-  t.equal(await hasCreatedCluster(join(folder, 'new'), entry, ['nameserver']), false);
-  await t.rejects(hasCreatedCluster(own, foreign, ['nameserver']), /another cluster.*leave it out/);
-  await t.rejects(hasCreatedCluster(own, entry, ['broker']), /belongs to the name server.*--data/);
+  t.equal(await hasClusterKeys(own, entry, ['nameserver']), true);
+  t.equal(await hasClusterKeys(join(folder, 'new'), entry, ['nameserver']), false);
+  await t.rejects(hasClusterKeys(own, foreign, ['nameserver']), /another cluster.*leave it out/);
+  await t.rejects(hasClusterKeys(own, entry, ['broker']), /belongs to the name server.*--data/);
 
   t.strictSame(withoutSelf({ join: entry, nameServers: entry.servers }), [], 'it is not its own peer');
   t.strictSame(withoutSelf({ join: entry, nameServers: [address] }), [address], '--name-servers was given');

@@ -1,0 +1,150 @@
+/**
+ * The security of one of several brokers. Each of them ends up as a keeper, with the cluster's keys and the list of tokens
+ * in its folder `security`. None of this is in a Raft log: brokers need certificates and tokens before they can reach
+ * each other, and a log can be fetched and exported.
+ *
+ * ```
+ * empty folder ──joins with a node token──▶ member ──another broker sends the keys──▶ keeper
+ *       └───────────────────────creates the cluster─────────────────────────────────────▲
+ * ```
+ *
+ * This file answers the other brokers. token-exchange.ts calls them, and has the rules.
+ */
+import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { Connections } from '../../rpc/connections.js';
+import type { ServiceRegistry } from '../../rpc/service.js';
+import { type Address, type Credentials, formatAddress, type TlsIdentity } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import type { taskd } from '../../wire/generated/messages.js';
+import { compareTokens, storeTokens } from '../../wire/methods.js';
+import { answer, ClusterKeeper } from './keeper.js';
+import { readKeyCopy, storeKeyCopy } from './key-copy.js';
+import type { ClusterMember } from './member.js';
+import { SecurityFolder } from './security-folder.js';
+import { digestOf, readCopies, writeCopies } from './token-copies.js';
+import { TokenExchange } from './token-exchange.js';
+import type { TokenCheck } from './tokens.js';
+
+export interface BrokerKeysOptions {
+  readonly dataFolder: string;
+  readonly nodeId: string;
+  /** The addresses in `--brokers`, without this broker's. */
+  readonly others: readonly Address[];
+}
+
+export class BrokerKeys {
+  readonly access: TokenCheck;
+  /** The token changes when the keys arrive. From then on, this broker doesn't depend on the token in `--join`. */
+  readonly credentials: Omit<Credentials, 'token'> & { token: string };
+  identity: TlsIdentity;
+  readonly #runtime: Runtime;
+  readonly #options: BrokerKeysOptions;
+  readonly #folder: SecurityFolder;
+  #cluster: ClusterKeeper | ClusterMember;
+  #server: ServiceRegistry | undefined;
+  #connections: Connections | undefined;
+  #exchange: TokenExchange | undefined;
+  #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
+  /** A member's work and the arrival of the keys take turns, because both write `token-key.pem`. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
+
+  constructor(runtime: Runtime, cluster: ClusterKeeper | ClusterMember, options: BrokerKeysOptions) {
+    this.#runtime = runtime;
+    this.#options = options;
+    this.#folder = new SecurityFolder(options.dataFolder);
+    this.#cluster = cluster;
+    this.access = cluster.access;
+    this.credentials = { ...cluster.credentials };
+    this.identity = cluster.identity;
+  }
+
+  get #keeper(): ClusterKeeper | undefined {
+    return this.#cluster instanceof ClusterKeeper ? this.#cluster : undefined;
+  }
+
+  get hasKeys(): boolean {
+    return this.#keeper !== undefined;
+  }
+
+  /** Replaces this server's certificate if it expires soon. Returns the certificate if it has changed. */
+  async renewed(): Promise<TlsIdentity | undefined> {
+    await this.#inTurn(() => this.#cluster.renewed());
+    if (this.identity === this.#cluster.identity) return undefined;
+    this.identity = this.#cluster.identity;
+    return this.identity;
+  }
+
+  /** Brings the revocations up to date, here and on the other brokers. */
+  async refresh(): Promise<void> {
+    await Promise.all([this.#inTurn(() => this.#cluster.refresh()), this.#exchange?.repair()]);
+  }
+
+  /** See `ClusterKeeper`. A member does this when the keys arrive. */
+  async inviteLocalAdmin(server: Address, others: readonly Address[]): Promise<void> {
+    this.#localAdmin = [server, others];
+    await this.#keeper?.inviteLocalAdmin(server, others);
+  }
+
+  register(server: ServiceRegistry): void {
+    this.#server = server;
+    server.onCall(compareTokens, ({ digest }, call) => answer(call, this.#compare(digest)));
+    server.onCall(storeTokens, (request, call) => answer(call, this.#store(request)));
+    if (this.#keeper !== undefined) this.#serve(this.#keeper);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    void this.#connections?.close();
+  }
+
+  #serve(keeper: ClusterKeeper): void {
+    const { nodeId, others } = this.#options;
+    // A keeper's credentials trust only the cluster's own authority, whatever the string in `--join` trusts.
+    const { credentials } = keeper;
+    const connections = new Connections(this.#runtime, { clientId: nodeId, kind: 'node', credentials });
+    this.#connections = connections;
+    if (this.#isStopped) void connections.close();
+    const callers = others.map((address) => ({ address: formatAddress(address), caller: connections.to(address) }));
+    this.#exchange = new TokenExchange(keeper, callers, () => readKeyCopy(this.#folder));
+    keeper.register(this.#server!, this.#exchange);
+  }
+
+  async #compare(digest: Uint8Array): Promise<taskd.CompareTokensResponse.$Properties> {
+    const tokens = this.#keeper?.tokens;
+    if (tokens === undefined) return { hasKeys: false };
+    const { all } = tokens;
+    await tokens.saved();
+    return digestOf(all).equals(digest) ? { hasKeys: true, isSame: true } : { hasKeys: true, tokens: writeCopies(all) };
+  }
+
+  async #store(request: taskd.StoreTokensRequest): Promise<taskd.Empty.$Properties> {
+    const keeper = this.#keeper ?? (await this.#inTurn(async () => this.#keeper ?? this.#becomeKeeper(request)));
+    keeper.merge(readCopies(request.tokens));
+    await keeper.tokens.saved();
+    return {};
+  }
+
+  async #becomeKeeper({ authority, tokenKey, tokens }: taskd.StoreTokensRequest): Promise<ClusterKeeper> {
+    if (authority === '') {
+      const text = "this broker does not have the cluster's keys yet: it gets them once all brokers run";
+      throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.OTHER });
+    }
+    const { clock, logger } = this.#runtime;
+    await storeKeyCopy(this.#folder, { authority, tokenKey }, readCopies(tokens));
+    const keeper = await ClusterKeeper.open(this.#options.dataFolder, () => clock.wallMs(), logger, this.access);
+    if (this.#localAdmin !== undefined) await keeper.inviteLocalAdmin(...this.#localAdmin);
+    this.#cluster = keeper;
+    this.credentials.token = keeper.credentials.token;
+    this.access.outOfService = undefined;
+    this.#serve(keeper);
+    logger.info({}, "this broker has received the cluster's keys");
+    return keeper;
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.#turn.then(work);
+    this.#turn = done.catch(() => {});
+    return done;
+  }
+}

@@ -1,0 +1,68 @@
+/** Reads the cluster's private keys from the folder `security` of one broker, and stores them in that of another. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { authorityHash } from './authority.js';
+import { type IssuedToken, TokenFile } from './issued-tokens.js';
+import { type Admission, keptAdmission, textOfTokenKey } from './member.js';
+import { type SecurityFolder, textOfIdentity } from './security-folder.js';
+import { publicTokenKey } from './tokens.js';
+
+/** Both are in PEM. */
+export interface KeyCopy {
+  /** The authority's certificate and its private key. */
+  readonly authority: string;
+  readonly tokenKey: string;
+}
+
+export async function readKeyCopy(folder: SecurityFolder): Promise<KeyCopy> {
+  const [authority = '', tokenKey = ''] = [await folder.read('authority.pem'), await folder.read('token-key.pem')];
+  return { authority, tokenKey };
+}
+
+/**
+ * Turns the folder of a member into that of a keeper. `authority.pem` marks a keeper's folder, so it is written last.
+ * After a crash before that, the folder still works for a member. Rejects with INVALID if the keys are not the cluster's.
+ */
+export async function storeKeyCopy(
+  folder: SecurityFolder,
+  copy: KeyCopy,
+  tokens: readonly IssuedToken[],
+): Promise<void> {
+  const admission = await keptAdmission(folder);
+  if (admission === undefined) {
+    const text = "this broker could not store its certificate, so it can't store the cluster's keys";
+    throw new TaskdError(ErrorCode.STORAGE_FAILED, `${text}: repair its disk or free some space, and restart it`);
+  }
+  const keys = matchingKeys(copy, admission);
+  if (keys === undefined) {
+    const text = 'these keys are damaged, or belong to another cluster';
+    const remedy = 'delete the folder security of the broker that has sent them, and restart it with TASKD_JOIN';
+    throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
+  }
+  await (await TokenFile.open(folder)).save(tokens);
+  // A member derives the public key from this file. A keeper's PEM parser skips the cluster's name.
+  await folder.write('token-key.pem', textOfTokenKey(admission.cluster, keys.tokenKey));
+  await folder.write('authority.pem', keys.authority);
+  await folder.remove('revoked');
+}
+
+/** Returns the keys without any other text, if they are the private halves of the keys that `admission` trusts. */
+function matchingKeys(copy: KeyCopy, admission: Admission): KeyCopy | undefined {
+  try {
+    const certificate = new X509Certificate(copy.authority);
+    const authority = textOfIdentity({ certificate: certificate.toString(), key: privateKeyIn(copy.authority) });
+    const tokenKey = privateKeyIn(copy.tokenKey);
+    const isMatching =
+      certificate.checkPrivateKey(createPrivateKey(authority)) &&
+      certificate.verify(certificate.publicKey) &&
+      authorityHash(authority) === authorityHash(admission.identity.certificate) &&
+      publicTokenKey(tokenKey) === publicTokenKey(admission.tokenKey);
+    return isMatching ? { authority, tokenKey } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function privateKeyIn(pem: string): string {
+  return createPrivateKey(pem).export({ type: 'pkcs8', format: 'pem' }) as string;
+}

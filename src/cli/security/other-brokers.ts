@@ -1,0 +1,50 @@
+/** What the other addresses in `--brokers` mean for a broker that starts without the cluster's keys. */
+import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { isUnverifiedServer } from '../../base/unverified.js';
+import type { ClusterEntry } from '../../discovery/connection-string.js';
+import { dial } from '../../rpc/connection.js';
+import { type Address, formatAddress } from '../../runtime/net.js';
+import type { Runtime } from '../../runtime/runtime.js';
+import { plainAddress } from '../broker-list.js';
+import { SecurityFolder } from './security-folder.js';
+
+const probeMs = 2_000;
+
+/**
+ * Adds the other brokers to the servers that may admit this one. The string in `--join` may be older than they are. They
+ * can be verified only if the string names the cluster's own authority.
+ */
+export function withOtherBrokers(join: ClusterEntry, others: readonly Address[]): ClusterEntry {
+  if (!join.credentials?.authority?.startsWith('sha256:')) return join;
+  const named = new Set(join.servers.map(plainAddress));
+  return { ...join, servers: [...join.servers, ...others.filter((address) => !named.has(plainAddress(address)))] };
+}
+
+/**
+ * Call this before a broker without `--join` creates new keys. Rejects with CONFLICT if another broker already has a
+ * certificate. That happens if the cluster's first server has lost its disk, and starts with its usual command.
+ */
+export async function refuseSecondKeys(
+  runtime: Runtime,
+  dataFolder: string,
+  others: readonly Address[],
+): Promise<void> {
+  if (others.length === 0 || (await new SecurityFolder(dataFolder).read('authority.pem')) !== undefined) return;
+  // No certificate has this authority, so the handshake fails at every server that has one.
+  const credentials = { token: '', authority: `sha256:${'0'.repeat(64)}` };
+  const hasCertificate = await Promise.all(
+    others.map((address) =>
+      dial(runtime, address, { clientId: 'taskd', kind: 'node', credentials }, probeMs).then(
+        (connection) => void connection.close(),
+        isUnverifiedServer,
+      ),
+    ),
+  );
+  const running = others.find((_, i) => hasCertificate[i]);
+  if (running === undefined) return;
+  const text = `${dataFolder} has no keys, but the broker at ${formatAddress(running)} already belongs to a cluster`;
+  const remedy =
+    'to join it, set TASKD_JOIN; "taskctl tokens add NAME --node" on another broker prints such a string. ' +
+    'To replace all keys, stop all servers first';
+  throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
+}

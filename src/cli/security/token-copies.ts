@@ -1,0 +1,59 @@
+/**
+ * Compares and merges copies of the list of tokens. An entry only moves one way: it is added, its revocation time gets
+ * earlier, and its revocation comes into force. So copies can be merged in any order, and a merge never undoes a
+ * revocation.
+ */
+import { createHash } from 'node:crypto';
+import type { taskd } from '../../wire/generated/messages.js';
+import type { IssuedToken } from './issued-tokens.js';
+
+/** Lists are never changed in place, so the digest of each is computed once. */
+const digests = new WeakMap<readonly IssuedToken[], Buffer>();
+
+/** Equal for two lists if neither has anything that the other lacks. */
+export function digestOf(tokens: readonly IssuedToken[]): Buffer {
+  let digest = digests.get(tokens);
+  if (digest === undefined) {
+    const lines = tokens.map(({ id, revokedMs = 0, isRevoked = false }) => `${id} ${revokedMs} ${isRevoked}`);
+    digest = createHash('sha256').update(lines.sort().join('\n')).digest();
+    digests.set(tokens, digest);
+  }
+  return digest;
+}
+
+/** Returns the entries of `tokens` that `known` lacks, or has in an older state. */
+export function newerTokens(tokens: readonly IssuedToken[], known: readonly IssuedToken[]): IssuedToken[] {
+  const byId = new Map(known.map((each) => [each.id, each]));
+  return tokens.filter(({ id, revokedMs = Infinity, isRevoked }) => {
+    const other = byId.get(id);
+    return other === undefined || revokedMs < (other.revokedMs ?? Infinity) || (isRevoked && !other.isRevoked);
+  });
+}
+
+/** Returns all that either list knows, in the order of issue. */
+export function mergedTokens(own: readonly IssuedToken[], others: readonly IssuedToken[]): IssuedToken[] {
+  const byId = new Map(own.map((each) => [each.id, each]));
+  for (const other of others) {
+    const known = byId.get(other.id) ?? other;
+    const revokedMs = (other.revokedMs ?? Infinity) < (known.revokedMs ?? Infinity) ? other.revokedMs : known.revokedMs;
+    byId.set(other.id, { ...known, revokedMs, ...(other.isRevoked ? { isRevoked: true } : {}) });
+  }
+  return [...byId.values()].sort((a, b) => a.issuedMs - b.issuedMs);
+}
+
+export function viewOf({ id, name, rights, issuedMs, expiresMs, revokedMs }: IssuedToken): taskd.TokenView.$Properties {
+  return { id, name, rights: [...rights], issuedMs, expiresMs: expiresMs ?? 0, revokedMs: revokedMs ?? 0 };
+}
+
+export function writeCopies(tokens: readonly IssuedToken[]): taskd.TokenCopy.$Properties[] {
+  return tokens.map((token) => ({ view: viewOf(token), isRevoked: token.isRevoked ?? false }));
+}
+
+export function readCopies(copies: readonly taskd.TokenCopy.$Properties[]): IssuedToken[] {
+  return copies.flatMap(({ view, isRevoked }) => {
+    if (view == null) return [];
+    const { id, name, rights, issuedMs, expiresMs, revokedMs } = view as taskd.TokenView;
+    const token = { id, name, rights, issuedMs, expiresMs: expiresMs || undefined, revokedMs: revokedMs || undefined };
+    return isRevoked ? { ...token, revokedMs, isRevoked } : token;
+  });
+}

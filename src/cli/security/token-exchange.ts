@@ -1,0 +1,129 @@
+/**
+ * What a broker that has the keys sends to the other brokers. In an *exchange*, two brokers merge their lists of tokens.
+ *
+ * - A change is acknowledged after exchanges with a majority, and a command begins with such exchanges. Two majorities
+ *   share a broker, so each command sees all acknowledged changes.
+ * - A broker without the keys has no list, and doesn't count for a majority. It may have lost a disk with changes that
+ *   only one other broker has. So it gets the keys and the list only after all brokers have answered.
+ * - No call returns the keys. They are only sent to the addresses in this broker's own `--brokers`, so a token alone
+ *   can't get them.
+ */
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import type { Caller } from '../../rpc/caller.js';
+import { compareTokens, storeTokens } from '../../wire/methods.js';
+import type { ClusterKeeper, TokenCopies } from './keeper.js';
+import type { KeyCopy } from './key-copy.js';
+import { digestOf, newerTokens, readCopies, writeCopies } from './token-copies.js';
+
+export interface OtherBroker {
+  /** For messages. */
+  readonly address: string;
+  readonly caller: Pick<Caller, 'call'>;
+}
+
+/**
+ * How an exchange has ended.
+ * - merged: each side has the other's list, and the other broker has both on disk.
+ * - keyless: the other broker waits for the keys.
+ * - unable: the other server can't hold the keys, because it runs an older release or without `--brokers`.
+ */
+type Outcome = 'merged' | 'keyless' | 'unable' | TaskdError;
+
+export class TokenExchange implements TokenCopies {
+  readonly #keeper: ClusterKeeper;
+  readonly #others: readonly OtherBroker[];
+  readonly #readKeys: () => Promise<KeyCopy>;
+
+  constructor(keeper: ClusterKeeper, others: readonly OtherBroker[], readKeys: () => Promise<KeyCopy>) {
+    this.#keeper = keeper;
+    this.#others = others;
+    this.#readKeys = readKeys;
+  }
+
+  async gather(): Promise<void> {
+    const lack = await this.#withMajority();
+    if (lack === undefined) return;
+    const text = `tokens need a majority of the brokers (${lack}): see "taskctl cluster health"`;
+    throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.OTHER });
+  }
+
+  async spread(): Promise<void> {
+    const lack = await this.#withMajority();
+    if (lack === undefined) return;
+    const text = `the change is not on a majority of the brokers yet, so it may be lost (${lack})`;
+    const remedy = 'revoke the token, also if you were adding it, when "taskctl cluster health" finds no problem';
+    throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: ${remedy}`);
+  }
+
+  /** Exchanges with all brokers, and sends the keys to those without. Rejects if a broker refuses, but not if it is down. */
+  async repair(): Promise<void> {
+    const exchangeAll = (): Promise<Outcome[]> => Promise.all(this.#others.map((other) => this.#exchange(other)));
+    const first = await exchangeAll();
+    // A list that was read before a broker has lost its disk may lack a change that the lost disk had. So read all again.
+    const outcomes = first.includes('keyless') && !first.some(isFailure) ? await exchangeAll() : first;
+    if (!outcomes.some(isFailure)) {
+      const keyless = this.#others.filter((_, i) => first[i] === 'keyless' && outcomes[i] === 'keyless');
+      outcomes.push(...(await Promise.all(keyless.map((other) => this.#sendKeys(other)))));
+    }
+    const refusal = outcomes.find((outcome) => isFailure(outcome) && !isDown(outcome));
+    if (refusal !== undefined) throw refusal;
+  }
+
+  /** Resolves with undefined as soon as a majority has merged, counting this broker. Otherwise resolves with the reasons. */
+  #withMajority(): Promise<string | undefined> {
+    let needed = Math.ceil(this.#others.length / 2);
+    return new Promise((resolve) => {
+      const lacks = this.#others.map(async (other) => {
+        const outcome = await this.#exchange(other);
+        if (outcome !== 'merged') return [lackOf(other, outcome)];
+        if (--needed === 0) resolve(undefined);
+        return [];
+      });
+      void Promise.all(lacks).then((all) => resolve(all.flat().join('; ')));
+    });
+  }
+
+  async #exchange(other: OtherBroker): Promise<Outcome> {
+    const { tokens } = this.#keeper;
+    try {
+      const { message } = await other.caller.call(compareTokens, { digest: digestOf(tokens.all) });
+      if (!message.hasKeys) return 'keyless';
+      if (message.isSame) return 'merged';
+      const theirs = readCopies(message.tokens);
+      this.#keeper.merge(theirs);
+      const newer = newerTokens(tokens.all, theirs);
+      if (newer.length > 0) await other.caller.call(storeTokens, { tokens: writeCopies(newer) });
+      return 'merged';
+    } catch (error) {
+      return isTaskdError(error, ErrorCode.UNKNOWN_METHOD) ? 'unable' : failureAt(other, error);
+    }
+  }
+
+  async #sendKeys(other: OtherBroker): Promise<Outcome> {
+    const keys = await this.#readKeys();
+    return other.caller.call(storeTokens, { ...keys, tokens: writeCopies(this.#keeper.tokens.all) }).then(
+      () => 'merged',
+      (error: unknown) => failureAt(other, error),
+    );
+  }
+}
+
+function failureAt({ address }: OtherBroker, cause: unknown): TaskdError {
+  const { code, message } = isTaskdError(cause) ? cause : { code: ErrorCode.INTERNAL, message: String(cause) };
+  return new TaskdError(code, `the broker at ${address}: ${message}`, { cause });
+}
+
+function isFailure(outcome: Outcome): outcome is TaskdError {
+  return typeof outcome !== 'string';
+}
+
+function isDown(error: TaskdError): boolean {
+  const { NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING } = ErrorCode;
+  return isTaskdError(error, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING);
+}
+
+function lackOf({ address }: OtherBroker, outcome: Exclude<Outcome, 'merged'>): string {
+  if (outcome === 'keyless') return `${address} gets the keys once all brokers run`;
+  if (outcome === 'unable') return `${address} runs an older release, or without --brokers`;
+  return isDown(outcome) ? `${address} does not answer` : outcome.message;
+}

@@ -1,0 +1,57 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import t from 'tap';
+import { freePort, Program, root, runProgram, startTaskd } from '../../scripts/programs.js';
+import { LocalAdmin } from '../../src/cli/local-admin.js';
+import { NameServerClient } from '../../src/cli/name-servers.js';
+import { parseServers } from '../../src/discovery/name-servers.js';
+
+t.test('tokens work after the first of three servers has lost its disk, and it joins again', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'taskd-replica-keys-'));
+  const addresses = (await Promise.all([freePort(), freePort(), freePort()])).map((port) => `127.0.0.1:${port}`);
+  const dataOf = (i: number): string => join(folder, String(i));
+  const shared = ['--role=nameserver,broker', '--brokers', addresses.join(), '--admin-port', '0', '--security', 'on'];
+  const argvOf = (i: number): string[] => [...shared, '--listen', addresses[i]!, '--data', dataOf(i)];
+  const first = new Program('taskd', join(root, 'bin', 'taskd.cjs'), argvOf(0));
+  const programs = [first];
+  const clients: NameServerClient[] = [];
+  t.teardown(async () => {
+    await Promise.all(clients.map((client) => client.close()));
+    await Promise.all(programs.map((program) => program.stop('SIGKILL')));
+    rmSync(folder, { recursive: true, force: true });
+  });
+  const start = async (i: number, TASKD_JOIN: string): Promise<unknown> =>
+    programs.push((await startTaskd(argvOf(i), { TASKD_JOIN })).program);
+  const clientOf = (text: string): NameServerClient =>
+    clients[clients.push(new NameServerClient(parseServers(text))) - 1]!;
+  const adminOf = async (i: number): Promise<NameServerClient> => {
+    const admin = new LocalAdmin(dataOf(i));
+    await admin.read();
+    return clientOf(admin.use()!);
+  };
+  const healthy = async ({ brokers }: NameServerClient): Promise<void> => {
+    while ((await brokers.health().catch(() => undefined))?.problems.length !== 0) await setTimeout(50);
+  };
+
+  const printed = await first.waitFor('it printed TASKD_JOIN', (line) => /TASKD_JOIN='(.*)'/.exec(line)?.[1]);
+  await Promise.all([start(1, printed), start(2, printed)]);
+  const before = await adminOf(0);
+  await healthy(before);
+  await before.tokens.revoke('nodes');
+  await first.stop('SIGKILL');
+  rmSync(dataOf(0), { recursive: true });
+
+  const after = await adminOf(2);
+  const { connectionString } = await after.tokens.issue('again', ['node'], undefined);
+  await after.tokens.revoke('clients and workers');
+  t.match(await runProgram('taskd', argvOf(0)), { code: 8, err: /has no keys.*set TASKD_JOIN/ });
+  await start(0, connectionString);
+  await healthy(after);
+
+  const tokens = await (await adminOf(0)).tokens.list();
+  const revoked = tokens.filter(({ revokedMs }) => revokedMs !== undefined).map(({ name }) => name);
+  t.same(revoked, ['clients and workers', 'nodes']);
+  await t.rejects(clientOf(printed).tokens.list(), /was revoked/);
+});
