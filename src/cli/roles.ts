@@ -306,6 +306,8 @@ class RolesProcess implements RunningRoles {
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
+    // Brokers check their peers themselves, and must reach them before they are registered.
+    if (!this.#has('broker')) this.#connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
     metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     const membership = new Membership(runtime, registry, this.#rivals);
     this.#membership = membership;

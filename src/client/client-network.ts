@@ -117,6 +117,7 @@ export class ClusterNetwork implements ClientNetwork {
     this.#discoveryCache = discoveryCache;
     this.clock = runtime.clock;
     this.#connections = new Connections(runtime, self);
+    this.#connections.refuseStrangers((nodeId) => this.#discovery().lacksServer(nodeId));
     this.#brokers = new AskOrder(runtime.random, runtime.clock);
     this.#schedulers = new AskOrder(runtime.random, runtime.clock);
     this.#leading = new LeadingBroker(runtime.clock, this.#connections);

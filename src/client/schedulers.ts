@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import type { Verb } from '../rpc/access.js';
 import type { Caller } from '../rpc/caller.js';
@@ -270,7 +270,7 @@ export class Schedulers {
           } catch (error) {
             this.#network.report?.(next, error);
             const isUnanswered = isTaskdError(error, ErrorCode.DEADLINE) && leftMs > tryMs;
-            if (isUnverifiedServer(error)) unverified++;
+            if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
             else if (!isTaskdError(error) || !(isRetriable(error) || isUnanswered)) throw error;
             problem = error as TaskdError;
             this.#owners.delete(shard ?? anyShard);

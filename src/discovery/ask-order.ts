@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { isUnverifiedServer } from '../base/unverified.js';
 import type { Clock } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { Random } from '../runtime/random.js';
@@ -44,7 +45,8 @@ export class AskOrder {
   report(address: Address, error?: unknown): void {
     const id = this.#ids.get(formatAddress(address));
     if (id === undefined) return;
-    const isOk = !isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
+    const isSilent = isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
+    const isOk = !isSilent && !isUnverifiedServer(error);
     this.#balancer.done(id, { latencyMs: 0, isOk });
   }
 }

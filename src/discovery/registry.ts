@@ -228,6 +228,15 @@ export class Registry {
   }
 
   /**
+   * True if a name server answers and lists no server with this node id.
+   * @internal
+   */
+  async lacksServer(nodeId: string): Promise<boolean> {
+    const servers = this.isConnected ? await this.list().catch(() => undefined) : undefined;
+    return servers?.every(({ instanceId }) => instanceId !== nodeId) ?? false;
+  }
+
+  /**
    * Deregisters everything and stops the watches. Resolves when a name server has answered, when no name server can be
    * reached, or after 2 s.
    */

@@ -26,6 +26,7 @@ import {
   pendingStream,
   type RpcConnection,
 } from './connection.js';
+import type { MetServers } from './met-servers.js';
 import type { PendingCall } from './pending-call.js';
 
 const backoffFirstMs = 50;
@@ -41,6 +42,7 @@ export class AddressCaller implements Caller {
   readonly #address: Address;
   readonly #self: ClientIdentity;
   readonly #share: DialShare;
+  readonly #met: MetServers;
   readonly #backoff: Backoff;
   readonly #queue = new CallQueue();
   readonly #alive = new Set<RpcConnection>();
@@ -55,11 +57,12 @@ export class AddressCaller implements Caller {
   #sweep: Timer | undefined;
   #sweepDueMs = Number.POSITIVE_INFINITY;
 
-  constructor(runtime: Runtime, address: Address, self: ClientIdentity, share: DialShare) {
+  constructor(runtime: Runtime, address: Address, self: ClientIdentity, share: DialShare, met: MetServers) {
     this.#runtime = runtime;
     this.#address = address;
     this.#self = self;
     this.#share = share;
+    this.#met = met;
     this.#backoff = new Backoff(runtime.random, backoffFirstMs, backoffMaxMs);
   }
 
@@ -153,8 +156,23 @@ export class AddressCaller implements Caller {
     if (this.#state !== 'idle') return;
     this.#state = 'dialling';
     dial(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share).then(
-      (connection) => this.#connected(connection),
-      (error: Error) => this.#failed(error),
+      (connection) => this.#dialled(connection),
+      (error: Error) => this.#failed(this.#met.dialError(error)),
+    );
+  }
+
+  #dialled(connection: RpcConnection): void {
+    const check = this.#met.check(this.#address, connection.server.nodeId);
+    if (check === undefined) {
+      this.#connected(connection);
+      return;
+    }
+    check.then(
+      () => (connection.isOpen ? this.#connected(connection) : this.#failed(new Error('the connection was closed'))),
+      (error: Error) => {
+        connection.close();
+        this.#failed(error);
+      },
     );
   }
 
@@ -164,6 +182,7 @@ export class AddressCaller implements Caller {
       return;
     }
     this.#state = 'connected';
+    this.#met.note(this.#address, connection.server.nodeId);
     this.#dialError = undefined;
     this.#abandonedUntilMs = Number.NEGATIVE_INFINITY;
     this.#connection = connection;

@@ -5,6 +5,7 @@ import { Ticker } from '../transport/ticker.js';
 import { AddressCaller } from './address-caller.js';
 import type { Caller, OwnConnection } from './caller.js';
 import { type ClientIdentity, type DialShare, dial, type ServerInfo } from './connection.js';
+import { MetServers, type StrangerTest } from './met-servers.js';
 import { RpcStats } from './stats.js';
 
 /**
@@ -24,6 +25,7 @@ export class Connections {
   readonly #share: DialShare;
   readonly #callers = new Map<string, AddressCaller>();
   readonly #own = new Set<OwnConnection>();
+  readonly #met = new MetServers();
   #isClosed = false;
 
   constructor(runtime: Runtime, self: ClientIdentity) {
@@ -42,11 +44,16 @@ export class Connections {
     const key = `${kind} ${formatAddress(address)}`;
     let caller = this.#callers.get(key);
     if (caller === undefined) {
-      caller = new AddressCaller(this.#runtime, address, this.#self, this.#share);
+      caller = new AddressCaller(this.#runtime, address, this.#self, this.#share, this.#met);
       this.#callers.set(key, caller);
       if (this.#isClosed) caller.close();
     }
     return caller;
+  }
+
+  /** Without TLS, shared connections apply this test to a server that has replaced another one at its address. */
+  refuseStrangers(isStranger: StrangerTest): void {
+    if (this.#self.credentials === undefined) this.#met.isStranger = isStranger;
   }
 
   /** Returns the `ServerInfo` from the hello handshake with `address`, or undefined if there is no connection. */
@@ -82,6 +89,7 @@ export class Connections {
       const text = `no connection to ${formatAddress(address)}: closed by this side`;
       throw new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
     }
+    this.#met.note(address, connection.server.nodeId);
     this.#own.add(connection);
     connection.onClose(() => this.#own.delete(connection));
     return connection;

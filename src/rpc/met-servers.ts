@@ -1,0 +1,39 @@
+/**
+ * Remembers which server answered at each address. After containers restart, a cached address can belong to a server of
+ * another cluster. That must count as an outage of the address, so that callers look the server up again.
+ */
+import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { isUnverifiedServer } from '../base/unverified.js';
+import { type Address, formatAddress } from '../runtime/net.js';
+
+/** Resolves with true if the name servers say that no server has this node id. Must not reject. */
+export type StrangerTest = (nodeId: string) => Promise<boolean>;
+
+export class MetServers {
+  /** Node ids by address. */
+  readonly #ids = new Map<string, string>();
+  /** Only for connections without TLS. With TLS, the certificate proves that a server belongs to the cluster. */
+  isStranger: StrangerTest | undefined;
+
+  note(address: Address, nodeId: string): void {
+    this.#ids.set(formatAddress(address), nodeId);
+  }
+
+  /** Returns undefined if the server can be used at once. Otherwise the promise rejects if it is a stranger. */
+  check(address: Address, nodeId: string): Promise<void> | undefined {
+    const before = this.#ids.get(formatAddress(address)) ?? nodeId;
+    if (before === nodeId) return undefined;
+    return this.isStranger?.(nodeId).then((isStranger) => {
+      if (!isStranger) return;
+      const text = `${nodeId} answers in place of ${before}, but is not registered: it may belong to another cluster`;
+      throw new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
+    });
+  }
+
+  /** Makes the error for an unverified server retriable if an earlier connection has shown that our settings work. */
+  dialError(error: Error): Error {
+    if (this.#ids.size === 0 || !isUnverifiedServer(error)) return error;
+    const { code, message, hint } = error as TaskdError;
+    return new TaskdError(code, message, { hint, retry: Retry.OTHER, cause: error });
+  }
+}
