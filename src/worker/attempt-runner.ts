@@ -82,11 +82,11 @@ export class AttemptRunner {
    * Aborts the attempt's signal, so that the processor stops. A processor in this thread can't be killed. So if the
    * processor is still running after `stopGraceMs`, the attempt is reported anyway.
    */
-  stop(attempt: Attempt, cause: StopCause): void {
+  stop(attempt: Attempt, cause: StopCause, reason?: string): void {
     if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;
     // The processor has returned in time. Only its result is still being stored.
     if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
-    attempt.stop(cause);
+    attempt.stop(cause, reason);
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
     attempt.timeout = this.#timers.after(stopGraceMs, () => {
       const error = `${cause}: the processor did not stop within ${stopGraceMs} ms after its signal, so the worker no longer waits for it`;

@@ -174,9 +174,9 @@ export class Attempt extends HeldLease implements RunContext {
   }
 
   /** Tells the processor to stop. Only the first cause counts. */
-  stop(cause: StopCause): void {
+  stop(cause: StopCause, reason?: string): void {
     if (this.#stopped !== undefined) return;
-    this.#stopped = new AttemptStopped(cause);
+    this.#stopped = new AttemptStopped(cause, reason);
     this.#controller?.abort(this.#stopped);
   }
 

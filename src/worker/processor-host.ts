@@ -34,7 +34,7 @@ const answer = listenToParent((received) => {
     return;
   }
   stopCause = message.cause;
-  present?.stop(stopCause);
+  present?.stop(stopCause, message.reason);
 });
 
 const log = new HostLog(new NodeClock(), (leaseToken, lines) => {

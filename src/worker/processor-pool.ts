@@ -59,7 +59,7 @@ export interface HostLines {
   readonly lines: readonly LogLine[];
 }
 
-export type HostMessage = HostRun | { readonly kind: 'stop'; readonly cause: StopCause };
+export type HostMessage = HostRun | { readonly kind: 'stop'; readonly cause: StopCause; readonly reason: string };
 
 /**
  * A thread or process. The `reported` callback receives the report of the current run. The `failed` callback is called
@@ -127,9 +127,10 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
     const span = active === traceparent ? '' : active;
     let kill: Timer | undefined;
     const stop = (): void => {
-      host.script.post({ kind: 'stop', cause: (signal.reason as AttemptStopped).stopCause } satisfies HostMessage);
+      const { stopCause: cause, message: reason } = signal.reason as AttemptStopped;
+      host.script.post({ kind: 'stop', cause, reason } satisfies HostMessage);
       kill = this.#clock.timer(killGraceMs, () => {
-        host.killedFor = (signal.reason as AttemptStopped).stopCause;
+        host.killedFor = cause;
         host.script.kill();
       });
     };

@@ -21,8 +21,8 @@ export class AttemptStopped extends Error {
   override readonly name = 'AttemptStopped';
   readonly stopCause: StopCause;
 
-  constructor(cause: StopCause) {
-    super(reasons[cause]);
+  constructor(cause: StopCause, reason: string = reasons[cause]) {
+    super(reason);
     this.stopCause = cause;
   }
 }

@@ -313,7 +313,11 @@ export class WorkerDriver {
     const { offlineMs = Number.POSITIVE_INFINITY } = this.#options;
     this.#offlineTicks = Math.min(this.#offlineTicks + 1, (now - this.#core.ownerHeardMs) / tickMs);
     if (this.#offlineTicks * tickMs < offlineMs) return;
-    for (const attempt of [...this.#core.held()]) this.#runner.stop(attempt, 'lease-lost');
+    const running = [...this.#core.held()].filter(({ phase, stopCause }) => phase === LeasePhase.RUNNING && !stopCause);
+    if (running.length === 0) return;
+    const reason = `no scheduler has answered for ${offlineMs} ms (offlineMs)`;
+    this.#runtime.logger.warn({ attempts: running.length }, `${reason}: aborting the running attempts`);
+    for (const attempt of running) this.#runner.stop(attempt, 'lease-lost', `${reason}; another attempt may run`);
   }
 
   // ---- dispatches
