@@ -174,6 +174,7 @@ export class Daemon {
     // A broker in this process may need long to recover its logs, which is not a stall.
     if (!roles.includes('scheduler') || roles.includes('broker')) return { outlet };
     const stall = new StallAlarm(runtime, outlet);
+    stall.server = this.#config.nodeId ?? `${runtime.process.hostName}-${this.#config.listen.port}`;
     stall.start();
     return { outlet, stall };
   }

@@ -12,6 +12,8 @@ import { checkShardMarks } from '../wire/methods.js';
 
 const checkMs = 500;
 const probeMs = 1_000;
+/** A scheduler is briefly not ready while it takes over shards. That is logged only after this many checks in a row. */
+const unreadyChecksMin = 10;
 
 export class SchedulerChecks {
   readonly #runtime: Runtime;
@@ -21,6 +23,7 @@ export class SchedulerChecks {
   readonly #unregistered: DirectAlarm | undefined;
   /** Undefined until the scheduler first becomes ready. */
   #wasReady: boolean | undefined;
+  #unreadyChecks = 0;
   #registration: Finding = 'unknown';
   #timer: Timer | undefined;
   #isProbing = false;
@@ -31,6 +34,7 @@ export class SchedulerChecks {
     this.#scheduler = scheduler;
     this.#registry = registry;
     this.#unregistered = outlet && new DirectAlarm(runtime, outlet, 'unregistered', () => this.#findRegistration());
+    if (this.#unregistered !== undefined) scheduler.addDirectAlarm(this.#unregistered);
     this.#unregistered?.start();
     this.#check();
   }
@@ -42,7 +46,10 @@ export class SchedulerChecks {
 
   #check(): void {
     const { clock, logger } = this.#runtime;
-    const { isReady, isSilent } = this.#scheduler;
+    const { isSilent } = this.#scheduler;
+    this.#unreadyChecks = this.#scheduler.isReady ? 0 : this.#unreadyChecks + 1;
+    const isTakingOver = this.#wasReady === true && !isSilent && this.#unreadyChecks < unreadyChecksMin;
+    const isReady = this.#unreadyChecks === 0 || isTakingOver;
     if (this.#wasReady === true && !isReady) {
       const text = 'the scheduler cannot read its logs, so no runs start: check the broker or Kafka, and the network';
       logger.warn({}, text);

@@ -7,8 +7,11 @@ const testDeadlineMs = 30_000;
 
 /** An active alarm. */
 export interface Alarm {
-  /** `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`. */
+  /** `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`; about a scheduler: `stalled` or `unregistered`. */
   readonly kind: string;
+  /** Only in an alarm about a scheduler: its node id. */
+  readonly server?: string;
+  /** Empty in an alarm about a scheduler. */
   readonly app: string;
   /** The job's name, or empty. */
   readonly job: string;
@@ -20,6 +23,7 @@ export interface Alarm {
    * - `dead`: when the run failed.
    * - `slow`: when the run started.
    * - `skipped`: when the job should have fired.
+   * - `stalled` and `unregistered`: when the alarm began.
    * - Other kinds: when the oldest ready run was due.
    */
   readonly sinceMs: number;
@@ -43,7 +47,7 @@ export interface AlarmReceiver {
 }
 
 export interface AlarmList {
-  /** Newest first. */
+  /** The alarms about the scheduler that answers, then the others, newest first. */
   readonly alarms: readonly Alarm[];
   /** Number of older alarms omitted from `alarms`. */
   readonly more: number;
@@ -60,14 +64,20 @@ export class Alarms {
   }
 
   async list(): Promise<AlarmList> {
-    const { alarms, more, receivers } = await this.#schedulers.ask(undefined, listAlarms, {});
+    const { alarms, more, receivers, schedulerAlarms } = await this.#schedulers.ask(undefined, listAlarms, {});
+    const allReceivers = (receivers as taskd.ReceiverState[]).map(({ receiver }) => receiver);
+    const aboutScheduler = (schedulerAlarms as taskd.SchedulerAlarm[]).map(({ kind, server, sinceMs }) => ({
+      ...{ kind, server, app: '', job: '', processor: '', run: '' },
+      ...{ sinceMs, error: '', limit: 0, ready: 0, receivers: allReceivers },
+    }));
+    const aboutApps = (alarms as taskd.Alarm[]).map(
+      ({ kind, app, job, processor, shard, run, sinceMs, error, limit, ready, receivers }) => ({
+        ...{ kind, app, job, processor, run: run == null ? '' : formatRunId(shard, run) },
+        ...{ sinceMs, error, limit, ready, receivers },
+      }),
+    );
     return {
-      alarms: (alarms as taskd.Alarm[]).map(
-        ({ kind, app, job, processor, shard, run, sinceMs, error, limit, ready, receivers }) => ({
-          ...{ kind, app, job, processor, run: run == null ? '' : formatRunId(shard, run) },
-          ...{ sinceMs, error, limit, ready, receivers },
-        }),
-      ),
+      alarms: [...aboutScheduler, ...aboutApps],
       more,
       receivers: (receivers as taskd.ReceiverState[]).map(({ receiver, error, failingSinceMs, waiting }) => ({
         ...{ name: receiver, error, failingSinceMs, waiting },

@@ -19,10 +19,13 @@ const titles = {
   noWorker: 'alarmNoWorker',
   queueLength: 'alarmQueueLength',
   queueAge: 'alarmQueueAge',
+  stalled: 'alarmStalled',
+  unregistered: 'alarmUnregistered',
 } as const;
 
 interface Alarm {
   readonly kind: keyof typeof titles;
+  readonly server?: string;
   readonly app: string;
   readonly job: string | null;
   readonly processor: string | null;
@@ -157,13 +160,15 @@ const nameOf = ({ kind, app, job, processor, run }: Alarm): string => [kind, app
 
 /** Returns a link to the run, job or queue that caused the alarm. */
 function causeLink({ kind, app, job, run }: Alarm): string {
+  if (app === '') return linkTo(['alarms']);
   if (run !== null) return linkTo(['runs', run]);
   if (job !== null) return linkTo(['apps', app, 'jobs', job]);
   return linkTo(['apps', app, 'runs'], { state: kind === 'dead' ? 'dead' : 'waiting' });
 }
 
-function detailsOf({ kind, error, limit, ready }: Alarm): string {
+function detailsOf({ kind, server, error, limit, ready }: Alarm): string {
   const parts = [
+    server,
     error && firstLine(error),
     ready && text('readyRuns', count(ready)),
     limit && text('limit', kind === 'queueLength' ? count(limit) : shownDuration(limit)),

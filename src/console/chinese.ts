@@ -189,6 +189,8 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   alarmNoWorker: '没有执行器',
   alarmQueueLength: '队列过长',
   alarmQueueAge: '排队过久',
+  alarmStalled: '调度器无法读写日志',
+  alarmUnregistered: '服务器未注册',
   readyRuns: '就绪的运行：{0}',
   limit: '阈值：{0}',
   ready: '就绪',

@@ -188,6 +188,8 @@ export const english = {
   alarmNoWorker: 'No worker',
   alarmQueueLength: 'Long queue',
   alarmQueueAge: 'Old runs in the queue',
+  alarmStalled: 'Scheduler cannot use its logs',
+  alarmUnregistered: 'Server not registered',
   readyRuns: 'Ready runs: {0}',
   limit: 'Limit: {0}',
   ready: 'ready',

@@ -40,6 +40,7 @@ import {
   testReceiver,
 } from '../wire/methods.js';
 import { type AlarmOptions, Alarms } from './alarms/alarms.js';
+import type { DirectAlarm } from './alarms/direct-alarm.js';
 import { StallAlarm } from './alarms/stall-alarm.js';
 import { AppDirectory } from './app-directory.js';
 import { Cleaner, type CleanerPace, cleanerPace } from './cleaner.js';
@@ -124,6 +125,7 @@ export class Scheduler {
   readonly #deps: SchedulerDeps;
   readonly #options: SchedulerOptions;
   readonly #stall: StallAlarm | undefined;
+  readonly #directAlarms: DirectAlarm[] = [];
   /** Undefined until the topics exist. */
   #parts: Parts | undefined;
   #sessionId = 0;
@@ -170,6 +172,13 @@ export class Scheduler {
     this.#options = options;
     const { alarms } = options;
     this.#stall = alarms === undefined ? undefined : (alarms.stall ?? new StallAlarm(runtime, alarms.outlet));
+    if (this.#stall !== undefined) this.addDirectAlarm(this.#stall);
+  }
+
+  /** Names this scheduler in the alarm's messages, and lists the alarm while it is active. */
+  addDirectAlarm(alarm: DirectAlarm): void {
+    alarm.server = this.#nodeId;
+    this.#directAlarms.push(alarm);
   }
 
   get shards(): number {
@@ -396,7 +405,7 @@ export class Scheduler {
     services.onCall(listAlarms, (_request, call) => {
       const { alarms } = this.#needParts();
       if (alarms === undefined) call.reply({});
-      else alarms.list(call);
+      else alarms.list(call, this.#directAlarms);
     });
     services.onCall(testReceiver, (request, call) => {
       const { alarms } = this.#needParts();

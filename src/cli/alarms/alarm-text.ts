@@ -35,6 +35,10 @@ export function lineOf(alarm: DescribedAlarm): string {
   const readyRuns = ready === 1 ? '1 run is ready' : `${ready} runs are ready`;
   if (count > 0) return `${subject}: ${count} more dead ${count === 1 ? 'run' : 'runs'}`;
   switch (kind) {
+    case 'stalled':
+      return `scheduler ${plain(alarm.server ?? '')} can't use its logs, so it raises no other alarms: check the broker`;
+    case 'unregistered':
+      return `scheduler ${plain(alarm.server ?? '')} reaches no name server, or no broker is registered`;
     case 'dead':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
     case 'slow':
@@ -73,15 +77,16 @@ export function describe({ alarm }: AlarmChange): DescribedAlarm {
  */
 export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: string) => number): string[] {
   if (message.kind === 'test') return ['This receiver gets alarms from taskd.'];
+  const sender = message.server ? [`Scheduler: ${plain(message.server)}`] : [];
   if (message.kind === 'stalled') {
     const remedy =
-      'No runs start, and other alarms are delayed. Check that the broker runs and that its disk has room.';
-    return [message.isOver ? 'The scheduler can use its logs again.' : remedy];
+      'No runs start on this scheduler, and its other alarms are delayed. Check that it reaches the broker, that the broker runs and that its disk has room.';
+    return [message.isOver ? 'The scheduler can use its logs again.' : remedy, ...sender];
   }
   if (message.kind === 'unregistered') {
     const remedy =
       'A scheduler reaches no name server, or no broker is registered. Check "taskctl nodes", and the network to the name servers.';
-    return [message.isOver ? 'The scheduler and a broker are registered again.' : remedy];
+    return [message.isOver ? 'The scheduler and a broker are registered again.' : remedy, ...sender];
   }
   const lines: string[] = [];
   let size = sizeOf(more(message.count));

@@ -100,7 +100,7 @@ function webhookBody(message: AlarmMessage): string {
     };
   });
   for (;;) {
-    const data = { kind, title: titleOf(message), count, alarms };
+    const data = { kind, title: titleOf(message), server: message.server, count, alarms };
     const body = JSON.stringify({ type, timestamp: isoInstant(atMs), data });
     if (Buffer.byteLength(body) <= webhookBytesMax || alarms.length === 0) return body;
     alarms.pop();

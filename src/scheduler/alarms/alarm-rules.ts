@@ -13,6 +13,10 @@ import type { taskd } from '../../wire/generated/messages.js';
 export const alarmKinds = ['dead', 'slow', 'skipped', 'noWorker', 'queueLength', 'queueAge'] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
+/** The kinds of alarm about a scheduler itself: see direct-alarm.ts. */
+export const directAlarmKinds = ['stalled', 'unregistered'] as const;
+export type DirectAlarmKind = (typeof directAlarmKinds)[number];
+
 export interface AlarmRule {
   /** App name patterns, in which `*` is a wildcard. */
   readonly apps: readonly string[];
@@ -40,7 +44,9 @@ export interface AlarmMessage {
   /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
   /** Messages of the kind `test`, and those of direct-alarm.ts, have no alarms. */
-  readonly kind: AlarmKind | 'test' | 'stalled' | 'unregistered';
+  readonly kind: AlarmKind | DirectAlarmKind | 'test';
+  /** For a direct alarm: the node id of the scheduler that sends it. */
+  readonly server?: string;
   readonly isOver: boolean;
   /** When the first alarm began. If `isOver` is set, this is when the first alarm ended. */
   readonly atMs: number;

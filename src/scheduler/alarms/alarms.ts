@@ -19,6 +19,7 @@ import { type AlarmOutlet, AlarmRules } from './alarm-rules.js';
 import { AlarmSender } from './alarm-sender.js';
 import { AlarmTable } from './alarm-table.js';
 import { AlarmWatch, type ShardView } from './alarm-watch.js';
+import type { DirectAlarm } from './direct-alarm.js';
 import { errorOf } from './run-error.js';
 import type { StallAlarm } from './stall-alarm.js';
 
@@ -90,7 +91,7 @@ export class Alarms {
     this.#log?.close();
   }
 
-  list(call: ServerCall<taskd.ListAlarmsResponse.$Properties>): void {
+  list(call: ServerCall<taskd.ListAlarmsResponse.$Properties>, direct: readonly DirectAlarm[]): void {
     const { principal } = call.peer;
     this.#assertReady();
     const all = this.#table.lasting().filter(({ app }) => principal === undefined || principal.maySee(app));
@@ -107,7 +108,10 @@ export class Alarms {
       const waiting = this.#table.outboxesOf(receiver).flatMap((outbox) => outbox.waiting);
       return { receiver, error, failingSinceMs: sinceMs, waiting: waiting.reduce((sum, { count }) => sum + count, 0) };
     });
-    call.reply({ alarms, more: all.length - alarms.length, receivers });
+    const schedulerAlarms = direct.flatMap(({ active, server }) =>
+      active === undefined ? [] : [{ kind: active.kind, server, sinceMs: active.atMs }],
+    );
+    call.reply({ alarms, more: all.length - alarms.length, receivers, schedulerAlarms });
   }
 
   /** Sends a test notification, and replies once it has been delivered. */

@@ -4,7 +4,7 @@
  */
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
-import type { AlarmMessage, AlarmOutlet } from './alarm-rules.js';
+import type { AlarmMessage, AlarmOutlet, DirectAlarmKind } from './alarm-rules.js';
 
 /** The condition is reported after this many checks in a row. */
 const checksMin = 6;
@@ -15,9 +15,11 @@ const checkMs = 5_000;
 export type Finding = 'bad' | 'good' | 'unknown';
 
 export class DirectAlarm {
+  /** The node id of this scheduler. */
+  server = '';
   readonly #runtime: Runtime;
   readonly #outlet: AlarmOutlet;
-  readonly #kind: 'stalled' | 'unregistered';
+  readonly #kind: DirectAlarmKind;
   readonly #find: () => Finding;
   /** By receiver: the message that was last delivered to it. */
   readonly #told = new Map<string, AlarmMessage>();
@@ -27,11 +29,16 @@ export class DirectAlarm {
   #goodChecks = 0;
   #timer: Timer | undefined;
 
-  constructor(runtime: Runtime, outlet: AlarmOutlet, kind: 'stalled' | 'unregistered', find: () => Finding) {
+  constructor(runtime: Runtime, outlet: AlarmOutlet, kind: DirectAlarmKind, find: () => Finding) {
     this.#runtime = runtime;
     this.#outlet = outlet;
     this.#kind = kind;
     this.#find = find;
+  }
+
+  /** The message that announced the alarm, while the alarm is active. */
+  get active(): AlarmMessage | undefined {
+    return this.#message?.isOver === false ? this.#message : undefined;
   }
 
   /** Does nothing if the alarm is already started. */
@@ -52,11 +59,11 @@ export class DirectAlarm {
     const finding = this.#find();
     this.#badChecks = finding === 'bad' ? this.#badChecks + 1 : 0;
     this.#goodChecks = finding === 'good' ? this.#goodChecks + 1 : 0;
-    const isActive = this.#message?.isOver === false;
+    const isActive = this.active !== undefined;
     if (isActive ? this.#goodChecks >= goodChecksMin : this.#badChecks >= checksMin) {
       const atMs = this.#runtime.clock.wallMs();
       const id = `${this.#kind}-${isActive ? 'over' : 'began'}-${atMs}`;
-      this.#message = { id, kind: this.#kind, isOver: isActive, atMs, count: 0, alarms: [] };
+      this.#message = { id, kind: this.#kind, server: this.server, isOver: isActive, atMs, count: 0, alarms: [] };
     }
     for (const receiver of this.#outlet.settings.receivers) this.#tell(receiver);
   }

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { alarmKinds } from '../../../scheduler/alarms/alarm-rules.js';
+import { alarmKinds, directAlarmKinds } from '../../../scheduler/alarms/alarm-rules.js';
 import { alarmJson, receiverJson } from '../../commands/alarms.js';
 import { type Route, route } from '../route.js';
 
@@ -7,7 +7,9 @@ const text = z.string();
 const time = z.iso.datetime();
 
 const alarm = z.strictObject({
-  ...{ kind: z.enum(alarmKinds), app: text, job: text.nullable(), processor: text.nullable(), run: text.nullable() },
+  kind: z.enum([...alarmKinds, ...directAlarmKinds]),
+  server: text.optional().describe('For stalled and unregistered: the node id of the scheduler. The app is then empty'),
+  ...{ app: text, job: text.nullable(), processor: text.nullable(), run: text.nullable() },
   since: time.describe('When the run failed or started, the fire was planned, or the oldest ready run was due'),
   error: text.nullable().describe("The beginning of the run's error"),
   limit: z.int().nullable().describe('The limit that was exceeded: milliseconds, or a number of runs'),
