@@ -1,12 +1,17 @@
 import t from 'tap';
 import { MetricSet } from '../../src/base/counters.js';
 import { ErrorCode, Retry, type TaskdError } from '../../src/base/errors.js';
+import { unverifiedServer } from '../../src/base/unverified.js';
+import { lineOf, linesOf } from '../../src/cli/alarms/alarm-text.js';
+import { httpMessage } from '../../src/cli/alarms/http-formats.js';
 import { startRoles } from '../../src/cli/roles.js';
 import type { Role } from '../../src/cli/settings.js';
+import type { Alarm } from '../../src/client/alarms.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { Connections } from '../../src/rpc/connections.js';
+import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
-import type { AlarmOutlet } from '../../src/scheduler/alarms/alarm-rules.js';
+import type { AlarmMessage, AlarmOutlet } from '../../src/scheduler/alarms/alarm-rules.js';
 import { describeTopics, joinGroup, resolveApp } from '../../src/wire/methods.js';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.js';
 
@@ -16,13 +21,17 @@ const servers = ['127.0.0.1:7400'];
 class Cluster {
   readonly world = new SimWorld(1);
   readonly alarms: string[] = [];
+  readonly messages: AlarmMessage[] = [];
   readonly metrics = new Map<string, MetricSet>();
   #nowMs = 0;
 
   constructor() {
     const outlet: AlarmOutlet = {
       settings: { receivers: ['chat'], rules: [] },
-      send: async (_receiver, { kind, isOver }) => void this.alarms.push(`${kind}${isOver ? ', over' : ''}`),
+      send: async (_receiver, message) => {
+        this.messages.push(message);
+        this.alarms.push(`${message.kind}${message.isOver ? ', over' : ''}`);
+      },
     };
     const roles: [string, Role][] = [
       ['ns', 'nameserver'],
@@ -38,6 +47,15 @@ class Cluster {
       this.world.process(name).start(async (runtime) => {
         await startRoles(runtime, { ...options, roles: [role], listen, alarms: { outlet } }, metrics);
       });
+    });
+  }
+
+  /** Starts a further server. A process keeps its disk when it starts again. */
+  start(name: string, role: Role, port: number, nameServerPort = 7400, nodeId = name): void {
+    const listen = { host: '127.0.0.1', port };
+    const options = { nameServers: [{ ...listen, port: nameServerPort }], nodeId, shards: 1, dataFolder: '/data' };
+    this.world.process(name).start(async (runtime) => {
+      await startRoles(runtime, { ...options, roles: [role], listen }, new MetricSet());
     });
   }
 
@@ -114,6 +132,7 @@ t.test('with offlineMs, a worker that is cut off aborts its attempts before thei
     for (const server of ['ns', 'broker', 's1', 's2']) cluster.cut('worker', server, 60_000);
     await cluster.pass(6_000);
     t.equal(signals[0]!.aborted, offlineMs !== undefined);
+    if (offlineMs) t.match(signals[0]!.reason.message, 'no scheduler has answered for 5000 ms (offlineMs)');
   }
   t.throws(() => new Worker({ app: 'a', processors: { p: async () => {} }, offlineMs: 100 }), /at least 3000/);
 });
@@ -132,4 +151,88 @@ t.test('a server without the role sends its caller elsewhere', async (t) => {
   });
   await cluster.pass(5_000);
   t.same(errors, new Array(3).fill([ErrorCode.WRONG_NODE, Retry.OTHER]));
+});
+
+t.test('without TLS, nothing uses the broker of another cluster at a cached address', async (t) => {
+  const cluster = new Cluster();
+  cluster.worker({ processors: { p: async () => {} } });
+  const states = cluster.client(40);
+  await cluster.pass(10_500);
+  cluster.world.process('broker').kill();
+  cluster.start('other-ns', 'nameserver', 7500, 7500);
+  cluster.start('other-broker', 'broker', 7401, 7500);
+  await cluster.pass(15_000);
+  cluster.start('broker', 'broker', 7410);
+  await cluster.pass(60_000);
+  t.same(states, new Array(40).fill('SUCCEEDED'));
+  let names: string[] = [];
+  cluster.world.process('other-client').start(async (runtime) => {
+    const connections = new Connections(runtime, { clientId: 'c', kind: 'client' });
+    const { message } = await connections.to({ host: '127.0.0.1', port: 7401 }).call(describeTopics, {});
+    names = message.topics.map(({ name }) => name!);
+  });
+  await cluster.pass(5_000);
+  t.same([names.includes('__groups'), names.includes('taskd.jobs')], [true, false]);
+});
+
+t.test('a broker with a new node id at the old address is used', async (t) => {
+  const cluster = new Cluster();
+  cluster.worker({ processors: { p: async () => {} } });
+  const states = cluster.client(20);
+  await cluster.pass(10_500);
+  cluster.world.process('broker').kill();
+  cluster.start('broker', 'broker', 7401, 7400, 'renamed');
+  await cluster.pass(20_000);
+  t.same(states, new Array(20).fill('SUCCEEDED'));
+});
+
+t.test('a client looks a server up again if its cached address has a foreign certificate', async (t) => {
+  const cluster = new Cluster();
+  cluster.worker({ processors: { p: async () => {} } });
+  let foreignPort = 0;
+  const outcomes: string[] = [];
+  cluster.world.process('client').start(async (plain) => {
+    const dial: Runtime['net']['dial'] = (address, ...rest) =>
+      address.port === foreignPort ? Promise.reject(unverifiedServer('foreign')) : plain.net.dial(address, ...rest);
+    const runtime = { ...plain, net: { dial, listen: plain.net.listen, regions: plain.net.regions } };
+    const client = new TaskdClient({ servers, runtime });
+    for (let i = 0; i < 20; i++) {
+      outcomes.push(await client.runs.submit('a', { processor: 'p' }).then(() => 'stored', String));
+      await new Promise<void>((resolve) => runtime.clock.timer(1_000, resolve));
+    }
+  });
+  await cluster.pass(10_500);
+  cluster.world.process('broker').kill();
+  foreignPort = 7401;
+  await cluster.pass(5_000);
+  cluster.start('broker', 'broker', 7410);
+  await cluster.pass(40_000);
+  t.same(outcomes, new Array(20).fill('stored'));
+});
+
+t.test('while the broker is down, the list of alarms says so, and each message names its scheduler', async (t) => {
+  const cluster = new Cluster();
+  let alarms: readonly Alarm[] = [];
+  const list = async (): Promise<string[]> => {
+    cluster.world.process('client').kill();
+    cluster.world.process('client').start(async (runtime) => {
+      ({ alarms } = await new TaskdClient({ servers, runtime }).alarms.list());
+    });
+    await cluster.pass(5_000);
+    return alarms.map(({ kind }) => kind);
+  };
+  await cluster.pass(40_000);
+  cluster.world.process('broker').kill();
+  await cluster.pass(80_000);
+  t.same(await list(), ['stalled', 'unregistered']);
+  t.match(alarms.map(lineOf), [/^scheduler s\d can't use its logs/, /^scheduler s\d reaches no name server, or/]);
+  t.same(cluster.messages.map(({ server }) => server).sort(), ['s1', 's1', 's2', 's2']);
+  const receiver = { type: 'webhook', url: new URL('http://localhost/'), secret: new Uint8Array(32) } as const;
+  for (const message of cluster.messages) {
+    t.equal(linesOf(message, 1_000, ({ length }) => length).at(-1), `Scheduler: ${message.server}`);
+    t.equal(JSON.parse(httpMessage(receiver, message, 0).body).data.server, message.server);
+  }
+  cluster.start('broker', 'broker', 7401);
+  await cluster.pass(40_000);
+  t.same(await list(), []);
 });
