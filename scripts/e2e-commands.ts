@@ -3,6 +3,7 @@
  *   npm run e2e:commands -- [--runs 1000] [--seed 1]
  * Checks the end of each run, that no two attempts of a run overlap, and that no process is left. Exits with 1 if not.
  */
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -90,6 +91,7 @@ await withServer(async ({ servers, client }) => {
         if (left.length > 0) problems.push(`the processes ${left.join(', ')} outlived kill ${kills}`);
       }),
     );
+    await once(worker.process, 'exit');
     worker = await startWorker();
   }
   const counts = new Map<string, number>();

@@ -5,7 +5,7 @@ import { type Command as CommandName, clusterOnlySettings, type SettingName, set
 import { version } from './version.js';
 
 const epilogue = `
-Each flag has an environment variable: TASKD_ and its name, such as TASKD_ADMIN_PORT.
+Each flag above has an environment variable: TASKD_ and its name, such as TASKD_ADMIN_PORT.
 
 Examples:
   taskd standalone

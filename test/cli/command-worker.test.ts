@@ -34,7 +34,7 @@ t.test('errors in the file of headers quote no secret', async (t) => {
   const cases: [string, RegExp][] = [
     ['https://other.example:\n  A: hush-hush', /add it to --allow-host/],
     ['shop.example:\n  A: hush-hush', /not an origin/],
-    ['https://shop.example:\n  A: "hush-hush\\nB: c"', /line break/],
+    ['https://shop.example:\n  A: "hush-hush\\nB: c"', /:2, .*line break/],
     ['https://shop.example:\n  A: *hush-hush', /:2 /],
     ['https://shop.example:\n  A: { env: MISSING }', /:2, .*MISSING is not set/],
     ['https://shop.example: hush-hush', /must be headers/],

@@ -73,6 +73,8 @@ t.test('the exit code decides about success and retries', async (t) => {
   t.match(await run({ command, args: [3] }), { state: 'DEAD', attempt: 2, error: /exited with 3\nthe disk is full$/ });
   t.match(await run({ command, args: [3], retry: [75] }), { state: 'DEAD', attempt: 1 });
   t.match(await run({ command, args: [24], success: [0, 24] }), { state: 'SUCCEEDED', value: { exitCode: 24 } });
+  const { error } = await run({ command: script('chatty.sh', 'printf "a\\0b\\nthe cause\\n" >&2; seq 5000; exit 1') });
+  t.match(error, /left out\n4996\n4997\n4998\n4999\n5000\nthe cause$/);
   t.match(await run({ command: script('crash.sh', 'kill -KILL $$') }), { attempt: 2, error: /killed by SIGKILL/ });
 });
 
@@ -83,6 +85,7 @@ t.test('a command that can never start is dead at once, and its error names the 
   fs.mkdirSync(join(jobs, 'open'));
   fs.chmodSync(join(jobs, 'open'), 0o777);
   script('open/fine.sh', 'true');
+  fs.writeFileSync(join(jobs, 'marked.sh'), '\ufeff#!/bin/bash\n', { mode: 0o755 });
   const cases: [unknown, RegExp][] = [
     [{ command: '/bin/sh', args: ['-c', 'true'] }, /not allowed on this worker.*--allow-exec/],
     [{ command: `${jobs}/../../../../../../bin/sh` }, /not allowed/],
@@ -94,13 +97,15 @@ t.test('a command that can never start is dead at once, and its error names the 
     [{ command: join(jobs, 'missing.sh') }, /does not exist/],
     [{ command: script('plain.sh', 'true', 0o644) }, /chmod \+x/],
     [{ command: script('windows.sh', '#!/bin/sh\r\ntrue\r\n') }, /Windows line endings/],
+    [{ command: script('windows.py', '#!/usr/bin/env python3\r\n') }, /Windows line endings/],
+    [{ command: 'marked.sh' }, /byte-order mark/],
     [{ command: script('odd.py', '#!/no/python\n') }, /interpreter \/no\/python is missing/],
     [{ command: fine, cwd: '/no/folder' }, /working folder \/no\/folder/],
     [{ command: fine, args: ['x'.repeat(200_000)] }, /too long for the system/],
     [{ command: fine, env: { LD_PRELOAD: 'x' } }, /"LD_PRELOAD" is not allowed.*--allow-env/],
     [{ command: fine, env: { 'REPORT_=': 'x' } }, /is not allowed/],
     [{ command: fine, user: 'daemon' }, /"daemon" is not allowed.*--allow-user/],
-    [{ comand: fine }, /no field comand: did you mean command/],
+    [{ comand: fine }, /no field comand: use command, args/],
     [{ command: fine, args: [1.1] }, /args.0 must be text/],
     [{ command: fine, args: ['a\0'] }, /args.0 .*NUL/],
     [{}, /command is missing/],
@@ -183,6 +188,25 @@ t.test('no command outlives its worker', async (t) => {
   }
 });
 
+t.test('a command inherits no descriptors of the worker', async (t) => {
+  const own = `${app}-descriptors`;
+  const argv = [
+    '--role=worker',
+    '--server',
+    servers,
+    '--app',
+    own,
+    '--allow-exec',
+    jobs,
+    '--user',
+    userInfo().username,
+  ];
+  const { program } = await startTaskd(argv, {}, undefined, ['bash', '-c', 'exec "$@" 200</dev/null', 'bash']);
+  t.teardown(() => program.stop('SIGKILL'));
+  const id = await submit({ command: script('open.sh', 'exec ls /proc/self/fd') }, {}, own);
+  t.match((await client.runs.result(id)).value, { stdout: /^0\n1\n2\n3\n$/ });
+});
+
 t.test('a Node.js worker and a command worker share an app', async (t) => {
   const node = new Worker({ servers, app, processors: { count: (_, { after }) => after!['list']!.value } });
   await node.start();
@@ -192,6 +216,13 @@ t.test('a Node.js worker and a command worker share an app', async (t) => {
   await client.jobs.put(app, 'count', { processor: 'count', after: ['list'] });
   await client.jobs.run(app, 'list');
   t.match(await completed, { stdout: 'list\n' });
+});
+
+t.test('taskctl warns of wrong arguments when the job is put', async (t) => {
+  const put = (args: string) =>
+    runProgram('taskctl', ['--server', servers, 'jobs', 'put', app, 'typo', '--processor', 'exec', '--args', args]);
+  t.match(await put('{"cmd":"a"}'), { code: 0, err: /WARNING: .*typo: .*there is no field cmd/ });
+  t.notMatch((await put('{"command":"a"}')).err, /WARNING/);
 });
 
 t.test('a wrong command line is refused with the remedy', async (t) => {
@@ -206,6 +237,7 @@ t.test('a wrong command line is refused with the remedy', async (t) => {
       ['--allow-exec', jobs, ...(isRoot ? [] : ['--user', 'root'])],
       isRoot ? /--user root if you mean it/ : /only root/,
     ],
+    [['--allow-host', 'a.example'], /is running here already.*--worker-id/],
     [['--allow-host', 'https://a.example/path'], /one host without a path/],
     [['--allow-host', 'a.example', '--callback-listen', '127.0.0.1:1'], /needs --callback-key/],
   ];

@@ -20,6 +20,7 @@ const serve: RequestListener = async (request, response) => {
   response.writeHead(Number(searchParams.get('status') ?? 200), Object.fromEntries(searchParams));
   const more = (): void => void response.write(Buffer.alloc(1 << 20, 'x'), (error) => error ?? more());
   if (pathname === '/endless') more();
+  else if (pathname === '/latin') response.end('Gr\xf6\xdfe', 'latin1');
   else if (pathname === '/encoded')
     response.end(`${encodeURIComponent(`${headers.authorization}`)} ${'x'.repeat(32_740)}${headers.authorization}`);
   else response.end(`you sent ${headers.authorization}`);
@@ -95,6 +96,7 @@ t.test('the status decides about success and retries', async (t) => {
   t.match(await run({ url: url(404), retry: ['4xx'] }), { state: 'DEAD', attempt: 2 });
   t.match(await run({ url: url(404), success: [404] }), { state: 'SUCCEEDED' });
   t.match(await run({ url: url(202) }), { state: 'SUCCEEDED' });
+  t.match((await run({ url: `${shop}/latin?content-type=text/plain;charset=iso-8859-1` })).value, { body: 'Größe' });
   const id = await submit({ url: `${url(429)}&retry-after=3600` });
   let waiting = await client.runs.get(id);
   while (waiting.state !== 'RETRY_WAIT') waiting = await client.runs.get(id);

@@ -2,7 +2,7 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { InvalidArgumentError } from 'commander';
 import { z } from 'zod';
-import { attempt, parseSettingsFile, secretSetting } from '../settings-file.js';
+import { parseSettingsFile, secretSetting } from '../settings-file.js';
 import { readTextFile } from '../text-file.js';
 import type { Environment } from '../variables.js';
 
@@ -86,27 +86,34 @@ export class AllowedHosts {
     const headers = z.record(z.string(), value, { error: 'must be headers, such as Authorization: { env: NAME }' });
     const schema = z
       .record(z.string(), headers, { error: 'must list origins, such as https://api.example.com:, with their headers' })
-      .transform((all, context) =>
-        attempt(context, () => {
-          for (const [origin, each] of Object.entries(all)) this.#addHeaders(origin, each);
-        }),
-      );
-    parseSettingsFile(readTextFile(path, fileBytesMax), path, schema, 'docs/commands.md');
+      .transform((all, context) => {
+        for (const [origin, each] of Object.entries(all)) {
+          const message = this.#originProblem(origin);
+          if (message !== undefined) context.addIssue({ code: 'custom', path: [origin], message });
+          for (const [name, text] of Object.entries(each)) {
+            const problem = headerProblem(name, text);
+            if (problem !== undefined)
+              context.addIssue({ code: 'custom', path: [origin, name], message: `it ${problem}` });
+          }
+        }
+        return Object.entries(all);
+      });
+    for (const [origin, each] of parseSettingsFile(
+      readTextFile(path, fileBytesMax),
+      path,
+      schema,
+      'docs/commands.md',
+    )) {
+      const url = new URL(origin);
+      this.#headers.set(url.origin, { ...this.headersFor(url), ...lowerCased(each) });
+    }
   }
 
-  #addHeaders(origin: string, headers: Headers): void {
+  #originProblem(origin: string): string | undefined {
     if (!/^https?:\/\/[^/\\?#@*]+\/?$/i.test(origin) || !URL.canParse(origin)) {
-      throw new InvalidArgumentError(
-        `${origin} is not an origin: write the scheme and the host, as in https://api.example.com`,
-      );
+      return 'it is not an origin: write the scheme and the host, as in https://api.example.com';
     }
-    const url = new URL(origin);
-    if (!this.allows(url)) throw new InvalidArgumentError(`${origin} is not allowed: add it to --allow-host`);
-    for (const [name, value] of Object.entries(headers)) {
-      const problem = headerProblem(name, value);
-      if (problem !== undefined) throw new InvalidArgumentError(`the header ${name} of ${origin} ${problem}`);
-    }
-    this.#headers.set(url.origin, { ...this.headersFor(url), ...lowerCased(headers) });
+    return this.allows(new URL(origin)) ? undefined : 'it is not allowed: add it to --allow-host';
   }
 }
 

@@ -14,8 +14,7 @@ export interface OutputLines {
 export interface LastOutput {
   readonly stdout: string;
   readonly stderr: string;
-  /** Both streams, in the order in which they were read. */
-  readonly both: string;
+
   /** Sentences about output that is missing. */
   readonly notes: readonly string[];
 }
@@ -50,13 +49,13 @@ class Tail {
     return this.#chunks.at(-1)!.source;
   }
 
-  /** The last `count` bytes as text. If they begin within a line, begins with the next line if there is one. */
-  text(count: number = tailBytes): string {
+  /** The last `tailBytes` as text. If they begin within a line, begins with the next line if there is one. */
+  text(): string {
     const kept = Buffer.concat(this.#chunks.map(({ bytes }) => bytes));
-    if (this.total <= count) return kept.toString();
-    const last = kept.subarray(-count - 1);
+    if (this.total <= tailBytes) return kept.toString();
+    const last = kept.subarray(-tailBytes - 1);
     const lineEnd = last.indexOf(0x0a);
-    return last.subarray(lineEnd >= 0 && lineEnd < count ? lineEnd + 1 : 1).toString();
+    return last.subarray(lineEnd >= 0 && lineEnd < tailBytes ? lineEnd + 1 : 1).toString();
   }
 }
 
@@ -64,7 +63,7 @@ export class CommandOutput {
   /** All bytes that the command has printed. */
   bytes = 0;
   readonly #log: (lines: OutputLines) => void;
-  readonly #tails = { stdout: new Tail(), stderr: new Tail(), both: new Tail() };
+  readonly #tails = { stdout: new Tail(), stderr: new Tail() };
   readonly #decoders = { stdout: new StringDecoder(), stderr: new StringDecoder() };
   readonly #unfinished = { stdout: '', stderr: '' };
   #binaryBytes = 0;
@@ -77,14 +76,24 @@ export class CommandOutput {
 
   add(source: Stream, bytes: Buffer): void {
     this.bytes += bytes.length;
-    if (bytes.includes(0)) {
-      this.#binaryBytes += bytes.length;
+    const firstNul = bytes.indexOf(0);
+    if (firstNul < 0) {
+      this.#addText(source, bytes);
       return;
     }
+    // Keep the lines before the first NUL and after the last one.
+    const from = bytes.lastIndexOf(0x0a, firstNul) + 1;
+    const to = bytes.indexOf(0x0a, bytes.lastIndexOf(0)) + 1 || bytes.length;
+    this.#binaryBytes += to - from;
+    // Copy them, so that a few bytes don't keep a large chunk in memory.
+    const text = Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)]);
+    if (text.length > 0) this.#addText(source, text);
+  }
+
+  #addText(source: Stream, bytes: Buffer): void {
     const chunk = { source, bytes };
-    const isLogged = this.#tails.both.total < logAttemptBytesMax;
+    const isLogged = this.#tails.stdout.total + this.#tails.stderr.total < logAttemptBytesMax;
     this.#tails[source].add(chunk);
-    this.#tails.both.add(chunk);
     if (!isLogged) {
       this.#unlogged.add(chunk);
       return;
@@ -98,7 +107,7 @@ export class CommandOutput {
 
   /** Logs what is left, and returns the last lines. */
   end(): LastOutput {
-    const { stdout, stderr, both } = this.#tails;
+    const { stdout, stderr } = this.#tails;
     const notes: string[] = [];
     for (const source of ['stdout', 'stderr'] as const) {
       const text = this.#unfinished[source] + this.#decoders[source].end();
@@ -118,6 +127,6 @@ export class CommandOutput {
       notes.push(text);
       this.#log({ source: 'cut', text });
     }
-    return { stdout: stdout.text(), stderr: stderr.text(), both: both.text(2_000), notes };
+    return { stdout: stdout.text(), stderr: stderr.text(), notes };
   }
 }

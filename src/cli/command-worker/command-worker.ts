@@ -1,4 +1,7 @@
 /** `taskd --role=worker`: a worker with the built-in processors `exec` and `http`. Its start and its stop. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { hostname } from 'node:os';
 import { CommanderError, InvalidArgumentError } from 'commander';
 import { MetricSet } from '../../base/counters.js';
@@ -56,6 +59,7 @@ async function work(flags: WorkerFlags): Promise<void> {
   /** In the order of their start. */
   const opened: { close(): unknown }[] = [];
   try {
+    opened.push(await reserveId(flags, workerId));
     let callbacks: Callbacks | undefined;
     if (callbackListen !== undefined) {
       const baseUrl = flags.callbackUrl ?? `http://${formatAddress(callbackListen)}`;
@@ -108,6 +112,25 @@ function execProcessorOf(flags: WorkerFlags, logger: Logger): ExecProcessor | un
   }
   const env = Object.fromEntries([...inherited.map((name) => [name, process.env[name]]), ...(flags.env ?? [])]);
   return new ExecProcessor({ app: flags.app, commands, users, env, allowedEnv: flags.allowEnv ?? [] });
+}
+
+/**
+ * Refuses a second worker with the same id on this machine, because the two would end each other's sessions in turn.
+ * Holds a name among Linux's abstract sockets, which the kernel frees when this process ends.
+ */
+async function reserveId({ server, app }: WorkerFlags, workerId: string): Promise<{ close(): unknown }> {
+  const identity = JSON.stringify([parseServers(server).servers, app, workerId]);
+  const holder = createServer((socket) => socket.destroy());
+  if (process.platform !== 'linux') return holder;
+  try {
+    await once(holder.listen(`\0taskd-worker-${createHash('sha256').update(identity).digest('hex')}`), 'listening');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') return holder;
+    throw new InvalidArgumentError(
+      `a worker of ${app} with the id ${workerId} is running here already: stop it, or give this one another --worker-id`,
+    );
+  }
+  return holder;
 }
 
 async function listening(flag: string, listen: Promise<unknown>): Promise<void> {

@@ -13,7 +13,7 @@ import type { LastOutput, OutputLines } from './command-output.js';
 import { type CommandEnd, type Ended, leftoverGraceMs, outputBytesMax } from './execute.js';
 import { Guard, type GuardLost } from './guard.js';
 
-import { checkArguments, failure, finalFailure, fitted, must } from './run-arguments.js';
+import { checkArguments, checkFields, failure, finalFailure, fitted, must } from './run-arguments.js';
 import type { User } from './users.js';
 
 export interface ExecSettings {
@@ -31,7 +31,7 @@ export const variableName: RegExp = /^[A-Za-z_]\w*$/;
 
 const text = z.string(must('text')).refine((value) => !value.includes('\0'), 'must not contain a NUL character');
 /** Other numbers would not keep their text: 1.10 would become 1.1. */
-const word = z.union([text, z.int().transform(String)], must('text without NUL characters: put quotes around it'));
+const word = z.union([text, z.int().transform(String)], must('text or a small whole number: put quotes around it'));
 const exitCodes = z.array(
   z.int(must('an exit code')).min(0, must('0 to 255')).max(255, must('0 to 255')),
   must('a list of exit codes'),
@@ -177,7 +177,21 @@ function endText({ code, signal, leftovers }: Ended): string {
   return `${end}, but ${leftovers} still ran ${leftoverGraceMs / 1_000} s later and had to be ended: ${remedy}`;
 }
 
-function withOutput(problem: string, { both, notes }: LastOutput): string {
-  const lines = both.trimEnd();
-  return [problem, ...notes].join('; ') + (lines === '' ? '' : `\n${lines}`);
+/** Standard error usually has the cause, so it comes last and gets most of the room. */
+function withOutput(problem: string, { stdout, stderr, notes }: LastOutput): string {
+  const last = (text: string, lines: number): string =>
+    text
+      .trimEnd()
+      .split('\n')
+      .slice(-lines)
+      .join('\n')
+      .slice(-100 * lines);
+  const parts = [[problem, ...notes].join('; '), last(stdout, stderr.trim() === '' ? 20 : 5), last(stderr, 20)];
+  return parts.filter((part) => part !== '').join('\n');
+}
+
+/** Returns what is wrong with these arguments of a run, or undefined. */
+export function argumentsProblem(given: unknown): string | undefined {
+  const checked = checkFields(schema, given);
+  return typeof checked === 'string' ? checked : undefined;
 }

@@ -56,6 +56,8 @@ const temporaryErrors = ['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE', 'ETXTBSY', 'EIO
 
 /** Never rejects. Resolves when no process of the group is left. */
 export async function execute(spec: CommandSpec, listener: CommandListener, stop: AbortSignal): Promise<CommandEnd> {
+  const problem = scriptProblem(spec.path);
+  if (problem !== undefined) return { kind: 'not-started', problem, isTemporary: false };
   const streams = await openStreams(spec.input);
   let child: ChildProcess;
   try {
@@ -142,18 +144,35 @@ function folderProblem(cwd: string | undefined): string | undefined {
   }
 }
 
+/** Empty if the file can't be read. */
+function firstLine(path: string): string {
+  const start = Buffer.alloc(256);
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    return start.toString('utf8', 0, readSync(descriptor, start)).split('\n')[0]!;
+  } catch {
+    return '';
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+/** Finds the marks of an editor on Windows. With them, a script fails obscurely, or runs in the wrong interpreter. */
+function scriptProblem(path: string): string | undefined {
+  const line = firstLine(path);
+  if (line.startsWith('\ufeff#!')) return 'it begins with a byte-order mark: remove it, for example with dos2unix';
+  return /^#!.*\r$/.test(line) ? 'it has Windows line endings: convert it, for example with dos2unix' : undefined;
+}
+
 /** The system reports a missing interpreter like a missing program. This tells them apart. */
 function programProblem(path: string): string | undefined {
   try {
     if (statSync(path).isDirectory()) return 'it is a folder: name a program in it';
     accessSync(path, constants.X_OK);
-    const start = Buffer.alloc(256);
-    const descriptor = openSync(path, 'r');
-    readSync(descriptor, start);
-    closeSync(descriptor);
-    const interpreter = /^#![ \t]*([^ \t\n\0]+)/.exec(start.toString())?.[1];
+    const interpreter = /^#![ \t]*([^ \t\0]+)/.exec(firstLine(path))?.[1];
     if (interpreter === undefined) return undefined;
-    if (interpreter.endsWith('\r')) return 'it has Windows line endings: convert it, for example with dos2unix';
+
     return `its interpreter ${interpreter} is missing or not executable: install it, or correct the script's first line`;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EACCES') return 'it does not exist: correct its path, or install it';

@@ -3,6 +3,7 @@
  * for example after `kill -9`, it ends all their process groups and exits. It starts the commands itself, so there is no
  * moment at which it doesn't know one.
  */
+import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { OutputLines } from './command-output.js';
 import { type CommandEnd, type CommandSpec, execute } from './execute.js';
 import type { User } from './users.js';
@@ -25,6 +26,7 @@ const running = new Map<number, AbortController>();
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => {});
 process.stderr.on('error', () => {});
 process.title = `taskd guard of ${user.name}`;
+closeInherited();
 if (user.uid !== process.getuid!()) {
   (process as unknown as { initgroups(user: string, gid: number): void }).initgroups(user.name, user.gid);
   process.setgid!(user.gid);
@@ -34,6 +36,18 @@ try {
   process.chdir(user.home);
 } catch {
   // System users often have no home folder. Their commands start in the root folder.
+}
+
+/** Node.js passes high descriptors on to its children, such as the 200 of a `flock` wrapper around the worker. */
+function closeInherited(): void {
+  const closeOnExec = 0o2000000;
+  for (const descriptor of existsSync('/proc/self/fd') ? readdirSync('/proc/self/fd').map(Number) : []) {
+    const path = `/proc/self/fdinfo/${descriptor}`;
+    // Descriptor 3 is the connection to the worker. The descriptor of the listing itself is closed by now.
+    if (descriptor <= 3 || !existsSync(path)) continue;
+    const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(readFileSync(path, 'utf8'))![1]!, 8);
+    if ((flags & closeOnExec) === 0) closeSync(descriptor);
+  }
 }
 
 function send(message: FromGuard): void {

@@ -2,7 +2,7 @@
  * Makes one HTTP call, and follows its redirects among the allowed hosts. Uses `node:http`, because `fetch` has time
  * limits of its own and refuses some ports.
  */
-import { type IncomingMessage, request as requestHttp } from 'node:http';
+import { type IncomingHttpHeaders, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { AllowedHosts, Headers } from './allowed-hosts.js';
 import { finalFailure } from './run-arguments.js';
@@ -24,7 +24,7 @@ export interface HttpAnswer {
   readonly url: URL;
   readonly method: string;
   readonly status: number;
-  readonly retryAfter: string | undefined;
+  readonly headers: IncomingHttpHeaders;
   /** The start of the body. */
   readonly start: Buffer;
   readonly bytes: number;
@@ -65,10 +65,10 @@ export async function call(
     const { location = '' } = headers;
     if (status === 202 && first.hasCallback) {
       response.destroy();
-      return { url, method, status, retryAfter: undefined, start: Buffer.alloc(0), bytes: 0 };
+      return { url, method, status, headers, start: Buffer.alloc(0), bytes: 0 };
     }
     if (!redirects.includes(status) || isWanted(status) || location === '' || !URL.canParse(location, url.href)) {
-      return { url, method, status, retryAfter: headers['retry-after'], ...(await read(response, url)) };
+      return { url, method, status, headers, ...(await read(response, url)) };
     }
     response.destroy();
     const target = new URL(location, url);

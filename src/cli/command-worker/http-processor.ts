@@ -12,7 +12,7 @@ import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
 import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
-import { checkArguments, failure, finalFailure, fitted, must } from './run-arguments.js';
+import { checkArguments, checkFields, failure, finalFailure, fitted, must } from './run-arguments.js';
 
 /** The time limit of a call whose run has no timeout. */
 const callMsDefault = 300_000;
@@ -76,9 +76,7 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
       throw new ReportedFailure({ ...report, error: hidden(report.error!, secrets) });
     });
     const { method, url, status } = answer;
-    const whole = answer.start.includes(0)
-      ? `(${answer.bytes} bytes of binary data)`
-      : hidden(answer.start.toString(), secrets);
+    const whole = hidden(bodyText(answer), secrets);
     const body = fitted(Buffer.from(whole).subarray(0, keptBytes).toString(), runArgumentsBytesMax - 1_024, 'start');
     const summary = hidden(
       `${method} ${shownUrl(url)} answered ${status} ${STATUS_CODES[status] ?? ''}`.trim(),
@@ -94,7 +92,9 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
       return { status, body, ...(answer.bytes > keptBytes || body !== whole ? { notes: [note] } : {}) };
     }
     const text = `${summary}\n${body.slice(0, errorBodyLengthMax)}`.trim();
-    throw isIn(args.retry, status) ? failure(text, retryAfterMs(answer.retryAfter, Date.now())) : finalFailure(text);
+    throw isIn(args.retry, status)
+      ? failure(text, retryAfterMs(answer.headers['retry-after'], Date.now()))
+      : finalFailure(text);
   };
   return { bytes: true, run };
 }
@@ -163,11 +163,24 @@ async function callInTime(
 
 function networkProblem({ code, message }: NodeJS.ErrnoException): string {
   if (message === 'aborted') return 'the connection was closed in the middle of the answer';
+  if (code === 'EPROTO' && message.includes('wrong version'))
+    return 'the service does not speak TLS at this port: use http://';
   if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code ?? '')) {
     return `${message}. If the service has a private authority, name its certificate in the worker's NODE_EXTRA_CA_CERTS`;
   }
   // If a host has several addresses and all fail, the error has only a code.
   return message || String(code);
+}
+
+function bodyText({ headers, start, bytes }: HttpAnswer): string {
+  const [, charset = 'utf-8'] = /charset="?([\w-]+)/i.exec(headers['content-type'] ?? '') ?? [];
+  let text: string;
+  try {
+    text = new TextDecoder(charset).decode(start);
+  } catch {
+    text = start.toString();
+  }
+  return text.includes('\0') ? `(${bytes} bytes of binary data)` : text;
 }
 
 /** Hides the secrets that a service has echoed: as they are, in JSON, or in a URL. */
@@ -190,4 +203,10 @@ export function retryAfterMs(header: string | undefined, nowMs: number): number 
     : Number.NaN;
   const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : dateMs - nowMs;
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(0, ms), retryDelayMsMax);
+}
+
+/** Returns what is wrong with these arguments of a run, or undefined. */
+export function argumentsProblem(given: unknown): string | undefined {
+  const checked = checkFields(schema, given);
+  return typeof checked === 'string' ? checked : undefined;
 }

@@ -1,6 +1,6 @@
 /** What the built-in processors share: checking a run's arguments, and building its error or result. */
 import type { z } from 'zod';
-import { nearestName } from '../../base/options.js';
+
 import { taskd } from '../../wire/generated/messages.js';
 import { ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
@@ -25,9 +25,7 @@ export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z
   // A misspelt field also causes a missing one.
   const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0]!;
   if (issue.code === 'unrecognized_keys') {
-    const names = Object.keys(schema.shape);
-    const near = nearestName(issue.keys[0]!, names);
-    return `there is no field ${issue.keys[0]}: ${near === undefined ? `use ${names.join(', ')}` : `did you mean ${near}?`}`;
+    return `there is no field ${issue.keys[0]}: use ${Object.keys(schema.shape).join(', ')}`;
   }
   if (issue.path.length === 0) return 'it is not a JSON object';
   return `${issue.path.join('.')} ${/received undefined$/.test(issue.message) ? 'is missing' : issue.message}`;

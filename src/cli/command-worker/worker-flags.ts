@@ -34,7 +34,8 @@ export interface WorkerFlags {
 }
 
 const epilogue = `
-Flags that allow something, and --env, may be repeated. docs/commands.md explains the arguments of the runs.
+Flags that allow something, and --env, may be repeated. Only --server has an environment variable.
+docs/commands.md explains the arguments of the runs.
 
 Examples:
   taskd --role=worker --app ops --allow-exec /srv/jobs --user backup

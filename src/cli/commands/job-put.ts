@@ -3,11 +3,13 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Job } from '../../client/job.js';
 import type { JobChange } from '../../client/job-change.js';
 import type { JobDefinition } from '../../client/job-definition.js';
+import { resultValue } from '../../client/payload.js';
 import { applyJobs, stillPaused } from '../apply-jobs.js';
 import { optionName, scheduleNames, settingNames } from '../job-settings.js';
 import { changedJobColumns, jobFields, jobJson, noteJobs } from '../job-views.js';
 import { parseArguments } from '../json.js';
 import { appName, checkZone, findJob, newName, processorName } from '../new-names.js';
+import type { Output } from '../output.js';
 import { parsePath } from '../paths.js';
 import { parseCount } from '../quantities.js';
 import { orNone } from '../typed-text.js';
@@ -94,6 +96,7 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
           const stored = await applyJobs(client, entries);
           output.list(stored, changedJobColumns(nowMs, stored), jobJson, 'the file has no jobs in it');
           noteJobs(output, stored);
+          await noteArguments(output, stored);
           for (const job of stillPaused(entries, stored))
             output.note(`${job.app}/${job.name} is still paused; "taskctl jobs resume" lets it fire again`);
           for (const job of stored) await noteUnknownUpstream(session, job, '{ app: APP, job: JOB }');
@@ -134,6 +137,7 @@ async function putOne(session: CommandContext, app: string, name: string, flags:
   if (before !== undefined && job.paused && flags.paused === undefined) {
     output.understood(`${job.app}/${job.name} is still paused; "taskctl jobs resume" lets it fire again`);
   }
+  await noteArguments(output, [job]);
   return undefined;
 }
 
@@ -171,4 +175,17 @@ function changeOf(flags: PutFlags): JobChange {
 function definitionOf(processor: string, flags: PutFlags): JobDefinition {
   const { retry, ...rest } = changeOf(flags);
   return { ...withoutNull(rest), ...(retry == null ? {} : { retry: withoutNull(retry) }), processor };
+}
+
+/** Warns now of arguments that a built-in processor would refuse at the job's first fire. */
+async function noteArguments(output: Output, jobs: readonly Job[]): Promise<void> {
+  for (const { app, name, processor, arguments: bytes, argumentsArtifact } of jobs) {
+    if ((processor !== 'exec' && processor !== 'http') || argumentsArtifact !== undefined) continue;
+    const { argumentsProblem } = await (processor === 'exec'
+      ? import('../command-worker/exec-processor.js')
+      : import('../command-worker/http-processor.js'));
+    const problem = argumentsProblem(resultValue(bytes));
+    if (problem === undefined) continue;
+    output.note(`WARNING: ${app}/${name}: "taskd --role=worker" would refuse these arguments: ${problem}`);
+  }
 }
