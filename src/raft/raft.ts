@@ -87,6 +87,8 @@ export class Raft<T> {
   /** Ticks since a leader was heard, a campaign began, or a leader has checked its quorum. */
   #ticks = 0;
   #timeoutTicks = 0;
+  /** True if the present campaign may depose a leader that is alive. */
+  #isForced = false;
   #transfer: { readonly to: number; ticksLeft: number } | undefined;
   #ready: Ready<T> = { writes: [], sendNow: [], sendAfterSync: [] };
 
@@ -191,6 +193,11 @@ export class Raft<T> {
   /** Campaigns at once, even if a leader is alive. */
   campaign(): void {
     if (this.#role !== 'leader' && this.#role !== 'stopped') this.#campaign('vote', true);
+  }
+
+  /** Like `campaign`, but begins with a pre-vote. So a replica that can't win leaves the leader in place. */
+  challenge(): void {
+    if (this.#role === 'follower') this.#campaign('preVote', true);
   }
 
   // Commands of a leader.
@@ -301,6 +308,7 @@ export class Raft<T> {
     if (!isVoter || this.#state.isDamaged) return;
     const term = this.term + 1;
     this.#votes.clear();
+    this.#isForced = isTransfer;
     this.#role = kind === 'vote' ? 'candidate' : 'precandidate';
     if (kind === 'vote') this.#store({ term, vote: this.id });
     for (const to of log.membership.voters) {
@@ -333,7 +341,7 @@ export class Raft<T> {
     this.#votes.add(from);
     const { voters } = this.#log.membership;
     if (voters.filter((voter) => this.#votes.has(voter)).length <= voters.length / 2) return;
-    if (kind === 'preVoteReply') this.#campaign('vote');
+    if (kind === 'preVoteReply') this.#campaign('vote', this.#isForced);
     else this.#lead();
   }
 

@@ -209,6 +209,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     link.heard();
     link.problem = frame.problem;
     link.clockAheadMs = frame.wallMs - this.clock.wallMs();
+    // The follower's reply to that heartbeat may still wait for its disk.
+    if (frame.followedMs > link.followedMs) this.#control.raft?.heard(link.id);
     link.followedMs = Math.max(link.followedMs, frame.followedMs);
     let at = 0;
     for (const fields of frame.messages as taskd.ReplicaMessage[]) {

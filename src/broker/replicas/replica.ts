@@ -165,7 +165,8 @@ export class Replica {
     else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;
       const isRefused = kind === Kind.REPLICA_VOTE && (raft.term !== term || raft.vote !== from);
-      if (isRefused && from === this.#host.leader && !this.#isControl) this.wake(true);
+      // The request may be old, and the leading broker may have won without this vote.
+      if (isRefused && from === this.#host.leader && !this.#isControl && driver.mayCampaign) raft.challenge();
     }
     this.#host.wake(this);
   }

@@ -1,0 +1,41 @@
+import t from 'tap';
+import { BatchClass } from '../../../src/batch/header.js';
+import { Producer } from '../../../src/client/producer.js';
+import { networkOf, type SimBroker } from '../../sim/replicas/brokers.js';
+import { ClusterRig } from './cluster-rig.js';
+
+const termOf = ({ set }: SimBroker): number => set!.control.raft!.term;
+
+await t.test('a paused leader with a longer log does not depose its successor', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader: former, followers } = rig;
+  await rig.call(async ({ runtime, callers, topics }) => {
+    const producer = new Producer(runtime, callers, topics, {});
+    const send = () => producer.send(rig.topicId, 0, { value: Buffer.from('a') }, BatchClass.CLIENT);
+    await send();
+    for (const { process } of followers) rig.world.network.block(former.process.name, process.name, 1_200);
+    void send();
+    await new Promise<void>((resolve) => runtime.clock.timer(80, resolve));
+  });
+  former.process.pause(2_500);
+  await rig.until(() => followers.some(({ set }) => set!.isLeading));
+  const successor = followers.find(({ set }) => set!.isLeading)!;
+  const term = termOf(successor);
+  await rig.pass(4_000);
+  t.same([rig.leader.id, termOf(successor)], [successor.id, term]);
+});
+
+await t.test('a leader stays while its only follower waits for a slow sync', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const term = termOf(leader);
+  followers[0].process.kill();
+  followers[1].process.disk.syncExtraMs = 1_200;
+  const { log } = leader.set!.control;
+  const { logEnd } = log;
+  rig.world.process('admin').start((runtime) => {
+    void networkOf(runtime, [leader.address]).topics.create('second', 1, true);
+  });
+  await rig.until(() => log.committedEnd > logEnd);
+  t.same([leader.set!.isLeading, termOf(leader)], [true, term]);
+});
