@@ -166,6 +166,19 @@ export async function netConformance(t: Test, run: InRuntime): Promise<void> {
         }),
     );
 
+    await t.test(`net: a reset just after an end closes the connection of the ${first}`, (t) =>
+      run(async (runtime) => {
+        const pair = await connect(runtime);
+        pair[first].call((c) => c.end());
+        await new Promise((resolve) => process.nextTick(resolve));
+        pair[first].call((c) => c.reset());
+        await pair[first].wait(pair[first].has('closed'));
+        t.equal(pair[first].error, undefined);
+        pair[second].call((c) => c.reset());
+        await pair.listener.close();
+      }),
+    );
+
     await t.test(`net: a reset by the ${first} is an error only for the ${second}`, (t) =>
       run(async (runtime) => {
         const pair = await connect(runtime);

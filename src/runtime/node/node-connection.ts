@@ -197,9 +197,12 @@ export class NodeConnection implements Connection {
   };
 
   #destroy(): void {
-    if (this.#socket.destroyed) return;
+    const { destroyed, writableEnded, writableLength, writableFinished } = this.#socket;
+    if (destroyed) return;
+    // While FIN is being sent, a reset fails with EINVAL, and the socket then stays open forever.
+    const isEnding = writableEnded && writableLength === 0 && !writableFinished;
     // Node.js can't send RST for a TLS socket. Resetting the TCP socket below it can crash the process.
-    if (this.isEncrypted) this.#socket.destroy();
+    if (this.isEncrypted || isEnding) this.#socket.destroy();
     else this.#socket.resetAndDestroy();
   }
 }
