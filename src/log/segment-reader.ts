@@ -1,7 +1,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import { type BatchHeader, headerBytes, readBatch, readHeader } from '../batch/header.js';
-import type { FileHandle } from '../runtime/files.js';
+import type { FileHandle, OpenMode } from '../runtime/files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { dataLost, type Gaps } from './gaps.js';
 import { type BatchRange, LogRegion } from './log-region.js';
@@ -165,7 +165,8 @@ export class SegmentReader {
     const segments = this.#segments.slice(Math.max(0, this.#indexOf(offset)));
     for (const segment of segments) {
       if (segment.synced === 0) continue;
-      await this.#withFile(segment, async (handle) => {
+      // Clients wait for these reads, so they must not be paced.
+      await this.#withOwnFile(segment, 'read', async (handle) => {
         const known = start?.segmentBase === segment.base ? start.position : 0;
         const isRight = await startsAt(handle, known, segment.synced, offset);
         const from = isRight ? { position: known, offset } : undefined;
@@ -198,19 +199,11 @@ export class SegmentReader {
    * `pace(bytes)`, which lets the caller limit the rate.
    */
   async scrub(segment: Segment, pace: (bytes: number) => Promise<void>): Promise<void> {
-    segment.acquire();
-    try {
-      // Use a separate handle, because a shared one would stay cached even if no reader needs it.
-      const handle = await this.#runtime.files.open(segment.path, 'background');
-      try {
-        await this.#indexes.ensure(segment, handle);
-        await this.#indexes.findGaps(segment, pacedReads(handle, pace));
-      } finally {
-        await handle.close();
-      }
-    } finally {
-      segment.release();
-    }
+    // Use a separate handle, because a shared one would stay cached even if no reader needs it.
+    await this.#withOwnFile(segment, 'background', async (handle) => {
+      await this.#indexes.ensure(segment, handle);
+      await this.#indexes.findGaps(segment, pacedReads(handle, pace));
+    });
   }
 
   async #storeIndex(segment: Segment): Promise<void> {
@@ -380,6 +373,16 @@ export class SegmentReader {
     segment.acquire();
     try {
       return await use(await this.#handles.open(segment));
+    } finally {
+      segment.release();
+    }
+  }
+
+  async #withOwnFile(segment: Segment, mode: OpenMode, use: (handle: FileHandle) => Promise<void>): Promise<void> {
+    segment.acquire();
+    try {
+      const handle = await this.#runtime.files.open(segment.path, mode);
+      await use(handle).finally(() => handle.close());
     } finally {
       segment.release();
     }

@@ -80,6 +80,18 @@ t.test('`regions` returns the same batches as `read`, and perhaps some earlier o
   await store.close();
 });
 
+t.test('`eachHeader` does not read in the background, because a new leader waits for it', async (t) => {
+  const store = await LogStore.open(runtime, temporaryFolder(t), {});
+  const log = await store.create(7, 3);
+  log.append(batchOf('y'.repeat(20_000)));
+  await synced(log);
+  const { bytes } = runtime.files.backgroundReads;
+  let headers = 0;
+  await log.eachHeader(0, undefined, () => headers++);
+  t.same([headers, runtime.files.backgroundReads.bytes], [1, bytes]);
+  await store.close();
+});
+
 t.test('the file of a trimmed segment is removed after its last region was released', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-segment-reader-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
