@@ -20,6 +20,7 @@
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { type BatchHeader, isControl } from '../batch/header.js';
+import { pauseLimitMs } from '../rpc/backoff.js';
 import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { taskd } from '../wire/generated/messages.js';
@@ -92,7 +93,7 @@ export class Fetcher {
   #mustConfirm = false;
   #offset: number;
   #logStart = 0;
-  #pauseMs = pauseFirstMs;
+  #failures = 0;
   #isClosed = false;
   #isHeld = false;
   /** The next fetch, sent before the previous answer was fully handled. */
@@ -198,7 +199,7 @@ export class Fetcher {
         const { failure, isDamaged } = sent.answer;
         this.#mustCheck = isDamaged;
         if (failure !== undefined) throw failure;
-        this.#pauseMs = pauseFirstMs;
+        this.#failures = 0;
       } catch (error) {
         this.#next = undefined;
         if (this.#isClosed || !(await this.#recover(error))) return;
@@ -300,8 +301,8 @@ export class Fetcher {
   }
 
   async #pause(leastMs = 0): Promise<void> {
-    const pauseMs = Math.max(leastMs, this.#pauseMs * (0.5 + this.#runtime.random.unit() / 2));
-    this.#pauseMs = Math.min(this.#pauseMs * 2, pauseMaxMs);
+    const limitMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, this.#failures++);
+    const pauseMs = Math.max(leastMs, limitMs * (0.5 + this.#runtime.random.unit() / 2));
     await new Promise<void>((resolve) => this.#runtime.clock.timer(pauseMs, resolve));
   }
 

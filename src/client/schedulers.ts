@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import type { Verb } from '../rpc/access.js';
+import { pauseLimitMs } from '../rpc/backoff.js';
 import type { Caller } from '../rpc/caller.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
@@ -240,9 +241,8 @@ export class Schedulers {
   ): Promise<A> {
     const { clock } = this.#network;
     const endMs = clock.monotonicMs() + deadlineMs;
-    let pauseMs = pauseMinMs;
     let problem: TaskdError | undefined;
-    for (;;) {
+    for (let failures = 0; ; failures++) {
       if (this.#isClosed) throw new TaskdError(ErrorCode.CANCELLED, 'the client was closed: create a new one');
       let candidates: readonly Address[] = [];
       const isCached = this.#owners.has(shard ?? anyShard);
@@ -253,13 +253,15 @@ export class Schedulers {
         if (!isTaskdError(error) || !isRetriable(error)) throw error;
         problem = error;
       }
+      // Each call to such a scheduler would wait for another attempt to connect.
+      const unreachable = new Set<string>();
       for (const address of candidates) {
         let next: Address | undefined = address;
         // Follow NOT_OWNER hints, with a hop limit in case they form a cycle.
         for (let hops = 0; next !== undefined && hops < 3; hops++) {
           const leftMs = endMs - clock.monotonicMs();
           if (leftMs <= 0) throw problem ?? noneAnswered(deadlineMs);
-          if (this.#isClosed) break;
+          if (this.#isClosed || unreachable.has(formatAddress(next))) break;
           try {
             const { message } = await this.#network
               .callerTo(next)
@@ -273,6 +275,7 @@ export class Schedulers {
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
             else if (!isTaskdError(error) || !(isRetriable(error) || isUnanswered)) throw error;
             problem = error as TaskdError;
+            if (problem.code === ErrorCode.NOT_SENT) unreachable.add(formatAddress(next));
             this.#owners.delete(shard ?? anyShard);
             next = problem.code === ErrorCode.NOT_OWNER ? parseAddress(problem.hint) : undefined;
           }
@@ -281,10 +284,9 @@ export class Schedulers {
       if (this.#isClosed) continue;
       // Fail early only if no scheduler can be verified. Otherwise another one may take over.
       if (!isCached && unverified > 0 && unverified === candidates.length) throw problem;
-      const waitMs = Math.min(pauseMs, endMs - clock.monotonicMs());
+      const waitMs = Math.min(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), endMs - clock.monotonicMs());
       if (waitMs <= 0) throw problem ?? noneAnswered(deadlineMs);
       await new Promise<void>((resolve) => clock.timer(waitMs, resolve));
-      pauseMs = Math.min(pauseMs * 2, pauseMaxMs);
     }
   }
 

@@ -34,6 +34,7 @@ import { Compression } from '../batch/body.js';
 import { BatchBuilder } from '../batch/builder.js';
 import { type BatchClass, sequenceBatch } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
+import { pauseLimitMs } from '../rpc/backoff.js';
 import type { Random } from '../runtime/random.js';
 import {
   isFinal,
@@ -426,7 +427,7 @@ export class SendQueue<T> {
   }
 
   #backoffMs(attempts: number): number {
-    const most = Math.min(backoffMaxMs, backoffFirstMs * 2 ** Math.min(attempts - 1, 10));
+    const most = pauseLimitMs(backoffFirstMs, backoffMaxMs, attempts - 1);
     return most * (0.5 + this.#random.unit() / 2);
   }
 }

@@ -6,6 +6,7 @@
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import type { TopicConfig } from '../base/topic-config.js';
+import { pauseLimitMs } from '../rpc/backoff.js';
 import type { Caller } from '../rpc/caller.js';
 import type { ConnectionKind } from '../rpc/connections.js';
 import type { Address } from '../runtime/net.js';
@@ -210,7 +211,7 @@ export class TopicDirectory {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + deadlineMs;
     let problem: TaskdError = noBroker();
-    for (let pauseMs = pauseFirstMs; !this.#isClosed; pauseMs = Math.min(pauseMs * 2, pauseMaxMs)) {
+    for (let failures = 0; !this.#isClosed; failures++) {
       let brokers: readonly Address[] = [];
       try {
         brokers = await this.#brokers(endMs);
@@ -234,7 +235,8 @@ export class TopicDirectory {
         }
       }
       // The search for the leader has its own pauses.
-      if (this.#leading?.isReplicated && problem.retry === Retry.OTHER) pauseMs = pauseFirstMs;
+      if (this.#leading?.isReplicated && problem.retry === Retry.OTHER) failures = 0;
+      const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
       if (clock.monotonicMs() + pauseMs > endMs) throw problem;
       await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
     }

@@ -1,8 +1,21 @@
 import type { Random } from '../runtime/random.js';
 
+/** A failover or a restart takes a second or two. For about that long, pauses stay at this limit. */
+const plateauMs = 160;
+const plateauFailures = 20;
+
 /**
- * Exponential backoff with full jitter. Each wait is a random time between 0 and a limit. The limit begins at `firstMs`
- * and doubles with each failure, up to `maxMs`. The randomness spreads out clients that failed at the same time.
+ * The longest pause after `failures` earlier failures. It begins at `firstMs` and doubles with each failure, up to
+ * `maxMs`. It stays at `plateauMs` for a while, so that the end of a short outage is noticed soon.
+ */
+export function pauseLimitMs(firstMs: number, maxMs: number, failures: number): number {
+  const doubled = (times: number): number => firstMs * 2 ** Math.min(30, times);
+  const plateau = Math.min(doubled(failures), Math.max(firstMs, plateauMs));
+  return Math.min(maxMs, Math.max(plateau, doubled(failures - plateauFailures)));
+}
+
+/**
+ * Exponential backoff with full jitter. Each wait is a random time between 0 and `pauseLimitMs`. The randomness spreads out clients that failed at the same time.
  */
 export class Backoff {
   readonly #random: Random;
@@ -22,9 +35,7 @@ export class Backoff {
 
   /** Counts a failure and returns the milliseconds to wait before the next attempt. */
   failed(): number {
-    const bound = Math.min(this.#maxMs, this.#firstMs * 2 ** Math.min(30, this.#failures));
-    this.#failures++;
-    return this.#random.unit() * bound;
+    return this.#random.unit() * pauseLimitMs(this.#firstMs, this.#maxMs, this.#failures++);
   }
 
   succeeded(): void {

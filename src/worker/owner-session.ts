@@ -13,6 +13,7 @@ import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';
 import { isTokenRefused } from '../base/unverified.js';
 import { confirmMarks } from '../client/log-mark.js';
 import { appFields } from '../client/schedulers.js';
+import { pauseLimitMs } from '../rpc/backoff.js';
 import type { ClientStream } from '../rpc/caller.js';
 import type { Timer } from '../runtime/clock.js';
 import { formatAddress } from '../runtime/net.js';
@@ -30,8 +31,10 @@ const pingMs = 1_000;
 /** Once a ping has gone unanswered for this long, the worker starts polling for a new owner. */
 const answerLateMs = 500;
 const lookAgainMs = 200;
-const backoffMinMs = 50;
+const backoffMinMs = 20;
 const backoffMaxMs = 1_000;
+/** An outage is reported after this long, and then at most this often. */
+const reportMs = 500;
 /** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
 const refusedMs = 60_000;
 /**
@@ -107,6 +110,8 @@ export class OwnerSession {
   #isClosed = false;
   #isResting = false;
   #failures = 0;
+  #reportDueMs = 0;
+  #hasReported = false;
   #hasHadSession = false;
   #retry: Timer | undefined;
 
@@ -227,12 +232,16 @@ export class OwnerSession {
       return;
     }
     const isRefused = isTokenRefused(error);
-    const limit = isRefused ? refusedMs : Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(this.#failures, 10));
+    const limit = isRefused ? refusedMs : pauseLimitMs(backoffMinMs, backoffMaxMs, this.#failures);
     this.#failures++;
     const delayMs = 1 + (isRefused ? 0.5 + this.#runtime.random.unit() / 2 : this.#runtime.random.unit()) * limit;
     const reason = isTaskdError(error) ? errorCodeName(error.code) : undefined;
     const fields = { worker: this.#profile.workerId, reason };
-    if (this.#failures > 1 || isRefused) {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    if (this.#failures === 1) this.#reportDueMs = nowMs + reportMs;
+    if (nowMs >= this.#reportDueMs || isRefused) {
+      this.#reportDueMs = nowMs + reportMs;
+      this.#hasReported = true;
       this.#events.trouble(error, 'no session with a scheduler; trying again', fields);
     }
     this.#retry = this.#runtime.clock.timer(delayMs, () => {
@@ -315,13 +324,14 @@ export class OwnerSession {
       return;
     }
     if (this.#session !== session) return;
-    if (this.#failures > 1) {
+    if (this.#hasReported) {
       // Log the recovery at the same level as the outage, so that a log filtered to warnings shows both.
       const fields = { worker: this.#profile.workerId, scheduler: formatAddress(location.owner) };
       this.#runtime.logger.warn(fields, 'reconnected to a scheduler');
     }
     this.#noteMark(location, message);
     this.#failures = 0;
+    this.#hasReported = false;
     this.#hasHadSession = true;
     const { shard } = location;
     session.logTarget = message.takesLogs

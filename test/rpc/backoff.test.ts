@@ -3,13 +3,14 @@ import { Backoff } from '../../src/rpc/backoff.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 
 t.test('waits are random below a growing limit, and are short again after a success', (t) => {
+  const limits = [50, 100, ...new Array<number>(20).fill(160), 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000];
   const random = new SeededRandom(3);
   const waits = Array.from({ length: 400 }, () => {
     const backoff = new Backoff(random, 50, 5_000);
-    return Array.from({ length: 12 }, () => backoff.failed());
+    return Array.from({ length: 30 }, () => backoff.failed());
   });
-  for (let failure = 0; failure < 12; failure++) {
-    const bound = Math.min(5_000, 50 * 2 ** failure);
+  for (let failure = 0; failure < 30; failure++) {
+    const bound = limits[failure]!;
     const column = waits.map((row) => row[failure]!);
     t.ok(
       column.every((wait) => wait >= 0 && wait < bound),

@@ -56,6 +56,8 @@ export interface SessionEvents<W> {
 const findMs = 10_000;
 const backoffFirstMs = 50;
 const backoffMaxMs = 2_000;
+/** One outage is reported at most this often. */
+const reportMs = 500;
 const leaveMs = 3_000;
 /** The event loop counts as blocked after this time: two heartbeat intervals. */
 const stallMs = 2_000;
@@ -96,6 +98,7 @@ export class GroupSession<W> {
   #watched = '';
   /** Stops the heartbeats of the other thread. */
   #unwatch: (() => void) | undefined;
+  #reportDueMs = 0;
   #hasJoined = false;
   #isClosed = false;
 
@@ -303,7 +306,10 @@ export class GroupSession<W> {
     } else {
       this.#core.disconnected(nowMs);
       this.#leaders.coordinatorIsStale();
-      if (error !== undefined) this.#events.trouble(error);
+      if (error !== undefined && (this.#backoff.failures === 0 || nowMs >= this.#reportDueMs)) {
+        this.#reportDueMs = nowMs + reportMs;
+        this.#events.trouble(error);
+      }
     }
     this.perform();
     // Reconnect immediately the first time, because most interruptions are short.
