@@ -15,3 +15,9 @@ export function groupPartition(group: string, partitions: number): number {
  * The schedulers are members of this group. The group only distributes shards among them, and never commits offsets.
  */
 export const schedulersGroup = 'taskd.schedulers';
+
+/**
+ * A scheduler whose process is paused loses its shards after this long. A killed scheduler loses them immediately,
+ * because its connection closes.
+ */
+export const schedulerSessionMs = 1_250;

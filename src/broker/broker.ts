@@ -213,6 +213,11 @@ export class Broker {
     addBrokerMetrics(metrics, { ...this.#needParts(), produceQuota: this.#produceQuota, fetchQuota: this.#fetchQuota });
   }
 
+  /** Answers the long polls, so that a server that drains need not wait for them. */
+  endLongPolls(): void {
+    this.#parts?.fetch.stop();
+  }
+
   /** Answers waiting requests, then syncs and closes the logs and releases the data folder. */
   async stop(): Promise<void> {
     if (this.#isStopped) return;
@@ -361,6 +366,7 @@ export class Broker {
     this.#assertRunning();
     const logs = Array.from({ length: count }, (_, number) => this.#trimmable(topicId, number));
     this.#groups?.start(logs, new BrokerTopics(cluster.shard, partitions), this.#options.groups);
+    if (this.#shared !== undefined) this.#groups?.expectSchedulers(this.#shared.logs.formerSilentMs);
     cluster.shard.onTopics = () => this.#groups?.topicsChanged();
   }
 

@@ -30,6 +30,8 @@ const sharedSavingFactor = 8;
 export interface SharedLogs {
   /** The number of brokers. Each has a replica of every partition. */
   readonly count: number;
+  /** Time since any broker last followed the former leader. */
+  readonly formerSilentMs: number;
   /** Creates the partition if necessary. Resolves when this broker leads it, and all its records are committed. */
   lead(topicId: number, partition: number): Promise<LeaderLog>;
   /** Removes the replicas of a deleted topic, on all brokers. Resolves when this broker has removed its own. */

@@ -367,7 +367,9 @@ class RolesProcess implements RunningRoles {
     await this.#connections.close();
     // `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those open calls.
     await this.#nameServer?.leave();
-    await this.#server.drain();
+    const drained = this.#server.drain();
+    this.#broker?.endLongPolls();
+    await drained;
     await this.#nameServer?.stop();
     await this.#broker?.stop();
     await this.#replicated?.stop();

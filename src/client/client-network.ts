@@ -103,6 +103,7 @@ export class ClusterNetwork implements ClientNetwork {
   readonly #schedulers: AskOrder;
   readonly #discoveryCache: string | undefined;
   #registry: Registry | undefined;
+  #lastSchedulers: readonly Instance[] = [];
 
   constructor(
     runtime: Runtime,
@@ -137,7 +138,10 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   async schedulers(): Promise<readonly Address[]> {
-    return this.#schedulers.order(await this.#discovery().known(schedulerService));
+    const known = await this.#discovery().known(schedulerService);
+    // After a restart of the only server, its scheduler may answer before the registry has listed it again.
+    if (known.length > 0) this.#lastSchedulers = known;
+    return this.#schedulers.order(this.#lastSchedulers);
   }
 
   report(scheduler: Address, error?: unknown): void {

@@ -148,13 +148,14 @@ export class LeadingBroker {
     for (const member of this.#members) this.#probe(member);
   }
 
-  #probe(member: Member): void {
+  /** `isWatching`: the probe is for a broker that is silent. */
+  #probe(member: Member, isWatching = false): void {
     member.probe ??= this.#connections
       .to(member.address)
       .call(describeTopics, probeRequest)
       .then(
         () => this.#answered(member),
-        (error: TaskdError) => this.#refused(member, error),
+        (error: TaskdError) => this.#refused(member, error, isWatching),
       );
   }
 
@@ -174,7 +175,7 @@ export class LeadingBroker {
     for (const listener of this.#listeners) listener();
   }
 
-  #refused(member: Member, error: TaskdError): void {
+  #refused(member: Member, error: TaskdError, isWatching: boolean): void {
     member.probe = undefined;
     const isFirst = member.problem === undefined;
     member.problem = error;
@@ -184,6 +185,9 @@ export class LeadingBroker {
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
     const hinted = this.#members.find(({ address }) => formatAddress(address) === error.hint);
+    // A follower knows another leader than this client, or none. Calls may be about to go to a broker that hangs.
+    if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))
+      this.check();
     if (isFirst && this.#round !== undefined && hinted !== undefined && hinted !== member) this.#probe(hinted);
   }
 
@@ -214,7 +218,7 @@ export class LeadingBroker {
         if (reads !== undefined) this.#watchLater();
         const isOtherLeading = this.#round === undefined && (this.#leader ?? member) !== member;
         if (member.silent >= abandonAfter && isOtherLeading) this.#connections.abandon(member.address);
-        else if (member.silent >= probeAfter) this.#probe(member);
+        else if (member.silent >= probeAfter) this.#probe(member, true);
       }
       if (this.#members.some(({ silent }) => silent >= searchAfter)) this.check();
     });

@@ -1,4 +1,4 @@
-import { schedulersGroup } from '../base/group-partition.js';
+import { schedulerSessionMs, schedulersGroup } from '../base/group-partition.js';
 import { GroupSession } from '../client/consumer/group-session.js';
 import { LeaderCaller } from '../client/consumer/leader-caller.js';
 import { type Holding, MemberCore } from '../client/consumer/member-core.js';
@@ -7,11 +7,6 @@ import type { taskd } from '../wire/generated/messages.js';
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 import { ShardLoads } from './shard-loads.js';
 
-/**
- * A scheduler whose process is paused loses its shards after this long. A killed scheduler loses them immediately,
- * because its connection closes.
- */
-const sessionTimeoutMs = 1_250;
 /** `isMine` returns undefined after this long without an answer from the group's coordinator. */
 const unknownMs = 5_000;
 
@@ -27,7 +22,7 @@ export class GroupAssignment implements ShardAssignment {
   readonly #network: BrokerNetwork;
   readonly #scheduler: AssignedScheduler;
   readonly #leaders: LeaderCaller;
-  readonly #core = new MemberCore<undefined>(sessionTimeoutMs);
+  readonly #core = new MemberCore<undefined>(schedulerSessionMs);
   readonly #session: GroupSession<undefined>;
   readonly #loads: ShardLoads;
   #changed: () => void = () => {};
@@ -55,7 +50,7 @@ export class GroupAssignment implements ShardAssignment {
       instanceId: '',
       topics: [scheduler.jobsTopic],
       assignor: 'least-dispatched',
-      sessionTimeoutMs,
+      sessionTimeoutMs: schedulerSessionMs,
       releaseTimeoutMs: 0,
       credentials: undefined,
       beatsWhileBlocked: false,

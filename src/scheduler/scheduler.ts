@@ -56,7 +56,7 @@ import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import type { SchedulerProcess } from './scheduler-process.js';
 import type { ShardAssignment } from './shard-assignment.js';
 import { ShardDriver } from './shard-driver.js';
-import { cutOff } from './shard-refusals.js';
+import { cutOff, stopping } from './shard-refusals.js';
 import { SplitService } from './split/split-service.js';
 
 export const appsTopicName = 'taskd.apps';
@@ -445,6 +445,7 @@ export class Scheduler {
   }
 
   #resolve(request: taskd.ResolveAppRequest, call: ServerCall<taskd.ResolveAppResponse.$Properties>): void {
+    if (this.#isStopped) throw stopping();
     if (this.#isCutOff && this.isSilent) throw cutOff();
     const { apps, drivers, topics } = this.#needParts();
     const { principal } = call.peer;

@@ -43,3 +43,8 @@ export function cutOff(): TaskdError {
   const message = "this scheduler can't reach the broker, so another one serves its shards";
   return new TaskdError(ErrorCode.NOT_OWNER, message, { retry: Retry.OTHER });
 }
+
+/** A stopped scheduler no longer reads the logs, so it doesn't know the owners. */
+export function stopping(): TaskdError {
+  return new TaskdError(ErrorCode.DRAINING, 'this scheduler is stopping; ask another one', { retry: Retry.OTHER });
+}

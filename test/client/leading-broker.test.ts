@@ -21,6 +21,8 @@ class Brokers implements BrokerConnections {
   readonly abandoned: number[] = [];
   leader = 1;
   silent = 0;
+  /** A long poll waits at this broker. */
+  waitedFor = 0;
   refusal: TaskdError | undefined;
   /** The leader's answers to everything but lookups. */
   answer: (request: { ifAbsent?: boolean }) => unknown = () => ({});
@@ -45,6 +47,7 @@ class Brokers implements BrokerConnections {
   }
 
   readsWhileWaiting({ port }: { port: number }): number | undefined {
+    if (port === this.waitedFor) return this.asked.filter((each) => each === port).length;
     return port === this.silent && this.#hanging.length > 0 ? 0 : undefined;
   }
 
@@ -91,6 +94,15 @@ t.test('a call to a silent follower fails', async (t) => {
   brokers.leading.watch();
   const call = brokers.to({ port: 2 }).call(describeTopics, {});
   t.match(await brokers.outcome(call), { code: ErrorCode.CONNECTION_LOST });
+});
+
+t.test('while calls wait for a follower that knows no leader, a silent leader is given up', async (t) => {
+  const brokers = new Brokers();
+  await brokers.topics.named('t');
+  Object.assign(brokers, { silent: 1, leader: 2, waitedFor: 3 });
+  brokers.leading.watch();
+  await brokers.clock.advance(3_000);
+  t.same([brokers.leading.current()?.port, brokers.abandoned[0]], [2, 1]);
 });
 
 t.test('partitions have no leader during an election, and listeners learn of its end', async (t) => {

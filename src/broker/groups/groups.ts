@@ -1,6 +1,6 @@
 import type { MetricSet } from '../../base/counters.js';
 import type { TaskdError } from '../../base/errors.js';
-import { groupPartition, schedulersGroup } from '../../base/group-partition.js';
+import { groupPartition, schedulerSessionMs, schedulersGroup } from '../../base/group-partition.js';
 import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Principal } from '../../rpc/access.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
@@ -41,6 +41,8 @@ const tickMs = 250;
 /** If a tick is this late, assume that this process was paused and could not receive heartbeats. */
 const lateMs = 750;
 const sweepEveryTicks = 240;
+/** After a change of the leading broker, schedulers have at least this long to join again. */
+const rejoinMs = 400;
 
 /** The built-in assignors. */
 export const ownAssignors: readonly Assignor[] = [
@@ -58,6 +60,7 @@ export class Groups {
   #offsets: OffsetService | undefined;
   readonly #rights = new TopicRights((topicId) => this.#topics?.byId(topicId)?.name);
   #timer: Timer | undefined;
+  #rejoinTimer: Timer | undefined;
   #tickDueMs = 0;
   #ticks = 0;
   #isStopped = false;
@@ -84,6 +87,25 @@ export class Groups {
     this.#armTick();
   }
 
+  /**
+   * Call this on a new leading broker. A scheduler may have failed together with the former leader, which was last heard
+   * `silentMs` ago. So the session timeout of a scheduler that doesn't join again counts from then, and not from now.
+   */
+  expectSchedulers(silentMs: number): void {
+    const { clock } = this.#runtime;
+    const waitMs = Math.max(rejoinMs, schedulerSessionMs - silentMs);
+    const dueMs = clock.monotonicMs() + waitMs;
+    this.#rejoinTimer = clock.timer(waitMs, () => {
+      const nowMs = clock.monotonicMs();
+      // This process was paused, so it could not receive their joins.
+      if (nowMs - dueMs >= rejoinMs / 2) return;
+      const coordinator = this.#of(schedulersGroup);
+      for (const member of this.#group(schedulersGroup)?.members.values() ?? [])
+        coordinator.session(member)?.expireIfAbsent(nowMs - rejoinMs / 2);
+      coordinator.tick(nowMs, false);
+    });
+  }
+
   /** Must be called after topics were created or deleted, or got more partitions. */
   topicsChanged(): void {
     for (const coordinator of this.#coordinators) coordinator.topicsChanged();
@@ -97,6 +119,7 @@ export class Groups {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#rejoinTimer?.cancel();
     for (const coordinator of this.#coordinators) coordinator.close();
   }
 

@@ -87,6 +87,11 @@ export class MemberSession {
     this.#dueMs = Math.min(this.#dueMs, nowMs + disconnectedMs);
   }
 
+  /** Ends the session timeout now, if the member has no stream and was not seen after `sinceMs`. */
+  expireIfAbsent(sinceMs: number): void {
+    if (this.#stream === undefined && this.lastSeenMs <= sinceMs) this.#dueMs = sinceMs;
+  }
+
   /** Notes that the member is alive. */
   seen(nowMs: number): void {
     // Keep the stream's connection from timing out. That connection may be silent although the member is alive: while a

@@ -14,6 +14,8 @@ import type { Outgoing } from './raft-wire.js';
 
 const dialMs = 1_000;
 const retryMs = 200;
+/** An empty frame is sent after this long without another one. The leader's heartbeats are more frequent. */
+const beatMs = 300;
 /** A broker counts as down after this long without a frame. */
 const silentMs = 1_000;
 /** The connection is then replaced. After a network cut, TCP may take much longer to resume than a new connection. */
@@ -57,6 +59,9 @@ export class Link {
   #isDialing = false;
   #heardMs: number = Number.NEGATIVE_INFINITY;
   #openedMs = 0;
+  /** When the last frame was sent, and `followingMs` at that time. */
+  #sentMs: number = Number.NEGATIVE_INFINITY;
+  #sentFollowingMs = 0;
   #messages: taskd.ReplicaMessage.$Properties[] = [];
   #payload: Uint8Array[] = [];
   #payloadBytes = 0;
@@ -114,9 +119,17 @@ export class Link {
     frame.messages = this.#messages;
     this.#connection?.send(replicaFrame, frame, this.#payload);
     this.#connection?.flush();
+    this.#sentMs = frame.sentMs!;
+    this.#sentFollowingMs = this.followingMs;
     this.#messages = [];
     this.#payload = [];
     this.#payloadBytes = 0;
+  }
+
+  /** Sends an empty frame if the other broker needs a sign of life, or an answer to its heartbeat. */
+  beat(): void {
+    const isDue = this.#runtime.clock.monotonicMs() - this.#sentMs >= beatMs;
+    if (isDue || this.followingMs !== this.#sentFollowingMs) this.flush({});
   }
 
   /** Call this periodically, once both brokers are expected to send frames. */
@@ -165,6 +178,7 @@ export class Link {
     this.#connection = connection;
     this.answer = answer;
     this.#openedMs = this.#runtime.clock.monotonicMs();
+    this.#sentMs = Number.NEGATIVE_INFINITY;
     const lost = (): void => {
       if (this.#connection !== connection) return;
       this.#drop();

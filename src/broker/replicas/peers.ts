@@ -99,7 +99,9 @@ export class Peers implements LinkHost {
     const sentMs = this.#runtime.clock.monotonicMs();
     // The time is on the clock of the process that sent the heartbeat. A later process would misread it.
     const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
-    return { stamp: stamps.file.stamp, sentMs, wallMs: this.#runtime.clock.wallMs(), followedMs, problem: set.problem };
+    const wallMs = this.#runtime.clock.wallMs();
+    const { problem, formerSilentMs } = set;
+    return { stamp: stamps.file.stamp, sentMs, wallMs, followedMs, problem, formerSilentMs };
   }
 
   met(link: Link, refusal: TaskdError | undefined): void {

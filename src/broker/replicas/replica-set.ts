@@ -19,6 +19,7 @@ import type { LeaderLog } from '../leader-log.js';
 import { notLeading } from '../partition-errors.js';
 import type { SharedLogs } from '../partitions.js';
 import { type Members, maskOf } from './entries.js';
+import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
@@ -30,7 +31,6 @@ const { ReplicaKind: Kind } = taskd;
 const leaseMs = 400;
 /** A tick that is this late means that the process was paused. */
 const lateMs = 200;
-const heartbeatTicks = 2;
 /** How often the broker looks for its own problems. */
 const checkTicks = 10;
 /** How often the logs are maintained, and the topics are compared with the leader's. */
@@ -70,6 +70,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   isComplete = false;
   /** Set while the broker stops. */
   isLeaving = false;
+  readonly contact: LeaderContact;
   readonly #links: readonly Link[];
   readonly #events: ReplicaSetEvents;
   readonly #startedMs: number;
@@ -79,9 +80,14 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
   readonly #changed = new Set<Replica>();
+  /** The replicas that may have a problem. The others have had none since they were last woken. */
+  readonly #unchecked = new Set<Replica>();
+  #wakes = 0;
   #control!: Replica;
   #isEstablished = false;
   #isPumpPlanned = false;
+  /** True during work that ends with `#pump`, so that no further turn is needed. */
+  #willPump = false;
   /** Grows with each `release`. */
   #use = 0;
   #ticks = 0;
@@ -97,6 +103,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.store = store;
     this.members = members;
     this.count = members.ids.length;
+    this.contact = new LeaderContact(this.clock);
     this.#links = links;
     this.#events = events;
     this.#startedMs = this.clock.monotonicMs();
@@ -118,6 +125,16 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     let followers = 1;
     for (const { id, followedMs } of this.#links) if (followedMs > sinceMs && voters.includes(id)) followers++;
     return this.#isEstablished && followers > voters.length / 2;
+  }
+
+  get formerSilentMs(): number {
+    return this.contact.formerSilentMs;
+  }
+
+  /** Differs from its earlier values after a log or a term has changed. */
+  get version(): number {
+    const { log } = this.#control;
+    return this.#wakes + log.logEnd + log.keeper.state.term;
   }
 
   /** The number of replicas that tick. That of `__cluster` always does. */
@@ -144,6 +161,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#ledMs = this.clock.monotonicMs();
     this.#check();
     this.#planTick();
+    // The founder of a cluster has no other leader to wait for.
+    const voters = this.#control.raft?.log.membership.voters;
+    if (voters?.length === 1 && voters[0] === this.members.self) this.#control.wake(true);
   }
 
   /** Resolves when the logs may be closed. */
@@ -185,6 +205,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   wake(replica: Replica): void {
     this.#awake.add(replica);
     this.#changed.add(replica);
+    this.#unchecked.add(replica);
+    if (replica !== this.#control) this.#wakes++;
     this.#planPump();
   }
 
@@ -206,12 +228,14 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   receive(link: Link, frame: taskd.ReplicaFrame, payload: Uint8Array): void {
     if (this.#isStopped) return;
+    this.#willPump = true;
     link.heard();
     link.problem = frame.problem;
     link.clockAheadMs = frame.wallMs - this.clock.wallMs();
     // The follower's reply to that heartbeat may still wait for its disk.
     if (frame.followedMs > link.followedMs) this.#control.raft?.heard(link.id);
     link.followedMs = Math.max(link.followedMs, frame.followedMs);
+    if (this.leader === this.members.self) this.contact.reported(frame.formerSilentMs);
     let at = 0;
     for (const fields of frame.messages as taskd.ReplicaMessage[]) {
       const bytes = payload.subarray(at, at + fields.payloadBytes);
@@ -231,8 +255,10 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
     this.#control.receive(link.id, fields, payload);
     const { raft } = this.#control;
-    if (fields.kind === Kind.REPLICA_APPEND && raft?.leader === link.id && raft.term === fields.term)
+    if (fields.kind === Kind.REPLICA_APPEND && raft?.leader === link.id && raft.term === fields.term) {
       link.followingMs = sentMs;
+      this.contact.heard(raft.term);
+    }
     this.#noteLeader();
   }
 
@@ -250,7 +276,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #planPump(): void {
-    if (this.#isPumpPlanned) return;
+    if (this.#isPumpPlanned || this.#willPump) return;
     this.#isPumpPlanned = true;
     this.clock.defer(() => {
       this.#isPumpPlanned = false;
@@ -259,18 +285,21 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #pump(): void {
-    if (this.#isStopped || this.#timer === undefined) return;
+    this.#willPump = !this.#isStopped && this.#timer !== undefined;
+    if (!this.#willPump) return;
     // A replica that changes meanwhile is added again, and this loop visits it again.
     for (const replica of this.#changed) {
       this.#changed.delete(replica);
       replica.pump();
       if (replica === this.#control) this.#noteLeader();
     }
+    this.#willPump = false;
     for (const link of this.#links) link.flush();
   }
 
   #noteLeader(): void {
-    const { leader, isEstablished = false } = this.#control.raft ?? {};
+    const { leader, isEstablished = false, term = 0 } = this.#control.raft ?? {};
+    if (leader === this.members.self) this.contact.heard(term);
     if (leader === this.leader && isEstablished === this.#isEstablished) return;
     const isNew = leader !== this.leader;
     if (this.#isEstablished && leader === undefined && !this.hasLease) {
@@ -299,6 +328,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #tick(isLate: boolean): void {
     const nowMs = this.clock.monotonicMs();
     const before = this.peersUp;
+    this.#willPump = true;
     this.#ticks++;
     this.#readsLeft = readsPerTick;
     this.peersUp = this.#links.filter(({ isUp }) => isUp).map(({ id }) => id);
@@ -310,15 +340,18 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#noteLeader();
     if (this.#ticks % checkTicks === 0 && !isLate) this.#check();
     if (this.#ticks % maintainTicks === 0) this.#maintain();
-    if (this.#ticks % heartbeatTicks === 0) for (const link of this.#links) link.flush({});
+    for (const link of this.#links) link.beat();
   }
 
   #check(): void {
     let count = 0;
     let first = '';
     this.isComplete = true;
-    for (const { topicId, partition, problem } of this.#replicas.values()) {
-      if (problem === undefined) continue;
+    for (const replica of this.#unchecked) {
+      const { topicId, partition, problem, log } = replica;
+      const isGone = this.#removed.has(topicId);
+      if (isGone || (problem === undefined && log.syncedEnd === log.logEnd)) this.#unchecked.delete(replica);
+      if (isGone || problem === undefined) continue;
       if (problem !== onFullDisk) this.isComplete = false;
       if (count++ === 0) first = `partition ${partition} of topic ${topicId} ${problem}`;
     }
@@ -345,6 +378,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     const topics = new Set<number>();
     for (const replica of this.#replicas.values()) {
       replica.maintain();
+      if (replica.problem !== undefined) this.#unchecked.add(replica);
       topics.add(replica.topicId);
     }
     this.#links.find(({ id }) => id === this.leader)?.flush({ topics: [...topics] });

@@ -34,6 +34,11 @@ const stampMs = 5_000;
 /** A broker that has lost its disk raises its stamp by this much, so that the lost disk is refused if it returns. */
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
+/**
+ * A leader that stops waits this long before and after its handover. Its shards move before it, and its clients
+ * reconnect after it. That work would otherwise slow down the new leader's start.
+ */
+const calmMs = 250;
 
 export interface ReplicatedBrokerOptions extends BrokerOptions {
   readonly brokers: BrokerList;
@@ -56,8 +61,8 @@ export class ReplicatedBroker {
   #set: ReplicaSet | undefined;
   #scrub: Scrub | undefined;
   #stampedMs = Number.NEGATIVE_INFINITY;
-  /** The sum of all logs' ends and terms at that time. */
-  #stampedSum = 0;
+  /** `ReplicaSet.version` at that time. */
+  #stampedVersion = 0;
   #isStopped = false;
 
   /** Registers the handlers. Call `open` once the server listens, because the brokers need each other to start. */
@@ -184,9 +189,11 @@ export class ReplicatedBroker {
   async leave(): Promise<void> {
     const set = this.#set;
     if (set === undefined) return;
+    const calm = (): Promise<void> => new Promise((resolve) => this.#runtime.clock.timer(calmMs, resolve));
+    if (set.isLeading) await calm();
     set.isLeaving = true;
     const to = this.#peers.links.find(canLead) ?? this.#peers.links.find(({ isUp }) => isUp);
-    if (set.isLeading && to !== undefined) await this.#terms.handOver(to.id);
+    if (set.isLeading && to !== undefined && (await this.#terms.handOver(to.id))) await calm();
     await this.#terms.close();
   }
 
@@ -286,13 +293,12 @@ export class ReplicatedBroker {
     const nowMs = this.#runtime.clock.monotonicMs();
     // An outdated folder must not raise its stamp before another broker has checked it.
     if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
-    let sum = 0;
-    for (const { log } of set.all()) sum += log.logEnd + log.keeper.state.term;
-    if (sum === this.#stampedSum && !stamps.hasChanged) return;
+    const { version } = set;
+    if (version === this.#stampedVersion && !stamps.hasChanged) return;
     // If this fails, for example on a full disk, the stored stamps are only older.
-    stamps.save(Number(sum !== this.#stampedSum)).catch(() => {});
+    stamps.save(Number(version !== this.#stampedVersion)).catch(() => {});
     this.#stampedMs = nowMs;
-    this.#stampedSum = sum;
+    this.#stampedVersion = version;
   }
 
   #health(): taskd.ClusterHealthResponse.$Properties {

@@ -186,6 +186,10 @@ export class Terms {
       const message = 'the brokers have no leader: a majority of them must be running and connected';
       return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER });
     }
+    if (leader !== logs!.members.self && !logs!.contact.isRecent) {
+      const message = 'this broker has lost contact with the leader; try again in a moment';
+      return new TaskdError(ErrorCode.NOT_LEADER, message, { retry: Retry.OTHER });
+    }
     const hint = formatAddress(this.#addresses[leader - 1]!);
     const message =
       leader === logs!.members.self

@@ -1,7 +1,9 @@
 import t from 'tap';
+import { ErrorCode } from '../../../src/base/errors.js';
 import { BatchClass } from '../../../src/batch/header.js';
 import { Producer } from '../../../src/client/producer.js';
-import { networkOf, type SimBroker } from '../../sim/replicas/brokers.js';
+import { describeTopics } from '../../../src/wire/methods.js';
+import { addressesOf, networkOf, type SimBroker } from '../../sim/replicas/brokers.js';
 import { ClusterRig } from './cluster-rig.js';
 
 const termOf = ({ set }: SimBroker): number => set!.control.raft!.term;
@@ -38,4 +40,31 @@ await t.test('a leader stays while its only follower waits for a slow sync', asy
   });
   await rig.until(() => log.committedEnd > logEnd);
   t.same([leader.set!.isLeading, termOf(leader)], [true, term]);
+});
+
+await t.test('a follower that hears no leader sends no client to it', async (t) => {
+  const rig = await ClusterRig.start();
+  const { address } = rig.followers[0];
+  rig.leader.process.pause(5_000);
+  await rig.pass(350);
+  const error = await rig.call(({ callers }) =>
+    callers
+      .to(address)
+      .call(describeTopics, {})
+      .catch((error: unknown) => error),
+  );
+  t.match(error, { code: ErrorCode.NOT_LEADER, hint: /^$/ });
+});
+
+await t.test('a founder leads without waiting for an election timeout', async (t) => {
+  const rig = new ClusterRig();
+  const [founder] = rig.brokers as [SimBroker];
+  founder.list = undefined;
+  founder.start();
+  await rig.send('alone', [founder.address]);
+  founder.process.kill();
+  founder.list = addressesOf(3);
+  for (const broker of rig.brokers) broker.start();
+  await rig.until(() => founder.isOpen);
+  t.not(founder.set!.control.raft!.role, 'follower');
 });

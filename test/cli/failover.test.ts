@@ -1,0 +1,128 @@
+import t from 'tap';
+import { MetricSet } from '../../src/base/counters.js';
+import { ErrorCode } from '../../src/base/errors.js';
+import { startRoles } from '../../src/cli/roles.js';
+import { roleNames } from '../../src/cli/settings.js';
+import { TaskdClient } from '../../src/client/client.js';
+import { ClusterNetwork } from '../../src/client/client-network.js';
+import { Connections } from '../../src/rpc/connections.js';
+import type { Address } from '../../src/runtime/net.js';
+import type { Runtime } from '../../src/runtime/runtime.js';
+import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { fetch, resolveApp } from '../../src/wire/methods.js';
+import { addressesOf } from '../sim/replicas/brokers.js';
+
+const shards = 3;
+const self = { clientId: 'client', kind: 'client' };
+
+/** One or three servers with all roles. */
+class Servers {
+  readonly world = new SimWorld(1, {
+    network: { typicalMs: 0.2, slowMs: 0, slowChance: 0 },
+    disk: { typicalMs: 0.05, syncTypicalMs: 0.5, slowMs: 0, slowChance: 0 },
+  });
+  readonly addresses: readonly Address[];
+  readonly #metrics: MetricSet[];
+
+  constructor(count: 1 | 3) {
+    const addresses = addressesOf(count);
+    const brokers = count === 1 ? undefined : addresses;
+    this.addresses = addresses;
+    this.#metrics = addresses.map((listen, i) => {
+      const metrics = new MetricSet();
+      const options = { roles: roleNames, listen, dataFolder: '/data', nameServers: addresses, brokers, shards };
+      this.world.process(`server${i}`).start(async (runtime) => {
+        const roles = await startRoles(runtime, { ...options, nodeId: `server${i}` }, metrics);
+        runtime.process.onStop(() => void roles.stop().then(() => runtime.process.exit(0)));
+      });
+      return metrics;
+    });
+  }
+
+  get leader(): number {
+    return this.addresses.findIndex((_, i) => this.metric(i, 'replicas_is_leader') === 1);
+  }
+
+  metric(server: number, name: string): number {
+    return (
+      this.#metrics[server]!.all()
+        .find((each) => each.name === name)
+        ?.read() ?? 0
+    );
+  }
+
+  pass(ms: number): Promise<boolean> {
+    return this.world.run({ untilMs: this.world.nowMs + ms });
+  }
+
+  /** Runs `work` in a new client. */
+  async call<T>(work: (runtime: Runtime) => Promise<T>): Promise<T> {
+    const results: T[] = [];
+    this.world.process('client').start(async (runtime) => void results.push(await work(runtime)));
+    await this.world.run({ untilMs: this.world.nowMs + 30_000, until: () => results.length > 0 });
+    return results[0]!;
+  }
+}
+
+const elapse = ({ clock }: Runtime, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
+
+await t.test("the session of a paused leader's scheduler does not begin again with the next leader", async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(2_500);
+  const { leader } = servers;
+  const owned = (): number[] => [0, 1, 2].map((i) => servers.metric(i, 'scheduler_shards_owned'));
+  const before = owned();
+  t.ok(before[leader]! > 0);
+  servers.world.process(`server${leader}`).pause(10_000);
+  await servers.pass(1_100);
+  t.same(owned(), before, 'it may still answer queries without a check of the log');
+  await servers.pass(500);
+  t.equal(
+    owned()
+      .toSpliced(leader, 1)
+      .reduce((sum, count) => sum + count),
+    shards,
+  );
+  t.equal(servers.world.log.lines.filter((line) => line.includes('was removed from its')).length, 1);
+});
+
+await t.test('a scheduler that has stopped names no owner', async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(2_500);
+  const { leader } = servers;
+  const error = await servers.call(async (runtime) => {
+    const caller = new Connections(runtime, self).to(servers.addresses[leader]!);
+    await caller.call(resolveApp, { app: 'a', create: true });
+    servers.world.process(`server${leader}`).stop();
+    await elapse(runtime, 50);
+    return caller.call(resolveApp, { app: 'a' }).catch((error: unknown) => error);
+  });
+  t.match(error, { code: ErrorCode.DRAINING, message: /this scheduler is stopping/ });
+});
+
+await t.test('a single server answers its long polls when it stops', async (t) => {
+  const servers = new Servers(1);
+  const outcome = await servers.call(async (runtime) => {
+    const client = new TaskdClient({ servers: '127.0.0.1:7401', runtime });
+    const { topicId } = await client.topics.create('t', { partitions: 1 });
+    const request = { partitions: [{ topicId, partition: 0, offset: 1 }], bytesMin: 1, bytesMax: 100, waitMs: 20_000 };
+    const poll = new Connections(runtime, self).to(servers.addresses[0]!).call(fetch, request, { deadlineMs: 25_000 });
+    await elapse(runtime, 50);
+    servers.world.process('server0').stop();
+    return poll.then(() => 'answered', String);
+  });
+  t.equal(outcome, 'answered');
+});
+
+await t.test('a client remembers the only scheduler while that restarts', async (t) => {
+  const servers = new Servers(1);
+  await servers.pass(2_500);
+  const known = await servers.call(async (runtime) => {
+    const network = new ClusterNetwork(runtime, servers.addresses, self);
+    await network.schedulers();
+    servers.world.process('server0').stop();
+    await elapse(runtime, 200);
+    return network.schedulers();
+  });
+  t.same(known, servers.addresses);
+});
