@@ -3,7 +3,7 @@
  *
  *     --rounds N     how often the leader is killed, paused and cut off (default 10)
  *     --only A,B     runs only these scenarios
- *     --gap-ms N     the longest gap of producers and consumers that passes (default 2000)
+ *     --gap-ms N     the longest gap of producers, consumers and runs that passes (default 2000)
  *     --keep         keeps the data folders and the servers' logs; they are always kept after a failure
  */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -145,7 +145,7 @@ async function play(name: string, scenario: Scenario, load: Load): Promise<void>
     const sorted = all.map((gaps) => gaps[each]).sort((a, b) => b - a);
     return `${each} ${sorted[0]} (${sorted[Math.floor((sorted.length - 1) / 2)]})`;
   });
-  const isShort = all.every(({ produce, consume }) => Math.max(produce, consume) <= gapMsMax);
+  const isShort = all.every((gaps) => activities.every((each) => gaps[each] <= gapMsMax));
   check(isShort, `${name} ×${all.length}: worst (median) gap in ms: ${texts.join(', ')}`);
 }
 
