@@ -75,7 +75,8 @@ export class BatchBuilder {
         attributes |= Compression.GZIP;
       }
     }
-    writeHeader(batch, { ...fields, attributes, recordCount: this.#count });
+    // A spread that more fields follow takes V8 several microseconds.
+    writeHeader(batch, Object.assign({}, fields, { attributes, recordCount: this.#count }));
     this.#bytes = nothing;
     this.#length = headerBytes;
     this.#count = 0;

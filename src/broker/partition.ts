@@ -386,7 +386,7 @@ export class Partition {
     if (header.producerId !== 0) {
       const { producerId, producerEpoch, baseSequence, lastSequence } = header;
       const sequences = { producerId, producerEpoch, baseSequence, lastSequence };
-      this.#state.producers.appended({ ...sequences, baseOffset, recordCount, appendTimestamp });
+      this.#state.producers.appended({ baseOffset, recordCount, appendTimestamp, ...sequences });
     }
     this.recordsAppended += recordCount;
     this.bytesAppended += bytes.length;

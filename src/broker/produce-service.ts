@@ -209,6 +209,6 @@ class ProduceWaiter implements CommitWaiter {
       return;
     }
     const offsets = baseOffset === undefined ? {} : { baseOffset };
-    this.#call.reply({ ...offsets, appendTimestampMs: appendTimestamp, duplicate, flushedLater: this.#flushedLater });
+    this.#call.reply({ appendTimestampMs: appendTimestamp, duplicate, flushedLater: this.#flushedLater, ...offsets });
   }
 }

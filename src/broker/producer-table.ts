@@ -156,7 +156,7 @@ export class ProducerTable {
   appended(batch: AppendedBatch): void {
     this.#passed(batch.appendTimestamp);
     if (batch.producerId === 0) return;
-    const seen = { ...batch, seenMs: this.#logTimeMs };
+    const seen = { seenMs: this.#logTimeMs, ...batch };
     this.#pending.push(seen);
     this.#overlayBatch(seen);
   }
@@ -192,7 +192,7 @@ export class ProducerTable {
     this.#passed(batch.appendTimestamp);
     if (batch.producerId === 0) return;
     assert(this.#pending.length === 0, 'replay comes before the first append');
-    this.#commit({ ...batch, seenMs: this.#logTimeMs });
+    this.#commit({ seenMs: this.#logTimeMs, ...batch });
     this.#expire();
   }
 

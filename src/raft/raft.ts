@@ -447,11 +447,12 @@ export class Raft<T> {
   }
 
   #send(to: number, body: Body<T>, term: number = this.term): void {
-    this.#ready.sendNow.push({ ...body, from: this.id, to, term });
+    // The spread comes last, because V8 is slow to add fields after one.
+    this.#ready.sendNow.push({ from: this.id, to, term, ...body });
   }
 
   #sendAfterSync(to: number, body: Body<T>, term: number = this.term): void {
-    this.#ready.sendAfterSync.push({ ...body, from: this.id, to, term });
+    this.#ready.sendAfterSync.push({ from: this.id, to, term, ...body });
   }
 }
 
