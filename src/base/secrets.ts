@@ -1,15 +1,28 @@
 /**
  * Matches text that may be an access token:
  * - the text between `taskd://` and the next `@`;
- * - any other text directly before an `@`;
+ * - any other text directly before an `@`, unless `isName` accepts it;
  * - text that begins like a JWT.
  */
 const tokens = /(?<=taskd:\/\/)(?!: )[^\s"';,)@]+|(?<![^\s"'/@])[^\s"'/@]+(?=@)|\beyJ[\w.-]{16,}/gi;
+
+/** Matches the `@` and a host without a port. */
+const plainHost = /^@[\p{L}\p{N}][\p{L}\p{N}_.-]*(?![\p{L}\p{N}_.-]|:\d)/u;
+/** A token is much longer: its signature alone has 86 characters. */
+const nameLengthMax = 64;
+const hostLengthMax = 255;
 
 /**
  * Replaces each token in `text` by `…`. Use this for error messages that quote user input, which may contain a
  * misplaced or malformed connection string.
  */
 export function withoutTokens(text: string): string {
-  return text.replace(tokens, '…');
+  return text.replace(tokens, (found: string, at: number) => (isName(text, found, at) ? found : '…'));
+}
+
+/** True for the `ann` of `ann@web1`, as in a worker's id or a mail address. False in a URL, and before a port. */
+function isName(text: string, found: string, at: number): boolean {
+  if (found.length > nameLengthMax || /:|eyJ/.test(found) || text.endsWith('//', at)) return false;
+  const end = at + found.length;
+  return plainHost.test(text.slice(end, end + hostLengthMax + 3));
 }

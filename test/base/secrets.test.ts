@@ -14,6 +14,10 @@ t.test('tokens are replaced, wherever they stand in a value', (t) => {
     [`taskd://${token}`]: 'taskd://…',
     [`one:7400,${token}`]: 'one:7400,…',
     'taskd://short@one': 'taskd://…@one',
+    'short@one.example:7400': '…@one.example:7400',
+    'short@[::1]:7400': '…@[::1]:7400',
+    'ann:password@one': '…@one',
+    [`${'x'.repeat(86)}@one`]: '…@one',
   };
   for (const [value, expected] of Object.entries(masked)) t.equal(withoutTokens(value), expected);
   t.equal(shown(`taskd://${token}@one`), '"taskd://…@one"');
@@ -26,4 +30,9 @@ t.test('other text is unchanged', (t) => {
   }
   t.equal(withoutTokens('a'.repeat(1_000_000)).length, 1_000_000);
   t.end();
+});
+
+t.test('ids of workers, mail addresses and paths with an @ stay', async (t) => {
+  const text = '--worker-id ann@web1 --allow-exec /home/ann@example.com/scripts, for ann@web1: ops@example.com.';
+  t.equal(withoutTokens(text), text);
 });
