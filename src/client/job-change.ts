@@ -105,6 +105,10 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
     paused: job.paused,
     expectedVersion: job.version,
   };
+  // Only these two policies have a `queueMax`, so a change to another one removes it.
+  if (change.overlap !== undefined && change.overlap !== 'allow' && change.overlap !== 'queue-all') {
+    Reflect.deleteProperty(now, 'queueMax');
+  }
   const { retry } = change;
   // Leave a `retry` of the wrong type unchanged, so that the check of the definition reports it.
   const isPartial = typeof retry === 'object' && retry !== null && !Array.isArray(retry);
