@@ -102,7 +102,7 @@ async function restore(client: ControlClient, steps: readonly Step[]): Promise<s
   return `check these jobs, which could not be restored: ${left.join(', ')}`;
 }
 
-function definitionOf(job: Job): JobDefinition {
+export function definitionOf(job: Job): JobDefinition {
   const { processor, priority, paused, cron, zone, dialect, timeoutMs, attemptsMax, delaysMs } = job;
   const definition = {
     ...{ processor, priority, paused, timeoutMs, retry: { ...(attemptsMax === 0 ? {} : { attemptsMax }), delaysMs } },

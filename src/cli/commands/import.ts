@@ -70,7 +70,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
       }
       await withSession(async ({ client, output }) => {
         if (!flags.replace) await refuseExisting(client, valid());
-        crontabs?.warnOfLeftovers(await jobsOf(client, crontabs.app));
+        const superseded = crontabs?.reconcile(await jobsOf(client, crontabs.app)) ?? [];
         crontabs?.writeScripts();
         const entries = valid().map(({ app, name, source, job }) => ({
           ...{ app, name, isFormat1: false, notes: [] },
@@ -78,6 +78,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
           place: place + source,
         }));
         const jobs = await applyJobs(client, entries);
+        for (const { app, name } of superseded) await client.jobs.pause(app, name);
         // A job that was paused with `jobs pause` stays paused when it is replaced, but --active must start it.
         for (const job of stillPaused(entries, jobs))
           jobs[jobs.indexOf(job)] = await client.jobs.resume(job.app, job.name);

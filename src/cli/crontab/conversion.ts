@@ -37,6 +37,8 @@ export interface CrontabOptions {
 
 export interface CrontabConversion extends Conversion {
   readonly scripts: ReadonlyMap<Draft, Script>;
+  /** The names without the suffix that keeps several lines of one program apart. */
+  readonly stems: ReadonlyMap<Draft, string>;
 }
 
 /** A line while it is converted. `entry` is missing if the line can't be read. */
@@ -76,7 +78,7 @@ export function convertCrontabs(crontabs: readonly Crontab[], options: CrontabOp
       item.entry = readEntry(item.line.text, item.crontab.owner === undefined);
     });
   }
-  nameJobs(items, options);
+  const stems = nameJobs(items, options);
   const scripts = new Map<Draft, Script>();
   for (const item of items) {
     attempt(item, () => {
@@ -85,7 +87,7 @@ export function convertCrontabs(crontabs: readonly Crontab[], options: CrontabOp
     });
   }
   const warnings = crontabs.flatMap((crontab) => warningsFor(crontab, wrong.has(crontab)));
-  return { drafts: items.map(({ draft }) => draft), warnings, scripts };
+  return { drafts: items.map(({ draft }) => draft), warnings, scripts, stems };
 }
 
 function fileOf({ path }: Crontab): string {
@@ -109,20 +111,32 @@ export function namePrefix({ path, owner }: Crontab, host: string): string {
 /**
  * Names a job after its program. If several lines start the same program, each gets a hash of its times, so that the
  * names don't depend on the order of the lines. The command is not hashed, because it may contain a password.
+ * Returns the names without the hashes.
  */
-function nameJobs(items: readonly Item[], { host }: CrontabOptions): void {
+function nameJobs(items: readonly Item[], { host }: CrontabOptions): Map<Draft, string> {
   const counts = new Map<string, number>();
   const count = (name: string): number => counts.set(name, (counts.get(name) ?? 0) + 1).get(name)!;
   for (const { crontab, draft, entry } of items) {
     draft.name = namePrefix(crontab, host) + (fileWord(programOf(entry?.command ?? ''), 32) || 'line');
     count(draft.name);
   }
+  const stems = new Map(items.map(({ draft }) => [draft, draft.name]));
   for (const { draft, entry } of items) {
     if (entry === undefined || counts.get(draft.name) === 1) continue;
     const name = `${draft.name}-${createHash('sha256').update(entry.schedule).digest('hex').slice(0, 4)}`;
     const number = count(name);
     draft.name = number === 1 ? name : `${name}-${number}`;
   }
+  return stems;
+}
+
+/** True if `nameJobs` can give this name to a line with this stem. */
+export function hasStem(name: string, stem: string): boolean {
+  return name.startsWith(stem) && /^(?:-[\da-f]{4}(?:-\d+)?)?$/.test(name.slice(stem.length));
+}
+
+export function scriptNameOf(jobName: string): string {
+  return jobName.split('/').slice(-2).join('.');
 }
 
 function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): void {
@@ -176,7 +190,7 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
       'move them into a file that the command reads',
     );
   }
-  const name = draft.name.split('/').slice(-2).join('.');
+  const name = scriptNameOf(draft.name);
   const path = join(folder, name);
   Object.assign(draft.job, { processor: 'exec', arguments: { command: path, user }, worker });
   const { text, waits } = scriptFor(entry!, user, line.variables);

@@ -3,11 +3,12 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import type { Job } from '../../client/job.js';
+import { definitionOf } from '../apply-jobs.js';
 import type { Conversion, Draft } from '../import/draft.js';
 import { planConversion } from '../import/plan.js';
 import { shellWord } from '../shell-word.js';
 import { decodeText, encodingOf, readFileBytes } from '../text-file.js';
-import { type Crontab, convertCrontabs, fileWord, isInCronD, namePrefix } from './conversion.js';
+import { type Crontab, convertCrontabs, fileWord, hasStem, isInCronD, namePrefix, scriptNameOf } from './conversion.js';
 import { defaultWorkerId, localZone, type Machine } from './machine.js';
 import { closedFolderTo, type Script, ScriptFolder } from './script-folder.js';
 
@@ -23,6 +24,11 @@ export interface CrontabFlags {
 }
 
 const crontabBytesMax = 256 * 1024;
+/** The settings that a line decides, and the other kinds of schedule, which would conflict with its times. */
+const lineSettings: ReadonlySet<string> = new Set([
+  ...['processor', 'arguments', 'argumentsArtifact', 'worker', 'paused', 'cron', 'zone', 'dialect', 'jitterMs'],
+  ...['everyMs', 'afterEndMs', 'after', 'afterWithinMs'],
+]);
 
 export class CrontabImport {
   readonly app: string;
@@ -33,6 +39,8 @@ export class CrontabImport {
   readonly #prefixes: readonly string[];
   readonly #folder: ScriptFolder;
   readonly #scripts: ReadonlyMap<Draft, Script>;
+  readonly #stems: ReadonlyMap<Draft, string>;
+  readonly #replaces: boolean;
 
   /** Reads and converts the crontabs, and changes nothing. */
   constructor(paths: readonly string[], flags: CrontabFlags, machine: Machine, nowMs: number) {
@@ -55,6 +63,8 @@ export class CrontabImport {
     const { drafts, warnings } = planConversion(conversion, flags.active);
     if (drafts.length === 0) throw new InvalidArgumentError('there is no line with a command: check the crontab');
     this.#scripts = conversion.scripts;
+    this.#stems = conversion.stems;
+    this.#replaces = flags.replace ?? false;
     this.#warnings = [...warnings];
     this.plan = { drafts, warnings: this.#warnings };
     for (const [draft, script] of this.#scripts) {
@@ -88,15 +98,49 @@ export class CrontabImport {
     this.#folder.write(this.#validScripts(), isRoot ? 0o755 : 0o700);
   }
 
-  /** Warns about jobs from an earlier import of these crontabs whose lines are gone or now have other names. */
-  warnOfLeftovers(existing: readonly Job[]): void {
-    const names = new Set(this.plan.drafts.map(({ name }) => name));
-    for (const { name } of existing) {
-      if (names.has(name) || !this.#prefixes.some((prefix) => name.startsWith(prefix))) continue;
-      this.#warnings.push(
-        `${this.app}/${name} is from an earlier import, and no line has this name now. Remedy: if it should not run, delete it with "taskctl jobs rm", and delete its script.`,
-      );
+  /**
+   * Compares the lines with the app's jobs, and warns about jobs of an earlier import whose names no line has now.
+   * Returns those that must be paused: a line's name changes with the other lines of its program, and the line would
+   * run under both names. Without --replace, such a line is refused instead.
+   */
+  reconcile(existing: readonly Job[]): Job[] {
+    const drafts = new Map(this.plan.drafts.map((draft) => [draft.name, draft]));
+    const superseded: Job[] = [];
+    const leftovers = existing.filter(
+      ({ name }) => !drafts.has(name) && this.#prefixes.some((each) => name.startsWith(each)),
+    );
+    for (const job of existing) {
+      const draft = drafts.get(job.name);
+      if (draft !== undefined && job.processor === 'exec') keepSettings(draft, job);
     }
+    for (const job of leftovers) {
+      const successors = job.paused ? [] : this.#linesOfProgram(job);
+      const isSuperseded = this.#replaces && successors.length > 0;
+      if (isSuperseded) superseded.push(job);
+      else {
+        const reason = `the job ${job.name} from an earlier import starts the same program`;
+        for (const draft of successors) draft.refusal = { reason, remedy: 'give --replace, which pauses that job' };
+      }
+      this.#warnOfLeftover(job, isSuperseded);
+    }
+    return superseded;
+  }
+
+  #linesOfProgram({ name }: Job): Draft[] {
+    return this.plan.drafts.filter((draft) => draft.refusal === undefined && hasStem(name, this.#stems.get(draft)!));
+  }
+
+  #warnOfLeftover({ name, paused }: Job, isSuperseded: boolean): void {
+    const start = `${this.app}/${name} is from an earlier import, and no line has this name now`;
+    // The lines of an exported crontab start the old scripts.
+    const path = join(this.#folder.path, scriptNameOf(name));
+    const isCalled = [...this.#scripts.values()].some(({ text }) => text.includes(path));
+    const removal = `delete it with "taskctl jobs rm", ${isCalled ? 'but keep its script, which a line starts' : 'and delete its script'}`;
+    this.#warnings.push(
+      isSuperseded
+        ? `${start}. It is now paused, because other jobs start its program. Remedy: give them the settings that you have changed, then ${removal}.`
+        : `${start}. ${paused ? 'It is paused' : 'It still fires'}. Remedy: if it should not run, ${removal}.`,
+    );
   }
 
   /**
@@ -117,6 +161,13 @@ export class CrontabImport {
     ];
     return `taskd --role=worker ${flags.flat().map(shellWord).join(' ')}`;
   }
+}
+
+/** A crontab can't express a timeout or a limit of runs, so a job that is replaced keeps such settings. */
+function keepSettings({ job }: Draft, before: Job): void {
+  const kept = Object.entries(definitionOf(before)).filter(([name]) => !lineSettings.has(name));
+  for (const name of Object.keys(job)) if (!lineSettings.has(name)) Reflect.deleteProperty(job, name);
+  Object.assign(job, Object.fromEntries(kept));
 }
 
 function defaultFolder(app: string, { isRoot, home }: Machine): string {

@@ -11,6 +11,11 @@ const minor: RegExp = /^(?:test|\[\[?|cd|command|which|sleep|export|source|set|u
 /** Programs that start the file which a later word names. */
 const starters: RegExp =
   /^(?:exec|env|nice|ionice|nohup|setsid|timeout|flock|chronic|sudo|run-parts|(?:ba|da|z)?sh|node|perl|ruby|php[\d.]*|python[\d.]*)$/;
+/** Options of starters whose value is a word, which is not the program. */
+const valueOptions: ReadonlyMap<string, RegExp> = new Map([
+  ['sudo', /^(?:-[A-Za-z]*[ug]|--user|--group)$/],
+  ['timeout', /^(?:-s|--signal)$/],
+]);
 
 /** A program is looked for in this many words of a command. */
 const wordsMax = 32;
@@ -36,9 +41,12 @@ function startedBy([first, ...rest]: readonly string[]): string {
   const name = posix.basename(first!.replace(/["']/g, ''));
   if (!starters.test(name)) return name;
   // Skip options, numbers and variables. Stop at anything but a plain path, because it may be code with a secret.
-  const operands = rest.filter((word) => !/^(?:-|\d+[smhd]?$|\w+=)/.test(word)).slice(name === 'flock' ? 1 : 0);
-  if (name === 'perl' && /^["']sleep /.test(operands[0] ?? '')) return '';
-  return /^[\w./~$-]+$/.test(operands[0] ?? '') ? startedBy(operands) : name;
+  const isOperand = (word: string, at: number): boolean =>
+    !/^(?:-|\d+[smhd]?$|\w+=)/.test(word) && !valueOptions.get(name)?.test(rest[at - 1] ?? '');
+  const start = rest.flatMap((word, at) => (isOperand(word, at) ? [at] : []))[name === 'flock' ? 1 : 0];
+  const started = rest.slice(start ?? rest.length);
+  if (name === 'perl' && /^["']sleep /.test(started[0] ?? '')) return '';
+  return /^[\w./~$-]+$/.test(started[0] ?? '') ? startedBy(started) : name;
 }
 
 /** The words of each simple command, without redirections, and without commands inside `$(…)`. */

@@ -122,6 +122,41 @@ t.test('an import writes private scripts, replaces only on request, and can be e
   }),
 );
 
+t.test('an edited crontab runs no line twice, and its jobs keep their settings', (t) =>
+  onStage(async (stage) => {
+    const home = t.testdir();
+    const [tab, folder] = [join(home, 'tab'), join(home, 'scripts')];
+    const load = (text: string, ...more: string[]) => {
+      writeFileSync(tab, text);
+      return taskctl(stage, 'import', 'crontab', tab, ...here, '--scripts', folder, '--active', ...more);
+    };
+    const { jobs } = stage.client;
+    const active = async () => (await jobs.list('cron')).flatMap(({ cron, paused }) => (paused ? [] : [cron])).sort();
+    await load('0 2 * * * backup db\n0 3 * * * report\n0 4 * * * gone\n');
+    const report = (await jobs.list('cron')).find(({ name }) => name.endsWith('/report'))!.name;
+    await jobs.update('cron', report, { queueMax: 1, timeoutMs: 60_000 });
+
+    const edited = '0 2 * * * backup db\n0 5 * * * report\n0 6 * * * backup files\n';
+    t.match(await load(edited), { code: 1, err: /NOT IMPORTED.*starts the same program/ });
+    t.same(await active(), ['0 2 * * *', '0 3 * * *', '0 4 * * *']);
+    t.match(await load(edited, '--replace'), {
+      code: 0,
+      err: /backup is from .* now paused.*\n.*gone is .* still fires/,
+    });
+    t.same(await active(), ['0 2 * * *', '0 4 * * *', '0 5 * * *', '0 6 * * *']);
+    t.has(await jobs.get('cron', report), { queueMax: 1, timeoutMs: 60_000, overlap: 'allow', attemptsMax: 1 });
+
+    await jobs.update('cron', report, { overlap: 'skip' });
+    await load(edited, '--replace');
+    t.has(await jobs.get('cron', report), { overlap: 'skip', timeoutMs: 60_000 });
+
+    await load('0 2 * * * backup db\n', '--replace');
+    t.same(await active(), ['0 2 * * *', '0 4 * * *', '0 5 * * *']);
+    const exported = await taskctl(stage, 'export', 'crontab', 'cron', ...here);
+    t.match((await load(exported.out, '--replace')).err, /report is from .* keep its script/);
+  }),
+);
+
 t.test("an export lists what cron can't express", (t) =>
   onStage(async (stage) => {
     const exec = { processor: 'exec', arguments: { command: '/bin/true', env: { N: 1 } } };

@@ -119,6 +119,7 @@ t.test("a job is named after its program, and the order of the lines doesn't mat
     ['if [ $(date +%d) -le 7 ]; then KEY=secret "$HOME/bin/check" --all; fi', 'check'],
     ['>/dev/null 2>&1 timeout 5m /usr/bin/php8.2 -f /srv/poll.php', 'poll.php'],
     ["sh -c 'login secret'", 'sh'],
+    ['timeout -s KILL 1h sudo -Hu shop php /srv/cron.php', 'cron.php'],
     ['cd /', ''],
   ]) {
     t.equal(programOf(command!), program);
