@@ -12,7 +12,7 @@ interface Disk {
   /** The highest ends that its earlier logs had synced, and that it has known to be committed. */
   formerEnd: number;
   committedEnd: number;
-  /** The recovery point of the log that this process has replaced, or 0. */
+  /** The recovery point of the log that was lost, or that this process has replaced. Otherwise 0. */
   replacedPoint: number;
 }
 
@@ -142,7 +142,8 @@ export class Watch {
     } else if (disk.log !== log) {
       const isReplaced = disk.log.runtime === log.runtime;
       if (isReplaced) this.replaced++;
-      disk.replacedPoint = isReplaced ? disk.log.keeper.state.recoveryPoint : 0;
+      // An empty log in a new process means that the disk was lost.
+      disk.replacedPoint = isReplaced || log.logEnd === 0 ? disk.log.keeper.state.recoveryPoint : 0;
       disk.formerEnd = Math.max(disk.formerEnd, disk.log.syncedEnd);
       disk.log = log;
     }
