@@ -191,8 +191,9 @@ async function fromOneToThree(): Promise<void> {
   await servers.startAlone();
   servers.printed['TASKD_JOIN'] = await servers.token('nodes', '--node');
   await underLoad(async (load) => {
-    for (const id of [2, 3]) servers.start(id);
-    await sleep(3 * calmMs);
+    const isWaiting = (line: string): true | undefined => line.includes('it runs without --brokers') || undefined;
+    await Promise.all([2, 3].map((id) => servers.start(id).waitFor('it waited for the first server', isWaiting)));
+    await sleep(calmMs);
     await servers.program(1).stop('SIGTERM');
     servers.start(1);
     await servers.healthy();

@@ -120,6 +120,7 @@ await t.test('a client remembers the only scheduler while that restarts', async 
   const known = await servers.call(async (runtime) => {
     const network = new ClusterNetwork(runtime, servers.addresses, self);
     await network.schedulers();
+    await elapse(runtime, 1_000);
     servers.world.process('server0').stop();
     await elapse(runtime, 200);
     return network.schedulers();
