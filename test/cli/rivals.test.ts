@@ -117,7 +117,8 @@ t.test('a broker waits while another one may only be paused', async (t) => {
   await once(paused, 'listening');
   t.teardown(() => paused.close());
   const { port } = paused.address() as AddressInfo;
-  for (const each of [...running]) await stop(each);
+  // A scheduler that stops after its broker would try for two minutes to release its shard.
+  for (const each of [...running].reverse()) await stop(each);
   await start('nameserver', 'n1', { listen: names });
   const discovery = new Discovery({ servers: [`127.0.0.1:${names.port}`], runtime: nodeRuntime(log) });
   t.teardown(() => discovery.close());
