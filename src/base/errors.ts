@@ -115,6 +115,16 @@ export function mayRepeat(error: unknown): error is TaskdError {
   return isTaskdError(error, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
 }
 
+/**
+ * The last try before a deadline often times out only because little time was left. Adds the cause of the earlier
+ * failures to such an error. Returns any other error unchanged.
+ */
+export function withEarlierCause(error: TaskdError, earlier: TaskdError | undefined): TaskdError {
+  if (error.code !== ErrorCode.DEADLINE || earlier === undefined || earlier.code === ErrorCode.DEADLINE) return error;
+  const { code, message, retry } = error;
+  return new TaskdError(code, `${message}. The try before it failed: ${earlier.message}`, { retry, cause: earlier });
+}
+
 /** Throws if taskd itself has a bug. Never use it to check bytes from the network or the disk. */
 export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) throw new Error(`taskd bug: ${what}`);

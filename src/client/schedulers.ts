@@ -1,4 +1,4 @@
-import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import type { Verb } from '../rpc/access.js';
 import { pauseLimitMs } from '../rpc/backoff.js';
@@ -273,7 +273,8 @@ export class Schedulers {
             this.#network.report?.(next, error);
             const isUnanswered = isTaskdError(error, ErrorCode.DEADLINE) && leftMs > tryMs;
             if (isUnverifiedServer(error) && !mayRepeat(error)) unverified++;
-            else if (!isTaskdError(error) || !(isRetriable(error) || isUnanswered)) throw error;
+            else if (!isTaskdError(error)) throw error;
+            else if (!isRetriable(error) && !isUnanswered) throw withEarlierCause(error, problem);
             problem = error as TaskdError;
             if (problem.code === ErrorCode.NOT_SENT) unreachable.add(formatAddress(next));
             this.#owners.delete(shard ?? anyShard);

@@ -3,7 +3,7 @@
  * finds that a leader has changed. Only one refresh is in flight at a time, and it looks up the waiting topics
  * together. With several brokers, all requests go to the one that `leading-broker.ts` has found.
  */
-import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import { pauseLimitMs } from '../rpc/backoff.js';
@@ -210,7 +210,7 @@ export class TopicDirectory {
   ): Promise<T> {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + deadlineMs;
-    let problem: TaskdError = noBroker();
+    let problem: TaskdError | undefined;
     for (let failures = 0; !this.#isClosed; failures++) {
       let brokers: readonly Address[] = [];
       try {
@@ -222,7 +222,7 @@ export class TopicDirectory {
       }
       for (const address of brokers) {
         const leftMs = endMs - clock.monotonicMs();
-        if (leftMs <= 0) throw problem;
+        if (leftMs <= 0) throw problem ?? noBroker();
         try {
           const result = await call(this.#callers.to(address, kind), leftMs);
           this.#source.report?.(address);
@@ -230,17 +230,17 @@ export class TopicDirectory {
         } catch (error) {
           this.#source.report?.(address, error);
           if (!mayRepeat(error)) throw error;
-          problem = error;
+          problem = withEarlierCause(error, problem);
           this.#leading?.check();
         }
       }
       // The search for the leader has its own pauses.
-      if (this.#leading?.isReplicated && problem.retry === Retry.OTHER) failures = 0;
+      if (this.#leading?.isReplicated && problem?.retry === Retry.OTHER) failures = 0;
       const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
-      if (clock.monotonicMs() + pauseMs > endMs) throw problem;
+      if (clock.monotonicMs() + pauseMs > endMs) throw problem ?? noBroker();
       await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
     }
-    throw problem;
+    throw problem ?? noBroker();
   }
 
   /** The brokers to ask. Of several brokers, that is only the leader. */

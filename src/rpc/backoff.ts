@@ -15,7 +15,8 @@ export function pauseLimitMs(firstMs: number, maxMs: number, failures: number): 
 }
 
 /**
- * Exponential backoff with full jitter. Each wait is a random time between 0 and `pauseLimitMs`. The randomness spreads out clients that failed at the same time.
+ * Exponential backoff with full jitter. Each wait is a random time between 0 and `pauseLimitMs`. The randomness spreads
+ * out clients that failed at the same time.
  */
 export class Backoff {
   readonly #random: Random;
