@@ -42,6 +42,8 @@ export class SimBroker {
   /** True once the present process has started, and once it has stopped without exiting. */
   isOpen = false;
   isStopped = false;
+  /** True while its folder is an older copy, which the other brokers refuse. */
+  hasOldCopy = false;
   exitsAfterStop = true;
   readonly #options: Partial<BrokerOptions>;
   #broker: ReplicatedBroker | undefined;
@@ -79,6 +81,7 @@ export class SimBroker {
   replaceFolder(copy?: FolderCopy): void {
     this.process.kill();
     putFolder(this.process.disk, dataFolder, copy);
+    this.hasOldCopy = copy !== undefined;
   }
 
   async #run(runtime: Runtime): Promise<void> {

@@ -142,8 +142,8 @@ export class Watch {
     } else if (disk.log !== log) {
       const isReplaced = disk.log.runtime === log.runtime;
       if (isReplaced) this.replaced++;
-      // An empty log in a new process means that the disk was lost.
-      disk.replacedPoint = isReplaced || log.logEnd === 0 ? disk.log.keeper.state.recoveryPoint : 0;
+      const isLost = log.logEnd === 0 && !broker.hasOldCopy;
+      disk.replacedPoint = isReplaced || isLost ? disk.log.keeper.state.recoveryPoint : 0;
       disk.formerEnd = Math.max(disk.formerEnd, disk.log.syncedEnd);
       disk.log = log;
     }
