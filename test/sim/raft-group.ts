@@ -6,6 +6,8 @@ import { ModelReplica } from '../raft/model-replica.js';
 import { RaftChecks } from './raft-checks.js';
 
 export const stepMs = 5;
+/** Replicas that answer each other endlessly would fill the memory, because the network repeats messages. */
+const stepMessagesMax = 20_000;
 
 /** How a replica's process and disk behave at present. */
 export interface Host {
@@ -183,6 +185,8 @@ export class RaftGroup {
 
   #deliverAt(ms: number, message: Message<string>): void {
     const stepEndMs = (Math.floor(ms / stepMs) + 1) * stepMs;
-    if (this.#inFlight.get(stepEndMs)?.push(message) === undefined) this.#inFlight.set(stepEndMs, [message]);
+    const count = this.#inFlight.get(stepEndMs)?.push(message);
+    if (count === undefined) this.#inFlight.set(stepEndMs, [message]);
+    else if (count > stepMessagesMax) throw new Error(`more than ${stepMessagesMax} messages arrive in one step`);
   }
 }
