@@ -179,7 +179,9 @@ t.test('a member keeps its revocations when it asks a broker that lacks them', a
   brokers.stop(0);
   const token = await brokers.issue(1, 'web');
   await brokers.tokensAt(1).revoke('web');
-  await brokers.start(0);
+  // Broker 1 may still be calling broker 0. Restart it, so that this call can't arrive.
+  brokers.stop(1);
+  await brokers.start(0, 1);
   const servers = brokers.addresses.slice(0, 2);
   const member = await ClusterMember.join(runtime, { ...brokers.join, servers }, 'scheduler', undefined);
   await member.refresh();
