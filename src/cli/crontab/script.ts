@@ -19,7 +19,7 @@ export interface ScriptText {
 }
 
 /**
- * Whoever submits a run chooses its user, arguments, input and working folder. So the script checks the user, and
+ * The submitter of a run chooses its user, arguments, input and working folder. So the script checks the user, and
  * ignores the rest.
  */
 export function scriptFor({ command, input }: Entry, user: string, given: ReadonlyMap<string, string>): ScriptText {
