@@ -45,10 +45,11 @@ export interface StoredRecord {
 }
 
 const noHeaders: readonly RecordHeader[] = [];
-const utf8 = new TextEncoder();
+
 const fromUtf8 = new TextDecoder();
 
 function varintBytes(value: number): number {
+  if (value < 128) return 1;
   let bytes = 1;
   while (value >= 128) {
     value = Math.floor(value / 128);
@@ -59,8 +60,8 @@ function varintBytes(value: number): number {
 
 const bytesField = (length: number): number => 1 + varintBytes(length) + length;
 
-function headerLength(name: Uint8Array, value: Uint8Array): number {
-  return bytesField(name.length) + bytesField(value.length);
+function headerLength({ name, value }: RecordHeader): number {
+  return bytesField(Buffer.byteLength(name)) + bytesField(value.length);
 }
 
 /** Bytes that `record` takes in a body, including its length prefix. */
@@ -69,13 +70,17 @@ export function recordLength(record: NewRecord): number {
   return varintBytes(inner) + inner;
 }
 
+function headersLength(headers: readonly RecordHeader[]): number {
+  let length = 0;
+  for (const header of headers) length += bytesField(headerLength(header));
+  return length;
+}
+
 function innerLength(record: NewRecord): number {
   let length = 0;
   if (record.key !== undefined) length += bytesField(record.key.length);
   if (record.value !== undefined) length += bytesField(record.value.length);
-  for (const header of record.headers ?? noHeaders) {
-    length += bytesField(headerLength(utf8.encode(header.name), header.value));
-  }
+  if (record.headers !== undefined) length += headersLength(record.headers);
   if (record.timestampDelta) length += 1 + varintBytes(record.timestampDelta);
   if (record.type) length += 1 + varintBytes(record.type);
   if (record.deliverAtMs) length += 1 + varintBytes(record.deliverAtMs);
@@ -93,19 +98,22 @@ export function writeRecord(into: Uint8Array, at: number, record: NewRecord): nu
   at = writeVarint(into, at, innerLength(record));
   if (record.key !== undefined) at = writeBytes(into, at, 0x0a, record.key);
   if (record.value !== undefined) at = writeBytes(into, at, 0x12, record.value);
-  for (const header of record.headers ?? noHeaders) {
-    const name = utf8.encode(header.name);
-    into[at++] = 0x1a;
-    at = writeVarint(into, at, headerLength(name, header.value));
-    at = writeBytes(into, at, 0x0a, name);
-    at = writeBytes(into, at, 0x12, header.value);
-  }
+  if (record.headers !== undefined) at = writeHeaders(into, at, record.headers);
   if (record.timestampDelta) at = writeNumber(into, at, 0x20, record.timestampDelta);
   if (record.type) at = writeNumber(into, at, 0x28, record.type);
   if (record.deliverAtMs) at = writeNumber(into, at, 0x30, record.deliverAtMs);
   if (record.targetTopicId) at = writeNumber(into, at, 0x38, record.targetTopicId);
   if (record.targetPartition) at = writeNumber(into, at, 0x40, record.targetPartition);
   if (record.origin) at = writeNumber(into, at, 0x48, record.origin);
+  return at;
+}
+
+function writeHeaders(into: Uint8Array, at: number, headers: readonly RecordHeader[]): number {
+  for (const header of headers) {
+    at = writeNumber(into, at, 0x1a, headerLength(header));
+    at = writeBytes(into, at, 0x0a, Buffer.from(header.name));
+    at = writeBytes(into, at, 0x12, header.value);
+  }
   return at;
 }
 

@@ -380,7 +380,8 @@ function marksOf({ parts }: QueuedBatch<BufferedCall>): LogMark[] {
   for (const { owner } of parts) {
     if (owner.mark === undefined || owner.mark === last) continue;
     last = owner.mark;
-    marks.push(...[last].flat());
+    if (Array.isArray(last)) marks.push(...last);
+    else marks.push(last as LogMark);
   }
   return marks;
 }

@@ -17,6 +17,7 @@ import { type Frame, Kind, slotOf } from '../wire/frame.js';
 import { OutboundFrame } from '../wire/frame-writer.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { Codec, Method } from '../wire/methods.js';
+import type { Principal } from './access.js';
 import type { AuditLog } from './audit.js';
 import { toErrorInfo } from './error-info.js';
 import { InboundCall } from './inbound-call.js';
@@ -225,7 +226,7 @@ export class Dispatcher extends Handler {
       this.#error(route.method, correlation, new TaskdError(ErrorCode.DRAINING, text, { retry: Retry.OTHER }));
       return;
     }
-    const refusal = this.#refusal(route.method, frame);
+    const refusal = this.peer.principal && this.#refusal(this.peer.principal, route.method, frame);
     if (refusal !== undefined) {
       this.#error(route.method, correlation, refusal);
       return;
@@ -254,9 +255,9 @@ export class Dispatcher extends Handler {
     else this.#serve(route, frame, request);
   }
 
-  #refusal(method: Method, frame: Frame): TaskdError | undefined {
+  #refusal(principal: Principal, method: Method, frame: Frame): TaskdError | undefined {
     const read = (): unknown => frame.decode(method.request);
-    const refusal = this.peer.principal?.refusal(method, read);
+    const refusal = principal.refusal(method, read);
     if (refusal !== undefined) this.#audit?.refused(this.peer, method, refusal, read);
     return refusal;
   }
@@ -308,7 +309,7 @@ export class Dispatcher extends Handler {
       this.#takeFault(`a oneway of method 0x${frame.method.toString(16)}, which is not served here`);
       return;
     }
-    const refusal = this.#refusal(route.method, frame);
+    const refusal = this.peer.principal && this.#refusal(this.peer.principal, route.method, frame);
     if (refusal !== undefined) {
       this.#takeFault(refusal.message);
       return;

@@ -90,10 +90,9 @@ export class FrameWriter {
 
   #encode(frame: OutboundFrame, begin: number, limits: FrameLimits): void {
     const writer = this.#writer;
-    writer.fixed32(0);
-    writer.fixed32(0);
-    writer.fixed32(0);
-    writer.fixed32(0);
+    // Leave room for the header. Only a write can enlarge the slab.
+    if (begin + headerBytes <= writer.buf.length) writer.pos += headerBytes;
+    else writer.raw(new Uint8Array(headerBytes));
     if (frame.message instanceof Encoded) writer.raw(frame.message.bytes);
     else if (frame.codec !== undefined) frame.codec.encode(frame.message, writer);
     if (frame.credit !== 0) writer.uint32(creditTag).uint32(frame.credit);
