@@ -30,6 +30,9 @@ const readBytes: number = 1024 * 1024;
 /** Bytes that a reader processes in one turn, so that a long replay doesn't block the event loop. */
 const turnBytes: number = 4 * 1024 * 1024;
 
+/** Even a slow reader processes this many records so quickly that the log's next write can wait for it. */
+const fewRecords = 16;
+
 interface SealedBatch {
   readonly bytes: Uint8Array;
   readonly recordCount: number;
@@ -193,7 +196,7 @@ class TaskLogReader implements LogSubscription {
   }
 
   committed(): void {
-    if (this.#reader.isSlow) this.poke();
+    if (this.#reader.isSlow && this.#partition.highWatermark - this.#offset > fewRecords) this.poke();
     else this.#read();
   }
 

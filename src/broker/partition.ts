@@ -447,9 +447,10 @@ export class Partition {
 
   #committed(end: number): void {
     this.#state.committed(end);
+    // Listeners come first, so that a scheduler in this process sends a run before the submitter gets its answer.
+    for (const listener of this.#listeners) listener.committed();
     this.#commitWaiters.settle(end);
     this.#writeWaiters.settle(end);
-    for (const listener of this.#listeners) listener.committed();
     this.onCommitted(this);
   }
 

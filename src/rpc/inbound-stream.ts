@@ -52,6 +52,10 @@ export class InboundStream implements ServerStream<unknown> {
     return true;
   }
 
+  flush(): void {
+    this.#dispatcher.channel.flush();
+  }
+
   onWritable(callback: () => void): void {
     this.#onWritable = callback;
   }

@@ -59,6 +59,8 @@ export interface ServerStream<A> {
    * stream has ended.
    */
   push(message: A | Encoded, payload?: readonly Uint8Array[]): boolean;
+  /** Sends the pushed messages now, instead of at the end of the event-loop turn. */
+  flush(): void;
   /** Calls back when pushing is possible again after `push` returned false. */
   onWritable(callback: () => void): void;
   /** Calls back once when the client cancels or its connection closes. */

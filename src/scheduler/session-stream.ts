@@ -137,6 +137,7 @@ export class SessionStream {
   /** Sends the collected messages in frames of limited size, as far as the stream's credit allows. */
   flush(): void {
     if (this.#isWaiting || this.#isOver) return;
+    const hasDispatches = this.#dispatches.length > 0;
     while (this.#dispatches.length + this.#cancels.length + this.#acknowledged.length + this.#begun.length > 0) {
       const taken = this.#fitting();
       const isLast = taken === this.#dispatches.length;
@@ -163,6 +164,7 @@ export class SessionStream {
       this.#acknowledged = [];
       this.#begun = [];
     }
+    if (hasDispatches) this.#stream.flush();
   }
 
   /** Number of dispatches that fit into the next frame. */

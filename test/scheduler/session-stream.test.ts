@@ -13,6 +13,8 @@ class FakeStream implements ServerStream<Push> {
   isOpen = true;
   readonly pushed: taskd.SessionPush[] = [];
   readonly sizes: number[] = [];
+  /** Number of pushes that were sent before the end of the turn. */
+  flushed = 0;
   #onWritable: (() => void) | undefined;
 
   push(message: Push): boolean {
@@ -22,6 +24,10 @@ class FakeStream implements ServerStream<Push> {
     this.sizes.push(bytes.length);
     this.pushed.push(taskd.SessionPush.decode(bytes));
     return true;
+  }
+
+  flush(): void {
+    this.flushed = this.pushed.length;
   }
 
   onWritable(callback: () => void): void {
@@ -160,4 +166,15 @@ t.test('the last push of a session has notOwner set', async (t) => {
   session.end(new TaskdError(ErrorCode.NOT_OWNER, 'gone'));
   t.match(stream.pushed, [{ acknowledged: [4] }, { notOwner: true }]);
   t.notOk(stream.isOpen);
+});
+
+t.test('a dispatch is sent at once; an acknowledgement waits for the end of the turn', async (t) => {
+  const stream = new FakeStream();
+  const session = new SessionStream(1, 1, stream, lastRead);
+  session.acknowledge(1, 5);
+  session.flush();
+  t.same([stream.pushed.length, stream.flushed], [1, 0]);
+  give(session, 2);
+  session.flush();
+  t.same([stream.pushed.length, stream.flushed], [2, 2]);
 });

@@ -325,6 +325,8 @@ class LoopbackStream implements ServerStream<unknown> {
     return true;
   }
 
+  flush(): void {}
+
   onWritable(callback: () => void): void {
     this.#writable.push(callback);
   }

@@ -21,7 +21,7 @@ import { topicPartitionsOf } from './core/topic-partitions.js';
 /** Remove a member this long after it has closed its connection. */
 const disconnectedMs = 1_000;
 
-export type MemberStream = ServerStream<taskd.GroupPush.$Properties>;
+export type MemberStream = Omit<ServerStream<taskd.GroupPush.$Properties>, 'flush'>;
 
 export class MemberSession {
   readonly member: Member;
