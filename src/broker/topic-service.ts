@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
 import { topicSettings } from '../base/topic-config.js';
 import { initialConfig } from '../client/consumer/retry-ladder.js';
@@ -69,7 +69,7 @@ export class TopicService {
       call.fail(new TaskdError(ErrorCode.FORBIDDEN, 'only brokers may create topics whose name begins with "__"'));
       return;
     }
-    answer(call, async () => ({
+    answerChange(call, async () => ({
       topic: this.#describe(await this.create({ name, partitions, replicas, ifAbsent, config })),
     }));
   }
@@ -96,7 +96,7 @@ export class TopicService {
    * broker moves them at its next start.
    */
   deleteTopic(request: taskd.DeleteTopicRequest, call: ServerCall<taskd.IDeleteTopicResponse>): void {
-    answer(call, async () => {
+    answerChange(call, async () => {
       const topic = await this.#cluster.deleteTopic(request.name);
       this.#deletedNames.deleted(topic.name, this.#runtime.clock.monotonicMs());
       await this.#after(topic, () => this.#remove(topic.topicId));
@@ -253,6 +253,20 @@ export class TopicService {
       return { topicId, partition, term, logStart, logEnd, highWatermark, bytes, problem };
     });
   }
+}
+
+/**
+ * Answers a call that is not idempotent. NOT_LEADER tells a client that nothing was changed. But if the leadership ends
+ * during `change`, its record may be committed already. See client/repeated-change.ts.
+ */
+function answerChange<A>(call: ServerCall<A>, change: () => Promise<A>): void {
+  answer(call, () =>
+    change().catch((cause: unknown) => {
+      if (!isTaskdError(cause, ErrorCode.NOT_LEADER)) throw cause;
+      const message = 'the leader changed during the call, so the change may have been made';
+      throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.OTHER, cause });
+    }),
+  );
 }
 
 function deletedJustNow(name: string): TaskdError {

@@ -1,5 +1,5 @@
 /**
- * Creating or deleting a topic is not idempotent. If the leader changed during the first attempt, the change may be
+ * Creating or deleting a topic is not idempotent. If the broker failed during the first attempt, the change may be
  * stored already, and the second attempt would fail because of it.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';

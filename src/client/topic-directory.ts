@@ -188,8 +188,7 @@ export class TopicDirectory {
       if (mayBeDone) return repeatCall(caller, method, request, leftMs);
       const askedMs = this.#runtime.clock.monotonicMs();
       const { message } = await caller.call(method, request, { deadlineMs: leftMs }).catch((error: unknown) => {
-        mayBeDone =
-          !method.idempotent && this.#leading?.isReplicated === true && isTaskdError(error) && mayBeStored(error);
+        mayBeDone = !method.idempotent && isTaskdError(error) && mayBeStored(error);
         throw error;
       });
       if (method.id === describeTopics.id) {

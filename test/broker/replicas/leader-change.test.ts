@@ -68,3 +68,19 @@ await t.test('a founder leads without waiting for an election timeout', async (t
   await rig.until(() => founder.isOpen);
   t.not(founder.set!.control.raft!.role, 'follower');
 });
+
+await t.test('a topic whose partitions the next leader opens is not reported as existing before', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const { log } = leader.set!.control;
+  const { logEnd } = log;
+  let outcome: unknown;
+  rig.world.process('admin').start(async (runtime) => {
+    const { topics } = networkOf(runtime, addressesOf(3));
+    outcome = await topics.create('second', 4, false).catch((error: unknown) => error);
+  });
+  await rig.until(() => log.committedEnd > logEnd);
+  for (const follower of followers) rig.separate(leader, follower);
+  await rig.until(() => outcome !== undefined);
+  t.match(outcome, { name: 'second', partitions: 4 });
+});
