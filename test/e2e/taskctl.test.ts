@@ -144,7 +144,8 @@ t.test('taskctl submits, cancels and awaits runs', async (t) => {
   t.match(await json('runs', 'get', id), { state: 'CANCELLED' });
   t.equal((await taskctl('runs', 'cancel', id)).code, 5);
   t.equal((await taskctl('runs', 'get', '0:999999999')).code, 3);
-  const waited = await taskctl('runs', 'submit', 'mail', 'nobody-does-this', '--wait', '50ms');
+  const waited = await taskctl('runs', 'submit', 'mail', 'nobody-does-this', '--wait', '4s');
+  t.match(waited.err, /is stored, and waits for a worker/);
   t.equal(waited.code, 6, waited.err);
 });
 

@@ -211,6 +211,9 @@ async function runWithKey({ client }: CommandContext, { app, idempotencyKey }: K
 
 export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON in it, or - for standard input';
 
+/** `--wait` says after this long why the run has not started. */
+const explainWaitMs = 2_000;
+
 /** Prints the id of a new run. With `--wait`, waits until the run has ended and prints all its details. */
 export async function showSubmitted(
   { client, output, nowMs }: CommandContext,
@@ -224,7 +227,12 @@ export async function showSubmitted(
     return undefined;
   }
   const startedMs = performance.now();
-  const run = await client.runs.result(id, wait === true ? 60_000 : wait);
+  const explain = ({ waitsFor }: Run): void => {
+    if (waitsFor) output.understood(`run ${id} is stored, and waits for ${waitsFor}`);
+  };
+  // `result` reports any error of this call, too.
+  const timer = setTimeout(() => client.runs.get(id).then(explain, () => {}), explainWaitMs);
+  const run = await client.runs.result(id, wait === true ? 60_000 : wait).finally(() => clearTimeout(timer));
   output.one(output.isJson ? { ...runJson(run), ...duplicate } : runFields(run, nowMs + performance.now() - startedMs));
   return run.state === 'SUCCEEDED' ? undefined : ExitCode.RUN_FAILED;
 }
