@@ -35,7 +35,7 @@ import { Protection } from './security/protection.js';
 import { reachable } from './security/reachable.js';
 import { SecurityFolder } from './security/security-folder.js';
 import { roleNames } from './settings.js';
-import { AdminPortError, explainStart, ZeroCopyError } from './start-errors.js';
+import { AdminPortError, explainStart, readSettingsFile, ZeroCopyError } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
 
 /** If a stop takes longer than this, the process exits anyway. Data on disk is safe, as after a crash. */
@@ -102,14 +102,15 @@ export class Daemon {
           runtime.files.useKernel(kernel);
         }
       }
-      const { staticInstancesFile } = config;
-      const staticInstances = staticInstancesFile === undefined ? [] : readStaticInstances(staticInstancesFile);
+      const { staticInstancesFile, alarmsFile } = config;
+      const staticInstances =
+        staticInstancesFile === undefined ? [] : readSettingsFile(() => readStaticInstances(staticInstancesFile));
       if (staticInstancesFile !== undefined && staticInstances.length === 0) {
         this.#log.warn({ file: staticInstancesFile }, 'the --static-instances file is empty: it lists no instances');
       }
-      if (config.alarmsFile !== undefined) {
+      if (alarmsFile !== undefined) {
         const { FileOutlet } = await import('./alarms/file-outlet.js');
-        this.#alarms = new FileOutlet(config.alarmsFile, process.env, this.#log);
+        this.#alarms = readSettingsFile(() => new FileOutlet(alarmsFile, process.env, this.#log));
       }
       for (const file of config.pluginFiles ?? []) {
         this.#log.info({ file, strategies: await loadPlugin(file, runtime) }, 'a plugin is loaded');

@@ -30,6 +30,20 @@ export class PluginError extends Error {
   }
 }
 
+/** The file of `--alarms` or `--static-instances` can't be used. */
+class SettingsFileError extends Error {
+  override readonly name = 'SettingsFileError';
+}
+
+/** Calls `read`, and marks its refusal as a fault in the settings, not in the data folder. */
+export function readSettingsFile<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    throw isTaskdError(cause, ErrorCode.INVALID) ? new SettingsFileError(cause.message, { cause }) : cause;
+  }
+}
+
 export function explainStart(error: unknown, config: DaemonConfig): StartFailure {
   const { listen } = config;
   if (error instanceof AdminPortError) {
@@ -40,7 +54,7 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
     const line = `--zero-copy (TASKD_ZERO_COPY) is on, but sendfile does not work here: ${error.message}; use auto`;
     return { exitCode: ExitCode.USAGE, line };
   }
-  if (error instanceof CertificateError || error instanceof PluginError)
+  if (error instanceof CertificateError || error instanceof PluginError || error instanceof SettingsFileError)
     return { exitCode: ExitCode.USAGE, line: error.message };
   if (error instanceof NetError) {
     // `NetError` has fewer codes than the operating system, so prefer the code of its cause.

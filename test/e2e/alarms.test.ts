@@ -55,7 +55,7 @@ t.test('taskd reads the file of --alarms at its start, and again on SIGHUP', asy
   const argv = ['standalone', '--data', join(folder, 'data'), '--port', '0', '--admin-port', '0', '--alarms', path];
   writeFileSync(path, 'receivers:\n  chat: { type: slack, url: s3cret }\n');
   const refused = await runProgram('taskd', argv);
-  t.match(refused, { code: 8, err: /^taskd: --alarms: .*alarms.yaml:2, receivers.chat.url: must be a URL/ });
+  t.match(refused, { code: 2, err: /^taskd: --alarms: .*alarms.yaml:2, receivers.chat.url: must be a URL/ });
 
   write('chat');
   const { program, listen } = await startTaskd(argv);
