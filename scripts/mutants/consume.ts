@@ -39,7 +39,6 @@ export const consumeMutants: MutantList = {
     },
     {
       name: 'retry committed before it is durable',
-      seeds: 60,
       edits: [
         [
           'client/consumer/handler-runner.js',

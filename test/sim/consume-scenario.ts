@@ -110,6 +110,7 @@ export async function runConsumeSeed(seed: number, options: ScenarioOptions = {}
   const isMembersOnly = seed % 2 === 0;
   const hasSilences = seed % 4 === 2;
   consume.checks.isCalm = isMembersOnly && !hasSilences;
+  consume.hasSlowRetries = seed % 3 === 0;
   const faults = isMembersOnly
     ? new Comings(world, consume, hasSilences)
     : new Faults(world, consume.processes, consume.broker);

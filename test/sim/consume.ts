@@ -9,12 +9,14 @@ import { Groups } from '../../src/client/groups.js';
 import { fixedBrokers, TopicDirectory } from '../../src/client/topic-directory.js';
 import { type BrokerNetwork, TopicProducer } from '../../src/client/topic-producer.js';
 import { Topics } from '../../src/client/topics.js';
+import type { Caller } from '../../src/rpc/caller.js';
 import { Connections } from '../../src/rpc/connections.js';
 import { RpcServer } from '../../src/rpc/server.js';
 import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import type { SimProcess } from '../../src/runtime/sim/sim-process.js';
 import type { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { produce } from '../../src/wire/methods.js';
 import { ConsumeChecks, type Piece, type Started } from './consume-checks.js';
 import { KeyOrderChecks } from './consume-key-order.js';
 
@@ -25,12 +27,27 @@ const partitions = 3;
 const keys = 7;
 const retryDelaysMs = [200, 700];
 const hopeless = 99;
+const slowProduceMsMax = 600;
 
 const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => void clock.timer(ms, resolve));
 
 function networkOf(runtime: Runtime, clientId: string): BrokerNetwork {
   const callers = new Connections(runtime, { clientId, kind: 'client' });
   return { runtime, callers, topics: new TopicDirectory(runtime, callers, fixedBrokers(address)) };
+}
+
+/** Delays a member's writes to the retry topics, so that a kill often falls between a failure and its stored copy. */
+function withSlowProduce(network: BrokerNetwork): BrokerNetwork {
+  const { clock, random } = network.runtime;
+  const slowed = (caller: Caller): Caller => ({
+    send: caller.send.bind(caller),
+    open: caller.open.bind(caller),
+    call(method, request, options) {
+      const call = () => caller.call(method, request, options);
+      return method.id === produce.id ? elapse(clock, random.unit() * slowProduceMsMax).then(call) : call();
+    },
+  });
+  return { ...network, callers: { to: (to, kind) => slowed(network.callers.to(to, kind)) } };
 }
 
 /** One broker, a producer, and three members of a group with a retry ladder. Handlers are slow and fail at random. */
@@ -71,6 +88,7 @@ export class Consume {
 
   /** Ids of records that must become dead letters and haven't yet. */
   missing: readonly string[] = [];
+  hasSlowRetries = false;
   /** Called when all records are handled, before the members are stopped. */
   onLeaving: () => void = () => {};
 
@@ -157,7 +175,8 @@ export class Consume {
     const life = process.lives;
     const isMine = (): boolean => process.isAlive && process.lives === life;
     const member = `${process.name}#${life}`;
-    const consumer = new Consumer(networkOf(runtime, process.name), {
+    const network = networkOf(runtime, process.name);
+    const consumer = new Consumer(this.hasSlowRetries ? withSlowProduce(network) : network, {
       group,
       topics: [topic],
       ...this.#ordering,
