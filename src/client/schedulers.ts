@@ -315,7 +315,7 @@ export class Schedulers {
       if (answer?.replaced) throw dataReplaced();
     };
     try {
-      return await this.command(this.ask(shard, method, request).then(copyBytes).finally(checkRecord));
+      return await this.command(this.ask(shard, method, request).finally(checkRecord));
     } catch (cause) {
       if (!isTaskdError(cause)) throw cause;
       if (!isRetriable(cause) && !isTaskdError(cause, ErrorCode.DEADLINE, ErrorCode.CANCELLED)) throw cause;
@@ -337,16 +337,6 @@ export class Schedulers {
     const seen = new Set<string>();
     return all.filter((address) => !seen.has(formatAddress(address)) && seen.add(formatAddress(address)));
   }
-}
-
-/** Replaces the bytes in an answer by copies. They are views of a receive buffer, which is reused after this turn. */
-function copyBytes<A>(answer: A): A {
-  const fields = answer as Record<string, unknown>;
-  for (const [name, value] of Object.entries(fields)) {
-    if (value instanceof Uint8Array) fields[name] = new Uint8Array(value);
-    else if (typeof value === 'object' && value !== null) copyBytes(value);
-  }
-  return answer;
 }
 
 type ShardOfTopic = Pick<App, 'shard' | 'jobsTopicId'>;

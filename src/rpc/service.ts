@@ -69,8 +69,9 @@ export interface ServerStream<A> {
 }
 
 /**
- * Components register their handlers here. If a handler throws, the call fails. The request may contain views of the
- * receive buffer, which is reused. If you need the bytes later, copy them before the handler returns.
+ * Components register their handlers here. If a handler throws, the call fails. A payload is a view of the receive
+ * buffer, which is reused, and so are the bytes in a message for `onSend`. If you need them later, copy them before the
+ * handler returns.
  */
 export interface ServiceRegistry {
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void;

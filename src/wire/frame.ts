@@ -12,7 +12,7 @@
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Codec } from './methods.js';
-import protobuf from './protobuf.js';
+import protobuf, { type Reader } from './protobuf.js';
 
 export const Kind = {
   REQ: 1,
@@ -56,6 +56,13 @@ export function slotOf(correlation: number): number {
 
 const noBytes: Buffer = Buffer.alloc(0);
 
+/** Returns copies of the fields of type `bytes`, instead of views. */
+class CopyingReader extends protobuf.BufferReader {
+  override bytes(): Uint8Array {
+    return Buffer.from(super.bytes());
+  }
+}
+
 /**
  * A received frame. Valid only during the callback that gets it, because a decoder reuses the same object for all
  * frames. Its bytes are views of the receive buffer.
@@ -70,7 +77,8 @@ export class Frame {
   metaStart = 0;
   metaEnd = 0;
   payloadEnd = 0;
-  readonly #reader: InstanceType<typeof protobuf.BufferReader> = new protobuf.BufferReader(noBytes);
+  readonly #viewingReader: Reader = new protobuf.BufferReader(noBytes);
+  readonly #copyingReader: Reader = new CopyingReader(noBytes);
 
   get hasMeta(): boolean {
     return this.metaEnd > this.metaStart;
@@ -81,9 +89,13 @@ export class Frame {
     return this.payloadEnd === this.metaEnd ? noBytes : this.buffer.subarray(this.metaEnd, this.payloadEnd);
   }
 
-  /** Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message. */
+  /**
+   * Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message. The fields of type `bytes`
+   * are copies, so the message may be kept. Only those of PUSH and ONEWAY frames are views: every run passes through
+   * these frames, and their handlers are synchronous.
+   */
   decode<T>(codec: Pick<Codec<T, never>, 'decode'>): T {
-    const reader = this.#reader;
+    const reader = this.kind === Kind.PUSH || this.kind === Kind.ONEWAY ? this.#viewingReader : this.#copyingReader;
     reader.buf = this.buffer;
     reader.pos = this.metaStart;
     reader.len = this.metaEnd;

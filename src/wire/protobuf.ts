@@ -23,6 +23,7 @@ export interface Reader {
   fixed32(): number;
   uint64(): number;
   string(): string;
+  bytes(): Uint8Array;
   skipType(wireType: number): unknown;
 }
 

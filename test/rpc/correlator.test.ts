@@ -13,7 +13,7 @@ import { type Frame, Kind } from '../../src/wire/frame.js';
 import { FrameDecoder } from '../../src/wire/frame-decoder.js';
 import { openLimits } from '../../src/wire/frame-limits.js';
 import { taskd } from '../../src/wire/generated/messages.js';
-import { resolveApp, watchInstances } from '../../src/wire/methods.js';
+import { listParts, resolveApp, watchInstances } from '../../src/wire/methods.js';
 import { ManualClock } from '../support/manual-clock.js';
 import { frameBytes } from '../support/raw-peer.js';
 
@@ -178,3 +178,15 @@ t.test(
     }
   },
 );
+
+t.test("an answer's bytes stay intact when the receive buffer is reused", async (t) => {
+  const client = new Client(1);
+  const call = pendingCall(client.clock.ms, listParts, {}, {});
+  client.correlator.submit(call);
+  const [{ correlation }] = (await client.sent()) as [Sent];
+  const message = { parts: [{ result: Buffer.from('1001') }] };
+  const chunk = frameBytes({ kind: Kind.RES, method: listParts.id, correlation, codec: listParts.answer, message });
+  client.embedded.feed(chunk);
+  chunk.fill(0);
+  t.match((await call.promise!).message, message);
+});
