@@ -1,7 +1,9 @@
 /** Loads an attempt's arguments from an artifact, and stores its large result as one. */
+
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
 import type { Runtime } from '../runtime/runtime.js';
+import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 import { LeasePhase } from './lease-core.js';
 import { NonRetryable } from './run-error.js';
@@ -75,7 +77,7 @@ export class AttemptArtifacts {
     const warn = (cause: typeof logged, message: string): void => {
       if (cause === logged) return;
       logged = cause;
-      attempt.log(message);
+      attempt.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: message, timeMs: 0 });
       logger.warn({ run: attempt.runId }, message);
     };
     this.#transferring.set(attempt, kind);

@@ -1,12 +1,11 @@
-import { logLineBytesMax } from '../base/run-log-limits.js';
-import { describeThrown } from '../base/thrown.js';
 import { type PayloadCodec, parsePayload, payloadText, resultValue } from '../client/payload.js';
 import { byInput, linksOf } from '../client/run-links.js';
 import { inRemoteSpan, inSpan } from '../runtime/node/tracing.js';
-import { taskd } from '../wire/generated/messages.js';
+import type { taskd } from '../wire/generated/messages.js';
+import { AttemptContext } from './attempt-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
 import { HeldLease } from './lease-core.js';
-import type { Processor, Related, RunContext } from './processor.js';
+import type { Processor, Related } from './processor.js';
 import { ProcessorPool } from './processor-pool.js';
 import type { Report } from './report.js';
 import { AttemptStopped, type StopCause } from './run-error.js';
@@ -33,11 +32,10 @@ function relatedOf(
 }
 
 /**
- * One attempt in this worker: its lease, its processor and arguments, and the context that the processor sees. The
- * context's `signal` is created on first use, because creating an AbortController takes as long as everything else that
- * the worker does for a run.
+ * One attempt in this worker: its lease, its processor and its arguments. Its `signal` is created on first use, because
+ * creating an AbortController takes as long as everything else that the worker does for a run.
  */
-export class Attempt extends HeldLease implements RunContext {
+export class Attempt extends HeldLease {
   readonly attempt: number;
   readonly job: string;
   readonly dueMs: number;
@@ -113,30 +111,6 @@ export class Attempt extends HeldLease implements RunContext {
     else this.#bytes = new Uint8Array(bytes);
   }
 
-  get key(): RunContext['key'] {
-    return this.related.key;
-  }
-
-  get fireMs(): RunContext['fireMs'] {
-    return this.related.fireMs;
-  }
-
-  get part(): RunContext['part'] {
-    return this.related.part;
-  }
-
-  get parts(): RunContext['parts'] {
-    return this.related.parts;
-  }
-
-  get after(): RunContext['after'] {
-    return this.related.after;
-  }
-
-  get leaseToken(): number {
-    return this.token;
-  }
-
   get runId(): string {
     return `${this.shard}:${this.run}`;
   }
@@ -147,20 +121,6 @@ export class Attempt extends HeldLease implements RunContext {
       if (this.#stopped !== undefined) this.#controller.abort(this.#stopped);
     }
     return this.#controller.signal;
-  }
-
-  /** `log` and `progress` return bound functions, so that processors can destructure the context. */
-  get log(): RunContext['log'] {
-    return (...values) =>
-      this.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
-  }
-
-  get progress(): RunContext['progress'] {
-    return (done, text = '') => {
-      const progress = Math.min(1, Math.max(0, Number(done) || 0));
-      const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
-      this.write({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
-    };
   }
 
   /** Appends one or more lines of text to the run's log. Never throws. */
@@ -192,13 +152,9 @@ export class Attempt extends HeldLease implements RunContext {
 
   #call(): unknown {
     const processor = this.processor;
-    if (typeof processor === 'function') return processor(parsePayload(this.#text, 'the arguments'), this);
-    if (processor !== undefined) return processor.run(this.#bytes, this);
+    const context = new AttemptContext(this);
+    if (typeof processor === 'function') return processor(parsePayload(this.#text, 'the arguments'), context);
+    if (processor !== undefined) return processor.run(this.#bytes, context);
     throw new Error(`this worker has no processor "${this.processorName}"`);
   }
-}
-
-/** Converts a logged value to text. Processors may log any value, such as an error. */
-function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : describeThrown(value, logLineBytesMax);
 }

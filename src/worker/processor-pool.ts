@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import { coreCount, programFile } from '../runtime/node/program-file.js';
 import { SideScript } from '../runtime/node/side-script.js';
 import { activeTraceparent } from '../runtime/node/tracing.js';
-import type { Attempt } from './attempt.js';
+import { AttemptContext } from './attempt-context.js';
 import type { LogLine } from './attempt-log.js';
 import { codecUrl } from './codec-file.js';
 import type { ErrorCopy } from './error-copy.js';
@@ -139,12 +139,20 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       const { report, thrown } = await new Promise<HostReport>((resolve, reject) => {
         host.reported = resolve;
         host.logged = (lines) => {
-          for (const line of lines) (context as Attempt).write(line);
+          for (const line of lines) AttemptContext.attemptOf(context).write(line);
         };
         host.failed = reject;
         host.leaseToken = leaseToken;
         host.runsTotal++;
-        const info = { attempt, leaseToken, job, runId, dueMs, traceparent, ...(context as Attempt).related };
+        const info = {
+          attempt,
+          leaseToken,
+          job,
+          runId,
+          dueMs,
+          traceparent,
+          ...AttemptContext.attemptOf(context).related,
+        };
         host.script.post({ kind: 'run', arguments: args, context: info, deadline, span } satisfies HostMessage);
       });
       // Kill the process of a stopped run, so that the programs that it has started end too.

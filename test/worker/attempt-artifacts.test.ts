@@ -17,7 +17,7 @@ function failingWith(error: TaskdError) {
   const artifacts = new AttemptArtifacts({ clock, logger } as unknown as Runtime, store, () => {});
   artifacts.mayStore = true;
   const runLog: string[] = [];
-  const attempt = { phase: LeasePhase.RUNNING, runId: '3:7', log: (line: string) => runLog.push(line) };
+  const attempt = { phase: LeasePhase.RUNNING, runId: '3:7', write: ({ text }: { text: string }) => runLog.push(text) };
   return { clock, logger, broker, artifacts, runLog, attempt: attempt as unknown as Attempt };
 }
 

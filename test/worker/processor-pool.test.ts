@@ -8,6 +8,7 @@ import t from 'tap';
 import { NodeClock } from '../../src/runtime/node/node-clock.js';
 import { taskd } from '../../src/wire/generated/messages.js';
 import { Attempt } from '../../src/worker/attempt.js';
+import { AttemptContext } from '../../src/worker/attempt-context.js';
 import type { LogLine } from '../../src/worker/attempt-log.js';
 import { inlineProcessor } from '../../src/worker/processor-file.js';
 import { ProcessorPool } from '../../src/worker/processor-pool.js';
@@ -90,7 +91,7 @@ for (const runIn of ['thread', 'process'] as const) {
 t.test('a processor from a file runs in the worker itself', async (t) => {
   const processor = inlineProcessor('pooled', { file });
   if (typeof processor === 'function') throw new Error('it takes bytes');
-  const context = attemptOf(new ProcessorPool(new NodeClock(), 'pooled', { file }), 'return');
+  const context = new AttemptContext(attemptOf(new ProcessorPool(new NodeClock(), 'pooled', { file }), 'return'));
   t.match(await processor.run(Buffer.from('{"way":"return"}'), context), { job: 'nightly' });
 });
 

@@ -3,7 +3,7 @@ import { isAbsolute } from 'node:path';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { taskd } from '../../wire/generated/messages.js';
-import type { Attempt } from '../../worker/attempt.js';
+import { AttemptContext } from '../../worker/attempt-context.js';
 import type { ManagedProcessor, RunContext } from '../../worker/processor.js';
 import { ReportedFailure } from '../../worker/report.js';
 import type { AttemptStopped } from '../../worker/run-error.js';
@@ -80,7 +80,7 @@ export class ExecProcessor implements ManagedProcessor {
       input: args.input,
     };
     const log = ({ source, text }: OutputLines): void =>
-      (context as Attempt).write({ source: logSources[source], text, cut: source === 'cut' ? 1 : 0 });
+      AttemptContext.attemptOf(context).write({ source: logSources[source], text, cut: source === 'cut' ? 1 : 0 });
     const stop = new AbortController();
     context.signal.addEventListener('abort', () => stop.abort());
     if (this.#isClosed) throw abandoned(path);

@@ -1,6 +1,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { taskd } from '../../wire/generated/messages.js';
-import type { Attempt } from '../../worker/attempt.js';
+import { AttemptContext } from '../../worker/attempt-context.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { type Report, ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
@@ -18,7 +18,7 @@ export interface HttpRun {
   readonly leaseToken: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
-  readonly context: RunContext & Partial<Pick<Attempt, 'afterBytes'>>;
+  readonly context: RunContext;
 }
 
 interface HeldRun extends HttpRun {
@@ -135,7 +135,7 @@ export class HttpWorker {
   }
 
   async #stored({ context }: HeldRun): Promise<void> {
-    if (await this.#driver.reportStored(context as Attempt, storeMsMax)) return;
+    if (await this.#driver.reportStored(AttemptContext.attemptOf(context), storeMsMax)) return;
     const text = `the report is not on disk after ${storeMsMax} ms; this server keeps trying, so don't send it again`;
     throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, text);
   }
@@ -161,7 +161,7 @@ export class HttpWorker {
 
   #hold(processor: string, bytes: Uint8Array, context: RunContext): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      const { shard } = context as Attempt;
+      const { shard } = AttemptContext.attemptOf(context);
       const token = context.leaseToken + (this.#driver.isExtra(shard) ? (shard + 1) * tokensPerShard : 0);
       const run: HeldRun = { leaseToken: token, processor, arguments: bytes, context, isGiven: false, resolve, reject };
       this.#runs.set(token, run);

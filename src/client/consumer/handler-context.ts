@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { SignalContext } from '../../base/signal-context.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { describeError } from './failure.js';
 import type { FailureAction } from './retry-topics.js';
@@ -106,43 +107,25 @@ export class Handling {
 }
 
 /** The context of a `run` handler. */
-export class SingleContext implements HandlerContext {
-  readonly #handling: Handling;
+export class SingleContext extends SignalContext implements HandlerContext {
+  readonly retry: HandlerContext['retry'];
+  readonly deadLetter: HandlerContext['deadLetter'];
 
   constructor(handling: Handling) {
-    this.#handling = handling;
-  }
-
-  get signal(): AbortSignal {
-    return this.#handling.signal;
-  }
-
-  retry(reason?: unknown): void {
-    this.#handling.rule(this.#handling.records[0]!, 'retry', reason);
-  }
-
-  deadLetter(reason?: unknown): void {
-    this.#handling.rule(this.#handling.records[0]!, 'dead', reason);
+    super(handling);
+    this.retry = (reason) => handling.rule(handling.records[0]!, 'retry', reason);
+    this.deadLetter = (reason) => handling.rule(handling.records[0]!, 'dead', reason);
   }
 }
 
 /** The context of a `runBatch` handler. */
-export class BatchHandlerContext implements BatchContext {
-  readonly #handling: Handling;
+export class BatchHandlerContext extends SignalContext implements BatchContext {
+  readonly retry: BatchContext['retry'];
+  readonly deadLetter: BatchContext['deadLetter'];
 
   constructor(handling: Handling) {
-    this.#handling = handling;
-  }
-
-  get signal(): AbortSignal {
-    return this.#handling.signal;
-  }
-
-  retry(record: ConsumerRecord, reason?: unknown): void {
-    this.#handling.rule(record, 'retry', reason);
-  }
-
-  deadLetter(record: ConsumerRecord, reason?: unknown): void {
-    this.#handling.rule(record, 'dead', reason);
+    super(handling);
+    this.retry = (record, reason) => handling.rule(record, 'retry', reason);
+    this.deadLetter = (record, reason) => handling.rule(record, 'dead', reason);
   }
 }

@@ -139,3 +139,20 @@ t.test('if a handler never ends, close commits the records before the one that i
   await ended;
   t.same(await rig.committed(group), { 'orders/0': 3 });
 });
+
+t.test('a copy of the context works like the context', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: unknown[] = [];
+  void rig.consumer(fast).run((record, context) => {
+    const { retry, signal } = { ...context };
+    if (record.attempt === 1) retry('later');
+    seen.push([record.attempt, signal.aborted]);
+    rig.changed();
+  });
+  await rig.send('a');
+  await rig.until(() => seen.length === 2);
+  t.same(seen, [
+    [1, false],
+    [2, false],
+  ]);
+});

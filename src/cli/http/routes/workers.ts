@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { aheadMsMax } from '../../../client/job-definition.js';
+import { AttemptContext } from '../../../worker/attempt-context.js';
 import { placementOf } from '../../../worker/placement.js';
 import { jsonText, payloadValue } from '../../json.js';
 import { isoInstant } from '../../shown-instants.js';
@@ -37,7 +38,9 @@ const takenRun = z.strictObject({
 });
 
 /** Reads the results from their bytes, so that large numbers stay exact. */
-function afterJson({ after, afterBytes }: HttpRun['context']): z.infer<typeof takenRun>['after'] {
+function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after'] {
+  const { after } = context;
+  const { afterBytes } = AttemptContext.attemptOf(context);
   if (after === undefined) return undefined;
   return Object.fromEntries(
     Object.entries(after).map(([job, { runId }]) => [job, { runId, value: payloadValue(afterBytes![job]!) }]),

@@ -1,0 +1,60 @@
+import { logLineBytesMax } from '../base/run-log-limits.js';
+import { SignalContext } from '../base/signal-context.js';
+import { describeThrown } from '../base/thrown.js';
+import { taskd } from '../wire/generated/messages.js';
+import type { Attempt } from './attempt.js';
+import type { RunContext } from './processor.js';
+
+/** What a processor sees of its attempt. All members are own properties, so that it can be copied and destructured. */
+export class AttemptContext extends SignalContext implements RunContext {
+  readonly runId: string;
+  readonly job: string;
+  readonly attempt: number;
+  readonly leaseToken: number;
+  readonly dueMs: number;
+  readonly deadline: number | undefined;
+  readonly traceparent: string;
+  readonly key: RunContext['key'];
+  readonly fireMs: RunContext['fireMs'];
+  readonly part: RunContext['part'];
+  readonly parts: RunContext['parts'];
+  readonly after: RunContext['after'];
+  readonly #source: Attempt;
+
+  constructor(source: Attempt) {
+    super(source);
+    const { related } = source;
+    this.#source = source;
+    this.runId = source.runId;
+    this.job = source.job;
+    this.attempt = source.attempt;
+    this.leaseToken = source.token;
+    this.dueMs = source.dueMs;
+    this.deadline = source.deadline;
+    this.traceparent = source.traceparent;
+    this.key = related.key;
+    this.fireMs = related.fireMs;
+    this.part = related.part;
+    this.parts = related.parts;
+    this.after = related.after;
+  }
+
+  /** For taskd's own processors, which get their context directly from the attempt. */
+  static attemptOf(context: RunContext): Attempt {
+    return (context as AttemptContext).#source;
+  }
+
+  readonly log: RunContext['log'] = (...values) =>
+    this.#source.write({ source: taskd.LogSource.LOG_SOURCE_LOG, text: values.map(textOf).join(' '), timeMs: 0 });
+
+  readonly progress: RunContext['progress'] = (done, text = '') => {
+    const progress = Math.min(1, Math.max(0, Number(done) || 0));
+    const note = progress === done ? '' : `(progress must be from 0 to 1, but is ${textOf(done)}) `;
+    this.#source.write({ source: taskd.LogSource.LOG_SOURCE_PROGRESS, text: `${note}${textOf(text)}`, progress });
+  };
+}
+
+/** Converts a logged value to text. Processors may log any value, such as an error. */
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : describeThrown(value, logLineBytesMax);
+}
