@@ -7,6 +7,12 @@
 const { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
 const { dirname, join, relative } = require('node:path');
 
+/**
+ * Jest replaces `require` and `process` with its own, and its `require` can't load ES modules. This expression gets
+ * those of Node.js. Elsewhere the scripts use the plain `require`, which bundlers can follow.
+ */
+const nativeRequire = `require('node:vm').runInThisContext('process').getBuiltinModule('module').createRequire(__filename)`;
+
 /** The given declaration files and everything that they import. */
 function withImports(entries) {
   const found = new Set(entries);
@@ -39,7 +45,11 @@ function publishTypes(root) {
     const target = relative(dirname(join(commonjs, script)), join(modules, script));
     // Node.js finds the named exports of a CommonJS file by scanning its text. The last line exists only for this.
     const names = Object.keys(require(join(modules, script))).join(', ');
-    const lines = [`'use strict';`, `module.exports = require('${target}');`, `0 && (module.exports = { ${names} });`];
+    const lines = [
+      `'use strict';`,
+      `module.exports = process.env.JEST_WORKER_ID ? ${nativeRequire}('${target}') : require('${target}');`,
+      `0 && (module.exports = { ${names} });`,
+    ];
     writeFileSync(join(commonjs, script), `${lines.join('\n')}\n`);
   }
   writeFileSync(join(commonjs, 'package.json'), '{ "type": "commonjs" }\n');

@@ -2,6 +2,7 @@
  * Rejects unknown keys in option objects, so that misspelt options are caught in plain JavaScript too. Each options
  * interface has an `OptionNames` table of its valid keys.
  */
+import { types } from 'node:util';
 import { ErrorCode, TaskdError } from './errors.js';
 import { withoutTokens } from './secrets.js';
 
@@ -95,3 +96,6 @@ function editDistance(a: string, b: string): number {
 function invalid(message: string): TaskdError {
   return new TaskdError(ErrorCode.INVALID, message);
 }
+
+/** Unlike `instanceof Uint8Array`, also true for bytes from another realm, such as a test in Jest. */
+export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array;

@@ -1,5 +1,5 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { nearestName, shown } from '../base/options.js';
+import { isBytes, nearestName, shown } from '../base/options.js';
 import { type NewRecord, type RecordHeader, recordProblem } from '../batch/record.js';
 import type { Delay } from './delayed.js';
 
@@ -91,7 +91,7 @@ export function newRecord(record: OutgoingRecord): NewRecord {
 
 function bytesOf(given: unknown, what: string): Uint8Array {
   if (typeof given === 'string') return Buffer.from(given, 'utf8');
-  if (given instanceof Uint8Array) return given;
+  if (isBytes(given)) return given;
   const kind = given === null ? 'null' : typeof given;
   throw invalid(`${what} is of type ${kind}: give a string or bytes, or json(value) for anything else`);
 }

@@ -3,9 +3,10 @@
  * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else becomes JSON in UTF-8,
  * or is encoded by the user's codec.
  */
+
 import { payloadBytesMax } from '../base/artifact-limits.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { shown } from '../base/options.js';
+import { isBytes, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 
 /** Arguments or results of a run: bytes, or anything that `JSON.stringify` or the codec accepts. */
@@ -47,12 +48,7 @@ const noBytes = new Uint8Array(0);
  */
 export function encodePayload(value: Payload, what: string, codec?: PayloadCodec): Uint8Array {
   if (value === undefined) return noBytes;
-  const bytes =
-    value instanceof Uint8Array
-      ? value
-      : codec === undefined
-        ? encodeJson(value, what)
-        : encodeWith(codec, value, what);
+  const bytes = isBytes(value) ? value : codec === undefined ? encodeJson(value, what) : encodeWith(codec, value, what);
   if (bytes.length > payloadBytesMax) {
     const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
     throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
@@ -70,8 +66,8 @@ function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Arr
     throw new TaskdError(ErrorCode.INVALID, message, { cause });
   }
   // An empty payload would be read as `undefined`.
-  if (bytes instanceof Uint8Array && bytes.length > 0) return Buffer.from(bytes);
-  const got = bytes instanceof Uint8Array ? 'no bytes' : wrongReturn(bytes);
+  if (isBytes(bytes) && bytes.length > 0) return Buffer.from(bytes);
+  const got = isBytes(bytes) ? 'no bytes' : wrongReturn(bytes);
   const remedy = 'encode must return a Uint8Array of at least one byte';
   throw new TaskdError(ErrorCode.INVALID, `the codec returned ${got} for ${what}: ${remedy}`);
 }

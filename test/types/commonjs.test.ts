@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { runInNewContext } from 'node:vm';
 import { test } from 'tap';
 import { root } from '../../scripts/programs.js';
 
@@ -27,4 +28,18 @@ test('each entry has the same exports for require, for import, and for an import
     }
   }
   t.ok(compared >= 4);
+});
+
+test("an entry loads in a sandbox like Jest's, whose require knows no ES modules", async (t) => {
+  const __filename = join(root, manifest.exports['./testing']!.require!.default);
+  const module = { exports: {} as typeof import('../../src/worker/run-processor.js') };
+  const builtInsOnly = (name: string): unknown => (name.startsWith('node:') ? require(name) : t.fail(`needs ${name}`));
+  const globals = { module, require: builtInsOnly, __filename, process: { env: { JEST_WORKER_ID: '1' } } };
+  runInNewContext(readFileSync(__filename, 'utf8'), globals);
+  const processor = runInNewContext('async (bytes) => new Uint8Array([bytes.length, 255])') as () => unknown;
+  const outcome = await module.exports.runProcessor(
+    { bytes: true, run: processor },
+    runInNewContext('new Uint8Array(3)'),
+  );
+  t.same(outcome, { outcome: 'succeeded', value: new Uint8Array([3, 255]) }, 'bytes from the sandbox stay bytes');
 });

@@ -4,7 +4,7 @@ import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { newNameProblem } from '../../base/name-rules.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
-import { checkOptions, type OptionNames, shown } from '../../base/options.js';
+import { checkOptions, isBytes, type OptionNames, shown } from '../../base/options.js';
 import { absolutePath, pathExists, readRange, Staged } from '../../runtime/node/local-files.js';
 import { realPath } from '../../runtime/node/log-files.js';
 import type { taskd } from '../../wire/generated/messages.js';
@@ -128,7 +128,7 @@ export class Artifacts {
   async putBytes(app: string, bytes: Uint8Array, options: KeepOptions = {}): Promise<StoredArtifact> {
     checkNewApp(app);
     checkOptions(options, 'artifacts.putBytes', keepNames);
-    if (!(bytes instanceof Uint8Array)) throw invalid(`the content is ${shown(bytes)}: give a Buffer or Uint8Array`);
+    if (!isBytes(bytes)) throw invalid(`the content is ${shown(bytes)}: give a Buffer or Uint8Array`);
     return this.#putOne(app, bytesSource(bytes), keepOf(options));
   }
 
