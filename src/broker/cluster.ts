@@ -205,6 +205,7 @@ function check({ name, partitions, config }: Omit<NewTopic, 'ifAbsent'>): void {
 
 function accepted(existing: TopicInfo, wanted: NewTopic): TopicInfo {
   if (wanted.ifAbsent && existing.partitions === wanted.partitions) return existing;
-  const message = `topic "${existing.name}" exists, with ${existing.partitions} partitions`;
+  const remedy = existing.partitions < wanted.partitions ? ': add more with topics.alter or taskctl topics alter' : '';
+  const message = `topic "${existing.name}" exists, with ${existing.partitions} partitions${remedy}`;
   throw new TaskdError(ErrorCode.ALREADY_EXISTS, message);
 }

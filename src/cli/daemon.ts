@@ -120,6 +120,12 @@ export class Daemon {
       const alarms = this.#startAlarms(runtime);
       await this.#chooseLog(runtime);
       const advertise = config.advertise ?? (isLoopback(config.listen.host) ? undefined : reachable(config.listen));
+      if (config.advertise === undefined && advertise !== undefined && isLoopback(advertise.host)) {
+        this.#log.warn(
+          {},
+          'this machine has no address that others can reach, so taskd uses 127.0.0.1: set --advertise',
+        );
+      }
       const early = config.brokers === undefined ? undefined : brokerList(config.brokers, advertise ?? config.listen);
       const others = early?.addresses.filter((_, i) => i + 1 !== early.id) ?? [];
       const nodeId = config.nodeId ?? `${runtime.process.hostName}-${config.listen.port}`;

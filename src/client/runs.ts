@@ -64,8 +64,10 @@ const filterRemedies = { state: "write states: ['DEAD']" };
 
 /** A map. Its settings apply to each item and to the summary. `arguments` are those of the summary. */
 export interface MapOptions<T extends TaskMap<T> = AnyTasks, P extends ProcessorName<T> = ProcessorName<T>>
-  extends Omit<Submission, 'processor' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs'> {
+  extends Omit<Submission, 'processor' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary'> {
   readonly processor: P;
+  /** The processor that runs when all items have ended. Its result is that of the map. */
+  readonly summary?: ProcessorName<T>;
   /** The arguments of each part. At most 1,000,000 items. */
   readonly items: readonly T[P]['args'][];
 }
@@ -128,7 +130,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Runs a processor once for each item, and then the summary. Resolves with the id of the whole when all items are on
    * disk. If the call fails, repeat it with the same `idempotencyKey` and the same items: it adds only the missing ones.
    */
-  async map<P extends ProcessorName<T>>(appName: string, map: MapOptions<T, P>): Promise<Submitted> {
+  async map<P extends ProcessorName<T>>(appName: string, map: MapOptions<T, P>): Promise<Submitted<never>> {
     checkOptions(map, 'a map', mapNames);
     const { items, ...submission } = map;
     if (!Array.isArray(items)) throw new TaskdError(ErrorCode.INVALID, `items is ${shown(items)}: give an array`);
@@ -143,7 +145,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       appName,
       record,
       Array.from(items, (item, i) => encodePayload(item, `the arguments of item ${i}`, this.#codec)),
-    );
+    ) as Promise<Submitted<never>>;
   }
 
   /** Yields the parts of a run by index, with their results. Throws NOT_FOUND if the run ended too long ago. */

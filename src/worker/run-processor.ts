@@ -3,6 +3,7 @@
  * encoded and decoded, the same size limits apply, and errors have the same effects.
  */
 
+import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkOptions, type OptionNames } from '../base/options.js';
 import { checkCodecOption, encodePayload, type PayloadCodec, resultValue } from '../client/payload.js';
 import type { ResultValue } from '../client/tasks.js';
@@ -15,6 +16,7 @@ import {
   checkManaged,
   checkProcessor,
   decodingWith,
+  type FileProcessor,
   isManaged,
   type JsonProcessor,
   type ManagedProcessor,
@@ -74,7 +76,7 @@ const attemptOptions: OptionNames<AttemptOptions> = {
  */
 const stopGraceMs = 1_000;
 
-type AnyProcessor<A, R> = JsonProcessor<A, R> | BytesProcessor<R> | ManagedProcessor<A, R>;
+type AnyProcessor<A, R> = JsonProcessor<A, R> | BytesProcessor<R> | ManagedProcessor<A, R> | FileProcessor;
 
 /**
  * Calls `processor` once, with `args` as a client would submit them. Resolves with the outcome, even if the processor
@@ -92,12 +94,15 @@ export function runProcessor<A, R>(
   options?: AttemptOptions,
 ): Promise<AttemptOutcome<ResultValue<Awaited<R>>>>;
 export async function runProcessor(
-  processor: Processor | ManagedProcessor,
+  processor: Processor | ManagedProcessor | FileProcessor,
   args?: unknown,
   options: AttemptOptions = {},
 ): Promise<AttemptOutcome<unknown>> {
   checkOptions(options, 'runProcessor', attemptOptions);
   checkCodecOption(options.codec);
+  if (typeof processor === 'object' && processor !== null && 'file' in processor && !isManaged(processor)) {
+    throw new TaskdError(ErrorCode.INVALID, "runProcessor doesn't load files: import the processor, and pass it");
+  }
   if (!isManaged(processor)) {
     checkProcessor('runProcessor', processor);
     return runAttempt(processor, args, options);

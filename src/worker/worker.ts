@@ -244,7 +244,8 @@ function checkProcessors(
     if (isManaged(processor)) managed.set(processor, name);
   }
   if (processors.size > 0 && processors.size <= processorsMax) return { processors, managed };
-  throw new TaskdError(ErrorCode.INVALID, `${processors.size} processors: give 1 to ${processorsMax}`);
+  const note = processors.size === 0 ? '; only own properties count, not the methods of a class' : '';
+  throw new TaskdError(ErrorCode.INVALID, `${processors.size} processors: give 1 to ${processorsMax}${note}`);
 }
 
 function processorOf(clock: Clock, name: string, given: unknown, codec: PayloadCodec | undefined): Processor {

@@ -6,7 +6,8 @@ import t from 'tap';
 import { type EndedRun, type Job, type RunState, TaskdClient } from '../../src/client/client.js';
 import type { Json } from '../../src/client/tasks.js';
 import { taskd } from '../../src/wire/generated/messages.js';
-import { type ProcessorOf, Worker } from '../../src/worker/worker.js';
+import { runProcessor } from '../../src/worker/run-processor.js';
+import { type ProcessorOf, type Processors, Worker } from '../../src/worker/worker.js';
 
 interface Tasks {
   greet: { args: { name: string; at?: Date }; result: string };
@@ -155,3 +156,14 @@ t.test('the type `RunState` has the same names as the protocol', (t) => {
   t.same(['RUN_STATE_UNSPECIFIED', ...Object.keys(states)], wire);
   t.end();
 });
+
+export async function maps(client: TaskdClient<Tasks>, processors: Required<Processors<Tasks>>): Promise<void> {
+  const items = [{ name: 'a' }];
+  const { id } = await client.runs.map('hello', { processor: 'greet', items, summary: 'tidy' });
+  const run = await client.runs.result(id);
+  isTrue<Same<typeof run.value, unknown>>();
+  await client.runs.result<'tidy'>(id);
+  // @ts-expect-error there is no such summary
+  await client.runs.map('hello', { processor: 'greet', items, summary: 'tiny' });
+  await runProcessor(processors.greet, { name: 'a' });
+}

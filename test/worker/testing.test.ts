@@ -63,3 +63,25 @@ t.test('a timeout and a cancel abort the signal', async (t) => {
     'does not wait for a processor that ignores its signal',
   );
 });
+
+t.test('a copy of the context has all its members, and no internal ones', async (t) => {
+  const cancel = new AbortController();
+  let copy!: RunContext;
+  await runProcessor(
+    (_, context) => {
+      copy = { ...context };
+      cancel.abort();
+    },
+    {},
+    { key: 'customer-7', cancel: cancel.signal },
+  );
+  t.match(copy, { runId: '0:1', leaseToken: 2, key: 'customer-7', log: Function, progress: Function });
+  t.ok(copy.signal.aborted);
+  const names =
+    'after attempt deadline dueMs fireMs job key leaseToken log part parts progress runId signal traceparent';
+  t.equal(Object.keys(copy).sort().join(' '), names);
+});
+
+t.test('a processor in a file is refused with the remedy', async (t) => {
+  await t.rejects(runProcessor({ file: '/resize.js' }), { message: /import the processor/ });
+});
