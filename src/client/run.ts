@@ -65,6 +65,8 @@ export interface Run extends RunLinks {
   readonly argumentsBytes?: number;
   /** The full size of the result. Set only if the history truncated it to 8 KiB. */
   readonly resultBytes?: number;
+  /** Set if `arguments` or `result` is empty only because its artifact is no longer stored. */
+  readonly warning?: string;
 }
 
 /** A run in a final state, successful or not. */

@@ -45,6 +45,7 @@ export interface Run {
   /** Full sizes of the arguments and the result. Set only if they were truncated for storage in the run history. */
   readonly argumentsBytes?: number;
   readonly resultBytes?: number;
+  readonly warning?: string;
 }
 
 export interface RunList {

@@ -101,6 +101,7 @@ function Details({ of: run, place, reload }: { of: Run; place: Place; reload: ()
       </dl>
       {run.parts && <Parts id={run.id} counts={run.parts} isOver={isOver(run)} place={place} />}
       <RunLog id={run.id} />
+      {run.warning !== undefined && <p class="why">{run.warning}</p>}
       <Block title={text('arguments')} value={run.arguments} fullBytes={run.argumentsBytes} />
       {run.state === 'SUCCEEDED' && <Block title={text('result')} value={run.result} fullBytes={run.resultBytes} />}
       {isAsking && <RunDialog of={run} onClose={() => setAsking(false)} />}

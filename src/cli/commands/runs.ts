@@ -300,6 +300,7 @@ export function runJson(run: Run): Record<string, unknown> {
     // Only for runs whose arguments or results were truncated.
     ...(run.argumentsBytes === undefined ? {} : { argumentsBytes: run.argumentsBytes }),
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
+    ...(run.warning === undefined ? {} : { warning: run.warning }),
   };
 }
 

@@ -146,6 +146,10 @@ export const run: z.ZodType = z.strictObject({
   resultArtifact: artifact,
   argumentsBytes: count.optional().describe('Full size of the arguments, if they were truncated to 8 KiB'),
   resultBytes: count.optional().describe('Full size of the result, if it was truncated to 8 KiB'),
+  warning: z
+    .string()
+    .optional()
+    .describe('Set if the arguments or the result are null because they are no longer stored'),
 });
 
 export const job: z.ZodType = z.strictObject({

@@ -22,6 +22,11 @@ export function needsArtifact({ arguments: bytes, argumentsArtifact }: WithArgum
   return (bytes?.length ?? 0) > runArgumentsBytesMax || Boolean(argumentsArtifact);
 }
 
+/** The warning for a payload that could not be loaded, or none if it is not an artifact. */
+function notStored(what: string, digest: string | undefined): string[] {
+  return digest === undefined ? [] : [`${what} no longer stored: the artifact ${digest} has expired or is damaged`];
+}
+
 export class LargePayloads {
   /** `run` and `job` load only the beginning of a larger payload. */
   loadedBytesMax: number = payloadBytesMax;
@@ -57,8 +62,15 @@ export class LargePayloads {
       withArguments ? this.#load(run.app, run.argumentsArtifact) : undefined,
       this.#load(run.app, run.resultArtifact),
     ]);
+    const warning = [
+      withArguments && given === undefined ? notStored('the arguments are', run.argumentsArtifact) : [],
+      result === undefined ? notStored('the result is', run.resultArtifact) : [],
+    ]
+      .flat()
+      .join('; ');
     return {
       ...run,
+      ...(warning === '' ? {} : { warning }),
       ...(given === undefined ? {} : { arguments: given.bytes }),
       ...(given?.fullBytes === undefined ? {} : { argumentsBytes: given.fullBytes }),
       ...(result === undefined ? {} : { result: result.bytes }),
@@ -75,7 +87,9 @@ export class LargePayloads {
 
   async job(job: Job): Promise<Job> {
     const given = await this.#load(job.app, job.argumentsArtifact);
-    return given === undefined || given.fullBytes !== undefined ? job : { ...job, arguments: given.bytes };
+    if (given !== undefined) return given.fullBytes === undefined ? { ...job, arguments: given.bytes } : job;
+    const warnings = [job.warning || [], notStored('the arguments are', job.argumentsArtifact)];
+    return { ...job, warning: warnings.flat().join('; ') };
   }
 
   /** Returns undefined if there is no digest or no such artifact. `fullBytes` is set if `bytes` is only the beginning. */

@@ -5,7 +5,7 @@
 
 import { findMissingMax, transferBytesMax, transferRangesMax } from '../../base/artifact-limits.js';
 import { digestBytes, digestOf, digestsIn, formatDigest, hexOf, newHasher, parseDigest } from '../../base/digest.js';
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { deliveryTimeoutMs } from '../../base/limits.js';
 import type { taskd } from '../../wire/generated/messages.js';
@@ -130,9 +130,17 @@ export class Transfers {
         `${text} has ${size} bytes; at most ${bytesMax} can be read here: pass its digest in the arguments, and fetch it with artifacts.get`,
       );
     }
-    const bytes = Buffer.allocUnsafeSlow(size);
+    // After a damaged read, the broker has replaced its copy if another broker has an intact one.
+    return this.#loadOnce(app, { digest, size }).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.DATA_LOSS) || error.retry !== Retry.SAME) throw error;
+      return this.#loadOnce(app, { digest, size });
+    });
+  }
+
+  async #loadOnce(app: string, artifact: Sized): Promise<Uint8Array> {
+    const bytes = Buffer.allocUnsafeSlow(artifact.size);
     let at = 0;
-    for await (const chunk of this.read(app, { digest, size })) {
+    for await (const chunk of this.read(app, artifact)) {
       bytes.set(chunk, at);
       at += chunk.length;
     }
@@ -192,11 +200,11 @@ export class Transfers {
   async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
     if (Buffer.compare(wanted, found) === 0) return;
     const answer = await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => undefined);
-    const remedy =
-      answer?.checked === 1 && answer.damaged.length === 0
-        ? 'the server now has an intact copy, so read it again'
-        : 'upload it again';
-    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: ${remedy}`);
+    const isRepaired = answer?.checked === 1 && answer.damaged.length === 0;
+    const remedy = isRepaired ? 'the server now has an intact copy, so read it again' : 'upload it again';
+    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: ${remedy}`, {
+      retry: isRepaired ? Retry.SAME : Retry.NEVER,
+    });
   }
 
   async #putWhole(app: string, group: readonly Source[], keepMs: number): Promise<number> {

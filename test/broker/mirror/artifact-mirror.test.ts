@@ -4,7 +4,9 @@ import { ErrorCode } from '../../../src/base/errors.js';
 import { ArtifactFiles } from '../../../src/broker/artifacts/artifact-files.js';
 import { ArtifactLog } from '../../../src/broker/artifacts/artifact-log.js';
 import { ArtifactMirror } from '../../../src/broker/mirror/artifact-mirror.js';
+import { LargePayloads } from '../../../src/client/artifacts/large-payloads.js';
 import { bytesSource, type Source, Transfers } from '../../../src/client/artifacts/transfers.js';
+import type { Run } from '../../../src/client/run.js';
 import { TopicDirectory } from '../../../src/client/topic-directory.js';
 import { MemoryTaskLog } from '../../../src/coordinator/memory-task-log.js';
 import { Connections } from '../../../src/rpc/connections.js';
@@ -354,4 +356,23 @@ t.test('the mirror serves only brokers, and only mirrored files', async (t) => {
   await t.rejects(asking, { code: ErrorCode.FORBIDDEN });
   const reading = cluster.use((_, runtime) => callerOf(runtime, 'broker').call(readMirrorFile, { name: '../meta' }));
   await t.rejects(reading, { code: ErrorCode.INVALID });
+});
+
+t.test("a payload is loaded from an intact copy if the leader's is damaged; a lost one gives a warning", async (t) => {
+  const cluster = await Cluster.start();
+  const { rig } = cluster;
+  const [damaged, lost] = [content('a'), content('b')];
+  await cluster.upload(damaged, lost);
+  await cluster.untilAllHave(damaged, lost);
+  const damage = (id: number, source: Source) =>
+    rig.on(rig.broker(id), ({ files }) => replaceFile(files, cluster.pathOf(id, source)!, Buffer.alloc(100)));
+  await damage(0, damaged);
+  for (const id of ids) await damage(id, lost);
+  const runWith = ({ digest }: Source) =>
+    cluster.use((transfers) =>
+      new LargePayloads(undefined as never, transfers).run({ app, resultArtifact: formatDigest(digest) } as Run, true),
+    );
+  const run = await runWith(damaged);
+  t.same([Buffer.from(run.result).toString(), run.warning], ['a'.repeat(100), undefined]);
+  t.match((await runWith(lost)).warning, /^the result is no longer stored/);
 });
