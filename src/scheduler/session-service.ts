@@ -39,6 +39,8 @@ export class SessionService {
   readonly #byId = new Map<number, SessionStream>();
   readonly #byPeer = new Map<number, SessionStream>();
   readonly #byKey = new Map<number, SessionStream>();
+  /** The newest session of each worker, by `SessionStream.worker`. */
+  readonly #byWorker = new Map<string, SessionStream>();
   /** Sessions with messages to send at the end of this turn. */
   readonly #touched = new Set<SessionStream>();
   #stallsSinceMs: number = Number.NEGATIVE_INFINITY;
@@ -134,6 +136,10 @@ export class SessionService {
     this.#byId.set(session.id, session);
     this.#byPeer.set(stream.peer.id, session);
     this.#byKey.set(key, session);
+    session.worker = `${request.appId}/${request.workerId}`;
+    session.incarnation = request.incarnation;
+    this.#warnOfSameId(session, request.workerId);
+    this.#byWorker.set(session.worker, session);
     stream.onClose(() => {
       if (!this.#remove(session)) return;
       session.closed();
@@ -141,6 +147,15 @@ export class SessionService {
       this.#deps.changed();
     });
     this.#deps.changed();
+  }
+
+  #warnOfSameId(session: SessionStream, workerId: string): void {
+    const other = this.#byWorker.get(session.worker);
+    if (other === undefined || other.incarnation === session.incarnation || other.isDraining) return;
+    this.#runtime.logger.warn(
+      { worker: workerId, peer: this.peerOf(session.id), otherPeer: this.peerOf(other.id) },
+      'two connected workers have the same id, so only the newer one gets runs: if both are alive, change --worker-id or workerId',
+    );
   }
 
   ping(request: taskd.SessionPingRequest, call: ServerCall<taskd.SessionPingResponse.$Properties>): void {
@@ -256,6 +271,7 @@ export class SessionService {
   #remove(session: SessionStream): boolean {
     if (!this.#byId.delete(session.id)) return false;
     this.#byKey.delete(session.key);
+    if (this.#byWorker.get(session.worker) === session) this.#byWorker.delete(session.worker);
     if (this.#byPeer.get(session.peer.id) === session) this.#byPeer.delete(session.peer.id);
     return true;
   }

@@ -45,6 +45,9 @@ export class SessionStream {
   readonly key: number;
   /** Returns the other shards in which the worker needs a session. Undefined if the worker can't serve several. */
   extraShards: (() => readonly number[]) | undefined;
+  /** The ids of the app and of the worker, and the worker's incarnation. */
+  worker = '';
+  incarnation = 0;
   isDraining = false;
   readonly #stream: Stream;
   readonly #lastRead: LastRead;

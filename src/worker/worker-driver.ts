@@ -38,6 +38,8 @@ import { Slots } from './slots.js';
 import { Waits } from './waits.js';
 import { WorkerEmitter } from './worker-emitter.js';
 
+/** Longer than a takeover by another scheduler. */
+const disconnectedMs = 10_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
@@ -306,6 +308,12 @@ export class WorkerDriver {
       this.#planTick();
       this.#planPump();
     });
+  }
+
+  /** True if a scheduler has answered a ping recently. */
+  get isConnected(): boolean {
+    const silentMs = this.#runtime.clock.monotonicMs() - this.#core.ownerHeardMs;
+    return this.#state === 'working' && silentMs < disconnectedMs;
   }
 
   /** Counts ticks instead of time, because no answer can arrive while this process is blocked. */

@@ -203,6 +203,11 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
     return this.#driver.start();
   }
 
+  /** For a readiness probe: false if no scheduler has answered for 10 s, before `start`, and after `drain` or `stop`. */
+  get isConnected(): boolean {
+    return this.#driver.isConnected;
+  }
+
   /**
    * Accepts no more runs, and waits until all running attempts have ended. Resolves when their results are on disk and
    * the worker has disconnected. If no server confirms the last results within 5 s, the worker disconnects anyway, and

@@ -246,3 +246,23 @@ t.test('after its owner released a shard, the previous owner acquires it again',
   await worker.drain();
   await rig.close();
 });
+
+t.test('two live workers with one id are reported; a restarted worker is not', async (t) => {
+  const rig = new Rig();
+  await rig.startScheduler();
+  const warnings = () => rig.warnings.filter(({ message }) => message.includes('have the same id'));
+  const start = async () => {
+    const worker = rig.worker('shop', { work: () => {} });
+    t.notOk(worker.isConnected);
+    await worker.start();
+    t.ok(worker.isConnected);
+    return worker;
+  };
+  await (await start()).drain();
+  const second = await start();
+  t.same(warnings(), []);
+  const third = await start();
+  t.match(warnings(), { length: 1, 0: { fields: { worker: 'worker-1' } } });
+  await Promise.all([second.stop(), third.stop()]);
+  await rig.close();
+});

@@ -82,7 +82,10 @@ async function work(flags: WorkerFlags): Promise<void> {
     let status: Health['status'] = 'starting';
     const metrics = reportRuns(worker, logger);
     if (adminPort !== 0) {
-      const admin = new AdminServer(metrics, () => ({ status, roles: { worker: status } }));
+      const admin = new AdminServer(metrics, () => {
+        const shown = status === 'ready' && !worker.isConnected ? 'starting' : status;
+        return { status: shown, roles: { worker: shown } };
+      });
       opened.push(admin);
       await listening('--admin-port', admin.listen({ host: '127.0.0.1', port: adminPort }));
     }

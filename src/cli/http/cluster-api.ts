@@ -9,6 +9,9 @@ import { NameServerClient } from '../name-servers.js';
 import type { Protection } from '../security/protection.js';
 import { bodyBytesMax, HttpApi } from './api.js';
 
+/** Shorter than the usual timeouts of proxies, 30 or 60 s, so that the caller gets taskd's own error. */
+const deliveryTimeoutMs = 25_000;
+
 /**
  * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the
  * HTTP caller's token.
@@ -26,7 +29,7 @@ export function clusterApi(
   return new HttpApi({
     access: protection?.access,
     connect: (token) => {
-      const client = new TaskdClient({ servers: serversFor(token), runtime });
+      const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs });
       // Here and below: converting larger payloads to JSON would block the server.
       client.payloads.loadedBytesMax = bodyBytesMax;
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
