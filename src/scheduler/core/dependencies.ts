@@ -1,6 +1,6 @@
 /**
  * Decides when a job with `after` fires. Such a job is *downstream* of the jobs that it lists. It fires when each of
- * them has succeeded since its own last fire.
+ * them has succeeded since its own last fire, and none is behind (see rounds.ts).
  *
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner looks the job up in its own
  * copy of that shard. The record of the fire names the successes that it has used, so replay needs no other shard.
@@ -11,6 +11,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import { referenceName } from '../../wire/policy-rules.js';
 import { jobPolicyOf } from './job-schedule.js';
 import type { Job } from './job-table.js';
+import { type EdgesOf, inputsBehind } from './rounds.js';
 
 /** A job, and the shard and app that it is in. */
 export interface Upstream {
@@ -28,6 +29,7 @@ export interface JobDirectory {
 
 /** Maximum number of jobs that one job may depend on, directly or through others. */
 const graphJobsMax = 1_000;
+const noJobs: ReadonlySet<Job> = new Set();
 
 export class Dependencies {
   readonly #directory: JobDirectory;
@@ -70,19 +72,25 @@ export class Dependencies {
     const app = this.#directory.nameOf(job.appId);
     if (job.policy.after.some((each) => this.#directory.find(each.app || app, each.job!) === 'unknown'))
       return 'unknown';
-    const found = this.#look(job, logMs);
-    return found.some((each) => typeof each === 'string') ? undefined : (found as taskd.Input[]);
+    // Walk the graph only when nothing else is missing.
+    const found = this.#look(job, logMs, noJobs);
+    if (found.some((each) => typeof each === 'string')) return undefined;
+    const behind = this.#behind(job);
+    if (behind === 'unknown') return behind;
+    return behind.size > 0 ? undefined : (found as taskd.Input[]);
   }
 
   /** Says what the job's next fire waits for. */
   waitsFor(job: Job, logMs: number): string {
-    return this.#look(job, logMs)
+    const behind = this.#behind(job);
+    return this.#look(job, logMs, behind === 'unknown' ? noJobs : behind)
+
       .filter((each) => typeof each === 'string')
       .join('; ');
   }
 
   /** For each upstream job: its unused success, or a text that says why there is none. */
-  #look(job: Job, logMs: number): (taskd.Input | string)[] {
+  #look(job: Job, logMs: number, behind: ReadonlySet<Job>): (taskd.Input | string)[] {
     const { after, afterWithinMs } = job.policy;
     const app = this.#directory.nameOf(job.appId);
     return (after as taskd.JobReference[]).map((reference) => {
@@ -92,15 +100,36 @@ export class Dependencies {
       if (upstream === undefined) return `${name}, which doesn't exist`;
       if (!isShared(upstream, app)) return notShared(reference, app);
       const { success, newestRun } = upstream.job;
-      const isUsed = success === undefined || success.cause <= (usedBy(job, reference)?.cause ?? -1);
+      const isUsed = !hasUnused(job, reference, upstream.job);
       // A newer run makes a success stale. Otherwise a job could combine yesterday's result of one job with today's
       // result of another.
-      const isStale = !isUsed && after.length > 1 && newestRun > success.cause;
-      const isOld = !isUsed && afterWithinMs > 0 && success.endedMs < logMs - afterWithinMs;
-      if (!isUsed && !isStale && !isOld) return inputOf(reference, upstream)!;
+      const isStale = !isUsed && after.length > 1 && newestRun > success!.cause;
+      const isOld = !isUsed && afterWithinMs > 0 && success!.endedMs < logMs - afterWithinMs;
+      if (!isUsed && !isStale && !isOld) {
+        return behind.has(upstream.job) ? `${name} to succeed in the latest round` : inputOf(reference, upstream)!;
+      }
       const hasFailed = upstream.job.liveCount === 0 && newestRun > (success?.cause ?? -1);
       return `${name} to succeed${hasFailed ? `: its run ${formatRunId(upstream.shard, newestRun)} did not` : ''}`;
     });
+  }
+
+  /** The inputs of the job that are behind. Returns 'unknown' while the shard of a job before them is being read. */
+  #behind(job: Job): ReadonlySet<Job> | 'unknown' {
+    if (job.policy.after.length < 2) return noJobs;
+    const reader = this.#directory.nameOf(job.appId);
+    let isUnknown = false;
+    const edgesOf: EdgesOf = (of) =>
+      (of.policy.after as taskd.JobReference[]).map((reference) => {
+        const upstream = this.#directory.find(reference.app || this.#directory.nameOf(of.appId), reference.job);
+        isUnknown ||= upstream === 'unknown';
+        if (typeof upstream !== 'object' || !isShared(upstream, reader)) return undefined;
+        return { job: upstream.job, isUnused: hasUnused(of, reference, upstream.job) };
+      });
+    const behind = inputsBehind(
+      edgesOf(job).flatMap((edge) => edge?.job ?? []),
+      edgesOf,
+    );
+    return isUnknown ? 'unknown' : behind;
   }
 
   /** Returns the problem if the job would run after itself, or an empty string. */
@@ -128,6 +157,11 @@ function notShared(reference: taskd.JobReference, app: string): string {
 
 function usedBy(job: Job, reference: taskd.JobReference): taskd.Input | undefined {
   return job.inputs.find(({ of }) => (of?.app ?? '') === reference.app && of?.job === reference.job);
+}
+
+/** True if `upstream` has a success with which `job` has not fired yet. */
+function hasUnused(job: Job, reference: taskd.JobReference, { success }: Job): boolean {
+  return success !== undefined && success.cause > (usedBy(job, reference)?.cause ?? -1);
 }
 
 function inputOf(of: taskd.JobReference, upstream: Upstream | undefined): taskd.Input | undefined {
