@@ -9,7 +9,7 @@ import {
   type Retry,
   withFormat1,
 } from './job-definition.js';
-import type { Payload } from './payload.js';
+import { encodePayload, type Payload, type PayloadCodec } from './payload.js';
 import { type JobPolicy, jobPolicyNames, policyOf, type RunPolicy, runPolicyNames } from './policy.js';
 import type { ProcessorName, TaskMap } from './tasks.js';
 
@@ -64,18 +64,38 @@ const changeNames: OptionNames<JobChange> = { ...definitionNames, paused: true, 
 
 /**
  * Splits a change into its parts. `definition` is undefined if the change leaves the job's definition untouched. Throws
- * INVALID for an unknown option.
+ * INVALID for an unknown option. The result shares no objects with `change`, which the caller may reuse at once.
  */
-export function jobChange(change: JobChange): {
+export function jobChange(
+  change: JobChange,
+  codec?: PayloadCodec,
+): {
   readonly definition: DefinitionChange | undefined;
   readonly paused: boolean | undefined;
   readonly expectedVersion: number | undefined;
 } {
   checkOptions(change, 'jobs.update', changeNames, jobRemedies);
   checkBoolean(change.paused, 'paused');
-  const { paused, expectedVersion, ...definition } = change;
+  const { paused, expectedVersion, arguments: given, ...settings } = change;
+  const encoded = given == null ? given : encodePayload(given, 'the arguments', codec);
+  const definition = { ...copied(settings, settingsDepth), arguments: encoded } as DefinitionChange;
   const isChanged = Object.values(definition).some((value) => value !== undefined);
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
+}
+
+/** The deepest settings are `retry.delaysMs[i]` and `after[i].job`. */
+const settingsDepth = 3;
+
+/** Copies dates, arrays and plain objects. Unlike `structuredClone`, it leaves wrong values for the checks to name. */
+function copied<V>(value: V, depth: number): V {
+  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if ('getTime' in value && typeof value.getTime === 'function') {
+    const ms: unknown = value.getTime();
+    return { getTime: () => ms } as V;
+  }
+  if (Array.isArray(value)) return value.map((each) => copied(each, depth - 1)) as V;
+  if (Object.prototype.toString.call(value) !== '[object Object]') return value;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copied(each, depth - 1)])) as V;
 }
 
 /** Returns the option with which another definition gets the arguments of `job`. */

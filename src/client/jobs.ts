@@ -85,7 +85,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * `put` apply too.
    */
   async update<P extends ProcessorName<T>>(appName: string, name: string, change: JobChangeFor<T, P>): Promise<Job> {
-    const { definition, paused, expectedVersion } = jobChange(change as JobChange);
+    const { definition, paused, expectedVersion } = jobChange(change as JobChange, this.#codec);
     checkName(name, 'the job');
     const updated = await this.#schedulers.using(appName, false, 'manage', async (app) => {
       for (let tries = 1; ; tries++) {

@@ -364,3 +364,22 @@ t.test('a job says when its old settings or its calendars stop it', (t) =>
     );
   }),
 );
+
+t.test('jobs.update stores the values that it was called with, even if the caller reuses them', (t) =>
+  onStage(async ({ client }) => {
+    const change = { arguments: { customer: 0 }, tags: [''], startMs: new Date(), retry: { delaysMs: [0] } };
+    for (const i of [1, 2]) await client.jobs.put('a', `bill${i}`, { processor: 'p', everyMs: 1_000 });
+    const [job] = await Promise.all(
+      [1, 2].map((i) => {
+        change.arguments.customer = change.retry.delaysMs[0] = i;
+        change.tags[0] = `tag${i}`;
+        change.startMs.setTime(4e12 + i);
+        return client.jobs.update('a', `bill${i}`, change);
+      }),
+    );
+    t.same(
+      [Buffer.from(job!.arguments).toString(), job!.tags, job!.startMs, job!.delaysMs],
+      ['{"customer":1}', ['tag1'], 4e12 + 1, [1]],
+    );
+  }),
+);
