@@ -112,6 +112,8 @@ t.test('redirects stay among the allowed hosts, and take no secrets along', asyn
   );
   await run({ url: redirect(303, '/done'), body: 'text' });
   t.match(seen.at(-1), { method: 'GET', url: '/done', body: /^$/ });
+  await run({ url: redirect(302, Buffer.from('/café').toString('latin1')) });
+  t.equal(seen.at(-1)!.url, '/caf%C3%A9', 'a location in raw UTF-8');
   const cases: [unknown, RegExp][] = [
     [{ url: forbidden }, /not allowed on this worker.*--allow-host/],
     [{ url: `${shop}@${forbidden.slice(7)}` }, /not allowed/],

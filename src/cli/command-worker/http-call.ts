@@ -62,7 +62,8 @@ export async function call(
     }
     const response = await send(next, hosts, signal);
     const { statusCode: status = 0, headers } = response;
-    const { location = '' } = headers;
+    // Node.js reads headers as Latin-1, but servers send paths in UTF-8.
+    const location = Buffer.from(headers.location ?? '', 'latin1').toString();
     if (status === 202 && first.hasCallback) {
       response.destroy();
       return { url, method, status, headers, start: Buffer.alloc(0), bytes: 0 };
