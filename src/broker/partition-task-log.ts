@@ -30,7 +30,10 @@ const readBytes: number = 1024 * 1024;
 /** Bytes that a reader processes in one turn, so that a long replay doesn't block the event loop. */
 const turnBytes: number = 4 * 1024 * 1024;
 
-/** Even a slow reader processes this many records so quickly that the log's next write can wait for it. */
+/**
+ * A reader with `isSlow` normally gets new records in a later turn, so that it doesn't delay the log's next write. Up
+ * to this many records are quick to process, so they are delivered immediately.
+ */
 const fewRecords = 16;
 
 interface SealedBatch {
@@ -318,7 +321,7 @@ class TaskLogReader implements LogSubscription {
     if (this.#isClosed) return;
     this.close();
     const { topicId, partition, logStart } = this.#partition;
-    // A reader that is behind a trim knows what to do.
+    // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
     this.#runtime.logger[this.#offset < logStart ? 'debug' : 'error'](
       { topicId, partition, logStart, reason: error.message },
       'a log cannot be read any further',

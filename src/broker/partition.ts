@@ -9,7 +9,7 @@
  * ```
  *
  * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. The end offset is
- *   valid once the no-op is committed. With several brokers, Raft has already done both.
+ *   valid once the no-op is committed. On a replicated broker, Raft has already done both.
  * - *full*: the disk has no space for the no-op. Records committed before the broker started can be read. Appends are
  *   refused with STORAGE_FULL until there is space.
  * - *active*: appends and reads.
@@ -18,8 +18,8 @@
  *   Internal topics are the exception: their damaged logs are not served at all. A process that replayed such a log
  *   would mistake the surviving records for the whole log.
  *
- * Order of effects after a sync: update the committed state of the producers, answer waiting requests in log order,
- * call the readers in this process, wake waiting fetches.
+ * Order of effects after a sync: update the committed state of the producers, call the readers in this process, answer
+ * waiting requests in log order, wake waiting fetches.
  */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -124,7 +124,7 @@ export class Partition {
     return this.#leader.term;
   }
 
-  /** See `TopicConfig.flush_interval_ms`. Always 0 for internal topics, and with several brokers. */
+  /** See `TopicConfig.flush_interval_ms`. Always 0 for internal topics, and on a replicated broker. */
   get flushIntervalMs(): number {
     return this.#log.flushIntervalMs;
   }

@@ -23,14 +23,17 @@ const unsavedBytesMax = 512 * 1024 * 1024;
 const worthSavingBytes = 64 * 1024;
 const snapshotBytesMin = 1024 * 1024;
 const snapshotBytesMax = 64 * 1024 * 1024;
-/** With several brokers, the unsaved bytes are replayed at each change of the leader, while clients wait. */
+/**
+ * Replicated brokers save snapshots this many times as often. They replay the unsaved bytes at each leader change,
+ * while clients wait.
+ */
 const sharedSavingFactor = 8;
 
-/** The logs of a broker that is one of several, while it is their leader. See replicas/replica-set.ts. */
+/** The logs of a replicated broker, while it is the leader. See replicas/replica-set.ts. */
 export interface SharedLogs {
   /** The number of brokers. Each has a replica of every partition. */
   readonly count: number;
-  /** Time since any broker last followed the former leader. */
+  /** Time since any broker last accepted a heartbeat from the previous leader. */
   readonly formerSilentMs: number;
   /** Creates the partition if necessary. Resolves when this broker leads it, and all its records are committed. */
   lead(topicId: number, partition: number): Promise<LeaderLog>;
@@ -72,7 +75,7 @@ export class Partitions {
     throw this.absence(topicId, partition);
   }
 
-  /** Says why `find` has no such partition: NOT_FOUND, or NOT_READY while it waits for its replicas. */
+  /** The error for a partition that `find` doesn't return: NOT_READY while it waits for replicas, else NOT_FOUND. */
   absence(topicId: number, partition: number): TaskdError {
     const name = `partition ${partition} of the topic with id ${topicId}`;
     if (this.#shared === undefined || !this.#opening.has(partitionKey(topicId, partition))) {

@@ -189,7 +189,7 @@ export class TopicService {
     return topics;
   }
 
-  /** Each broker has a replica of every topic, even if fewer are asked for. */
+  /** Checks the replica count and the flush interval. Every broker gets a replica, even if `replicas` is lower. */
   #checkReplicas({ name, replicas, config }: Pick<NewTopic, 'name' | 'replicas' | 'config'>): void {
     const brokers = this.#partitions.replicas;
     if (replicas > brokers) {
@@ -256,8 +256,9 @@ export class TopicService {
 }
 
 /**
- * Answers a call that is not idempotent. NOT_LEADER tells a client that nothing was changed. But if the leadership ends
- * during `change`, its record may be committed already. See client/repeated-change.ts.
+ * Answers a call that is not idempotent, and converts NOT_LEADER to OUTCOME_UNKNOWN. Clients take NOT_LEADER to mean
+ * that nothing was changed. But if the leadership ends during `change`, its record may already be committed. See
+ * client/repeated-change.ts.
  */
 function answerChange<A>(call: ServerCall<A>, change: () => Promise<A>): void {
   answer(call, () =>

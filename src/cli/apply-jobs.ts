@@ -29,7 +29,7 @@ interface Step {
 export async function applyJobs(client: ControlClient, entries: readonly JobFileEntry[]): Promise<Job[]> {
   const steps: Step[] = [];
   for (const entry of entries) steps.push(await at(entry.place, 'nothing was changed', () => check(client, entry)));
-  // Put upstream jobs first. Otherwise a file that reverses an `after` would be refused as a circle.
+  // Put upstream jobs first. Otherwise a file that reverses an `after` dependency would be refused as a cycle.
   const ordered = upstreamFirst(steps);
   const jobs = new Map<Step, Job>();
   for (const step of ordered) {
@@ -125,7 +125,7 @@ async function at<T>(place: string, outcome: string, action: () => Promise<T>): 
   }
 }
 
-/** Returns the stored jobs that are paused although their entries are not, because `jobs pause` has paused them. */
+/** Returns the jobs that remain paused by `jobs pause`, although the file doesn't mark them as paused. */
 export function stillPaused(entries: readonly JobFileEntry[], jobs: readonly Job[]): Job[] {
   const keyOf = ({ app, name }: JobFileEntry | Job): string => JSON.stringify([app, name]).normalize('NFC');
   const paused = new Set(entries.filter(({ job }) => job.paused).map(keyOf));

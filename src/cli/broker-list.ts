@@ -4,12 +4,12 @@ import type { BrokerList } from '../broker/replicas/peers.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import type { Role } from './settings.js';
 
-/** Returns an address as text, so that two ways to write it are equal. */
+/** Returns an address as normalized text, so that different spellings of it compare equal. */
 export function plainAddress({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host.toLowerCase(), port });
 }
 
-/** `origin` names the flag or variable. `roles` is empty if it is unknown. */
+/** Returns the errors in the list. `origin` names the flag or variable. `roles` is empty if the roles are unknown. */
 export function brokerListFaults(origin: string, brokers: readonly Address[], roles: readonly Role[]): string[] {
   if (roles.length > 0 && !roles.includes('broker')) {
     return [`${origin} is for a broker: leave it out, or add broker to --role`];

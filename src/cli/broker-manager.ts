@@ -12,14 +12,14 @@ export interface BrokerHealth {
   readonly address: string;
   readonly role: 'leader' | 'follower';
   readonly isUp: boolean;
-  /** Empty if it is down, or could become the leader. */
+  /** Why the broker can't become the leader. Empty if it can, or if it is down. */
   readonly problem: string;
 }
 
 export interface ClusterHealth {
   readonly kind: 'replicated' | 'single' | 'kafka';
   readonly brokers: readonly BrokerHealth[];
-  /** Undefined unless there are several brokers. */
+  /** Undefined unless the brokers are replicated. */
   readonly partitions: number | undefined;
   /** One sentence for each reason why the cluster is not healthy. */
   readonly problems: readonly string[];
@@ -75,7 +75,7 @@ export class BrokerClient implements BrokerManager {
   }
 }
 
-/** Returns the report of the serving leader, or else the best one of the others. */
+/** Returns the report of the serving leader. Falls back to a leader that isn't serving, then to any broker. */
 async function bestReport(addresses: readonly Address[], asked: readonly Promise<Report>[]): Promise<Report> {
   const serving = asked.map(async (each) => ((await each).health.isServing ? each : Promise.reject()));
   const leader = await Promise.any(serving).catch(() => undefined);
@@ -89,10 +89,14 @@ async function bestReport(addresses: readonly Address[], asked: readonly Promise
   throw refusal ?? new TaskdError(ErrorCode.NOT_SENT, `no broker answers at ${where}`, { cause: answers[0] });
 }
 
-/** Returns the ids of the brokers that lack the keys. If none has them, security is off or they are on another server. */
+/**
+ * Returns the ids of the brokers that lack the cluster's private keys. Returns none if no broker has the keys, because
+ * security is then off, or the keys are on another server.
+ */
 function withoutKeys(reports: readonly taskd.ClusterHealthResponse[]): number[] {
   if (!reports.some(({ hasKeys }) => hasKeys)) return [];
-  // An older release doesn't say. It must count as healthy, because a rolling update waits for that after each restart.
+  // An older release doesn't report `hasKeys`. Count it as healthy, because a rolling update waits for a healthy
+  // cluster after each restart.
   return reports.filter(({ hasKeys }) => hasKeys === false).map(({ id }) => id);
 }
 

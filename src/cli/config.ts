@@ -61,7 +61,7 @@ export interface DaemonConfig {
    * All name servers of the cluster. A name server need not list its own address, and runs alone if the list is empty.
    */
   readonly nameServers: readonly Address[];
-  /** All brokers, if there are several. */
+  /** The addresses of all brokers, if they are replicated. */
   readonly brokers?: readonly Address[];
   readonly shards: number;
   /** If undefined, the id is made from the host name and the port. */
@@ -360,7 +360,7 @@ export function readConfig(
   }
   const { brokers } = values;
   if (brokers !== undefined) faults.push(...brokerListFaults(origin.get('brokers')!, brokers, roles));
-  // If a broker also runs a name server, the others are expected to do the same.
+  // If this broker also runs a name server, assume by default that all brokers do.
   const withBrokers = roles.includes('nameserver') ? brokers : undefined;
   const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? [];
   const cluster = roles.includes('nameserver') ? 1 + otherNameServers(nameServers, listen).length : 0;

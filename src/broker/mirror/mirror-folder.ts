@@ -1,6 +1,6 @@
 /**
- * The mirrored files in one broker's data folder. Brokers identify a file by its name alone, because the name says in
- * which folder the file belongs.
+ * The mirrored files in one broker's data folder. Brokers identify a file by its name alone, because the name
+ * determines the file's folder.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
@@ -94,7 +94,10 @@ export class MirrorFolder {
     }
   }
 
-  /** Deletes the settled files in the page's range that it doesn't list. Returns the indexes of the lacking files. */
+  /**
+   * Deletes the artifacts in the page's range that the page doesn't list, but only those below `settledBefore`. Returns
+   * the indexes in `names` of the files that this broker lacks.
+   */
   async keepArtifacts({ names, from, before, settledBefore }: ArtifactPage): Promise<number[]> {
     const root = `${this.#artifacts}/files`;
     const lacking = new Map(names.map((name, index) => [name, index]));
@@ -117,7 +120,7 @@ export class MirrorFolder {
     return [...lacking.values()];
   }
 
-  /** Deletes the unfinished uploads from a time when this broker was the leader, while `isFollower` returns true. */
+  /** Deletes unfinished uploads left from this broker's time as the leader. Deletes only while `isFollower` is true. */
   async removeUploads(isFollower: () => boolean): Promise<void> {
     const folder = `${this.#artifacts}/uploads`;
     for (const name of await this.#list(folder)) if (isFollower()) await this.#remove(folder, [name]);

@@ -43,7 +43,7 @@ export class Repair {
     this.missing = work.count();
   }
 
-  /** Makes a pass begin soon. `missing` is the number of files that the broker has just missed. */
+  /** Requests an early pass. `missing` is the number of new files that the broker failed to get. */
   request(missing = 0): void {
     this.#isRequested = true;
     this.missing += missing;
@@ -118,7 +118,7 @@ export class MirrorTerm implements MirrorParts {
     this.lifetime = new Lifetime(runtime.clock);
   }
 
-  /** For each kind of file, counts the broker that lacks the most. */
+  /** The number of missing files: the highest count of any broker, summed over the kinds of file. */
   get missing(): number {
     return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(({ missing }) => missing)), 0);
   }

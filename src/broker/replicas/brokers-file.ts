@@ -1,9 +1,10 @@
 /**
- * The file `brokers` in the data folder of a broker that is one of several. It is JSON.
+ * The JSON file `brokers` in the data folder of a replicated broker.
  *
- * It lets the brokers recognize an older copy of a folder. Such a folder lacks records that its broker has acknowledged, and
- * votes that it has given. Each broker raises its *stamp* every few seconds while its logs change, and tells the others.
- * A broker whose stamp is lower than one that the others have seen is refused.
+ * It lets the brokers detect that a data folder was replaced by an older copy. Such a copy lacks records that its
+ * broker has acknowledged, and votes that the broker has cast. Each broker has a counter, its *stamp*. While its logs
+ * change, it raises the stamp every few seconds and sends it to the other brokers. They refuse a broker whose stamp is
+ * lower than one that they have already seen from it.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { brokersName } from '../../log/data-folder.js';
@@ -20,9 +21,11 @@ export interface BrokersFile {
   readonly clusterId: string;
   /** Random. Chosen when the brokers first formed a cluster, and again when a cluster is restored from one folder. */
   readonly founding: number;
-  /** 0 while the broker creates its replicas. Until then, it has not taken part in anything. */
+  /**
+   * 0 while the broker is still creating its replicas. A broker with stamp 0 has never voted or acknowledged records.
+   */
   readonly stamp: number;
-  /** The highest stamp that was seen of each broker, by id minus 1. */
+  /** The highest stamp seen from each broker. The index is the broker's id minus 1. */
   readonly seen: readonly number[];
 }
 
@@ -59,7 +62,7 @@ export class Stamps {
     this.#seen = [...file.seen];
   }
 
-  /** What is on disk. */
+  /** The content of the file on disk. */
   get file(): BrokersFile {
     return this.#stored;
   }
@@ -74,7 +77,7 @@ export class Stamps {
     this.#hasChanged = true;
   }
 
-  /** True if `save` has something to store besides a higher stamp. */
+  /** True if a stamp seen from another broker has not been saved yet. */
   get hasChanged(): boolean {
     return this.#hasChanged;
   }

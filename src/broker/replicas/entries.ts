@@ -17,16 +17,16 @@ import { ControlRecord } from '../partition-state.js';
 
 export type BatchEntry = Entry<Uint8Array>;
 
-/** The brokers of a cluster. Each has a replica of every partition, whose id in Raft is the broker's. */
+/** The brokers of a cluster. Each has a replica of every partition. A replica's Raft id is its broker's id. */
 export interface Members {
   readonly self: number;
-  /** From 1 up. Includes `self`. */
+  /** The ids of all brokers, including `self`. They start at 1. */
   readonly ids: readonly number[];
   /** See `BrokersFile.founding`. */
   readonly founding: number;
 }
 
-/** Packs ids into a number. Bit 1 is broker 1. */
+/** Packs broker ids into a bit mask. Bit 1 is broker 1. */
 export const maskOf = (ids: readonly number[]): number => ids.reduce((mask, id) => mask | (1 << id), 0);
 
 export function membershipOf({ ids }: Members, voters: number): Membership {
@@ -34,7 +34,10 @@ export function membershipOf({ ids }: Members, voters: number): Membership {
   return { voters: ids.filter(isVoter), learners: ids.filter((id) => !isVoter(id)) };
 }
 
-/** Returns the batch of an entry that Raft itself has appended. A VOTERS record has u32 founding and u16 voters. */
+/**
+ * Builds the batch for an entry that Raft itself has appended: a NO_OP or a VOTERS record. The value of a VOTERS record
+ * is `founding` as u32, then the bit mask of the voters as u16.
+ */
 export function controlBatch(members: Members, entry: BatchEntry, appendTimestamp: number): Uint8Array {
   const builder = new BatchBuilder();
   if (entry.membership === undefined) builder.append({ type: ControlRecord.NO_OP });
@@ -49,7 +52,7 @@ export function controlBatch(members: Members, entry: BatchEntry, appendTimestam
   return batch;
 }
 
-/** `batch` may be undefined, unless it is a control batch. */
+/** Converts a batch to a Raft entry. `batch` is required only for a control batch. */
 export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array | undefined): BatchEntry {
   const { baseOffset: offset, recordCount, term } = header;
   const end = offset + recordCount;
@@ -57,7 +60,7 @@ export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array
   let membership: Membership | undefined;
   if (isControl(header)) {
     readRecords(batch.subarray(headerBytes), offset, recordCount, ({ type, value }) => {
-      // A log that was restored from a backup has the voters of an earlier cluster.
+      // Ignore a VOTERS record with another `founding`. It belongs to the cluster before a restore from a backup.
       if (type === ControlRecord.VOTERS && value?.length === 6 && readU32(value, 0) === members.founding) {
         membership = membershipOf(members, readU16(value, 4));
       }

@@ -26,7 +26,7 @@ export function healthOf(
   const replicas = [...(set?.all() ?? [])];
   const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
   if (set?.isLeading !== true) return health;
-  // Under load, one follower is always a little behind. So only a follower that reports a problem is compared.
+  // Under load, one follower is always a little behind. So lag counts only for a follower that reports a problem.
   const isUnderReplicated = ({ raft }: Replica): boolean =>
     links.some(
       ({ id, isUp, problem }) => !isUp || (problem !== '' && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),

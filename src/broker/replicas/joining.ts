@@ -1,12 +1,13 @@
 /**
- * Prepares the data folder of a broker that is not a member of its cluster yet. It first needs an answer from every other
- * broker.
+ * Prepares the data folder of a broker that is not a member of its cluster yet. The broker first needs an answer from
+ * every other broker.
  *
- * - If no broker is a member, one *founds* the cluster: the one with the folder of a single broker, or else broker 1. It is
- *   the only voter of the partitions that it already has. The others become voters once they have caught up.
- * - Otherwise the broker *joins*, and creates an empty replica of each partition. If the others have seen its id before,
- *   it has lost its disk, and with it its votes. It then takes the highest term that any of them has, and votes neither in
- *   that term nor before it has caught up.
+ * - If no broker is a member, one of them *founds* the cluster. The founder is the broker whose folder has data from
+ *   running without `--brokers`, or else broker 1. It is the only voter of the partitions that it already has. The
+ *   other brokers become voters once they have caught up.
+ * - Otherwise the broker *joins*, and creates an empty replica of each partition. If the other brokers have seen its id
+ *   before, it has lost its disk, including the record of its votes. It then adopts the highest term of any other
+ *   broker. It never votes in that term, and votes in later terms only after it has caught up.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
@@ -18,7 +19,7 @@ import { batchStart } from './stored-log.js';
 
 const { BrokerFolder } = taskd;
 
-/** Stands for a vote whose receiver is unknown. No broker has this id. */
+/** Stored as the vote of a broker that may have voted, but no longer knows for whom. No broker has this id. */
 const unknownVote = 0xffff;
 const creatingMax = 16;
 
@@ -55,7 +56,8 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
   for (const next of answers.flatMap((answer) => answer.replicas as taskd.KnownReplica[])) {
     const key = partitionKey(next.topicId, next.partition);
     const { term, voters } = replicas.get(key) ?? next;
-    // Voters are only ever added. The log has the record of each later one.
+    // Keep only the voters that all answers have in common. Voters are never removed, and the log has a record for each
+    // voter that was added later.
     replicas.set(key, Object.assign(next, { term: Math.max(term, next.term), voters: voters & next.voters }));
   }
   const seenStamp = Math.max(...answers.map((answer) => answer.seenStamp));
@@ -68,7 +70,7 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
   };
 }
 
-/** Can be repeated after a crash. */
+/** Creates an empty replica of each partition in the plan. Can be repeated after a crash. */
 export async function createReplicas(store: LogStore, plan: Plan & { kind: 'join' }): Promise<void> {
   const { founding, seenStamp } = plan;
   const isDamaged = seenStamp > 0;

@@ -1,9 +1,9 @@
 import type { Clock } from '../../runtime/clock.js';
 
-/** After this long without a heartbeat, a follower no longer sends clients to its leader. */
+/** After this long without a heartbeat, a follower stops redirecting clients to the leader. */
 const doubtMs = 300;
 
-/** When this broker last had contact with the leading broker, and with the ones before it. */
+/** Tracks when this broker last had contact with the current leader, and with earlier leaders. */
 export class LeaderContact {
   readonly #clock: Clock;
   #term = 0;
@@ -20,12 +20,12 @@ export class LeaderContact {
     return this.#clock.monotonicMs() - this.#latestMs < doubtMs;
   }
 
-  /** Time since the last heartbeat of an earlier term that this broker has followed, or that another one has reported. */
+  /** Time since a broker last accepted a heartbeat of an earlier term. Includes what other brokers have reported. */
   get formerSilentMs(): number {
     return this.#clock.monotonicMs() - this.#formerMs;
   }
 
-  /** This broker has followed a heartbeat of `term`, or leads in it. */
+  /** Call this when this broker has accepted a heartbeat of `term`, or is the leader in `term`. */
   heard(term: number): void {
     if (term > this.#term) this.#formerMs = Math.max(this.#formerMs, this.#latestMs);
     this.#term = term;

@@ -1,6 +1,6 @@
 /**
- * A replica's log as a `Partition` uses it, while this broker leads it. The log may have batches on disk that no majority
- * has yet. All reads end before them.
+ * The view of a replica's log that a `Partition` uses while this broker is the leader. The log on disk may end with
+ * batches that a majority doesn't have yet. Reads never return these uncommitted batches.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { type BatchHeader, readHeader } from '../../batch/header.js';
@@ -10,11 +10,11 @@ import { type Piece, releasePieces } from '../../runtime/file-region.js';
 import type { LeaderEvents, LeaderLog, ReadableLog } from '../leader-log.js';
 import { notLeading } from '../partition-errors.js';
 
-/** What the replica does for its partition. */
+/** The operations that the `Replica` provides to this class. */
 export interface LeaderCommands {
   propose(batch: Uint8Array, isOwn: boolean | undefined): number;
   trim(offset: number): Promise<void>;
-  /** The followers must get the new snapshot. */
+  /** Called after a snapshot was saved, so that the replica sends it to the followers. */
   snapshotSaved(): void;
   /** Returns true if another replica can take over. */
   foundDamage(error: TaskdError): boolean;
@@ -45,7 +45,7 @@ export class Leading implements LeaderLog, ReadableLog {
     if (this.#isOver) events.deposed();
   }
 
-  /** `end` must be on this broker's disk, too. */
+  /** Raises the committed end. The records below `end` must also be on this broker's disk. */
   commit(end: number): void {
     if (end <= this.committedEnd || this.#isOver) return;
     this.committedEnd = end;

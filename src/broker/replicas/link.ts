@@ -1,6 +1,6 @@
 /**
- * The connection to another broker. It carries the messages of all partitions, in frames. It is opened again until it is
- * closed. Messages are dropped while it is down or congested; Raft sends them again.
+ * The connection to another broker. It carries the messages of all partitions, in frames. It reconnects automatically
+ * until `close` is called. Messages are dropped while the connection is down or congested; Raft sends them again.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../rpc/connection.js';
@@ -14,14 +14,17 @@ import type { Outgoing } from './raft-wire.js';
 
 const dialMs = 1_000;
 const retryMs = 200;
-/** An empty frame is sent after this long without another one. The leader's heartbeats are more frequent. */
+/** Send an empty frame if no frame was sent for this long. The leader's heartbeats are more frequent. */
 const beatMs = 300;
 /** A broker counts as down after this long without a frame. */
 const silentMs = 1_000;
-/** The connection is then replaced. After a network cut, TCP may take much longer to resume than a new connection. */
+/**
+ * Reconnect after this long without a frame. After a network outage, an old TCP connection may take much longer to
+ * resume than a new one takes to open.
+ */
 const redialMs = 3_000;
 const queuedBytesMax = 64 * 1024 * 1024;
-/** A frame ends after this many bytes of payload, or messages. One batch may be added beyond that. */
+/** A frame is sent once it has this many payload bytes or messages. It may exceed the byte limit by one batch. */
 const framePayloadBytes = 4 * 1024 * 1024;
 const frameMessagesMax = 4_096;
 
@@ -38,16 +41,22 @@ export class Link {
   readonly address: Address;
   /** The other broker's answer to `meet`. Undefined while there is no connection. */
   answer: taskd.MeetResponse | undefined;
-  /** The connection from that broker whose frames count, as `Peer.id`, its client and its process. */
+  /**
+   * Identify the incoming connection from the other broker: its `Peer.id`, the sender's process and its client id.
+   * Frames on any other connection are ignored.
+   */
   peerId: number | undefined;
   process: number | undefined;
   clientId: string | undefined;
-  /** `ReplicaFrame.followed_ms`: for the next frame to that broker, and the latest one from it. */
+  /**
+   * Values of `ReplicaFrame.followed_ms`. `followingMs` goes into the next frame to the other broker. `followedMs` is
+   * the latest value received from it.
+   */
   followingMs = 0;
   followedMs = 0;
   /** See `ReplicaFrame.problem`. */
   problem = '';
-  /** How far that broker's wall clock is ahead of this one's. */
+  /** How far the other broker's wall clock is ahead of the local clock. */
   clockAheadMs = 0;
   /** True once the first attempt to connect has ended. */
   wasTried = false;
@@ -126,13 +135,13 @@ export class Link {
     this.#payloadBytes = 0;
   }
 
-  /** Sends an empty frame if the other broker needs a sign of life, or an answer to its heartbeat. */
+  /** Sends an empty frame if a keep-alive is due, or to acknowledge the other broker's heartbeat. */
   beat(): void {
     const isDue = this.#runtime.clock.monotonicMs() - this.#sentMs >= beatMs;
     if (isDue || this.followingMs !== this.#sentFollowingMs) this.flush({});
   }
 
-  /** Call this periodically, once both brokers are expected to send frames. */
+  /** Reconnects if no frames arrive. Call this periodically, once both brokers are expected to send frames. */
   check(): void {
     const sinceMs = Math.max(this.#heardMs, this.#openedMs);
     if (this.#connection !== undefined && this.#runtime.clock.monotonicMs() - sinceMs > redialMs) this.reconnect();
@@ -160,7 +169,8 @@ export class Link {
       connection = await dial(this.#runtime, this.address, this.#client, dialMs);
       const sender = this.#host.identity();
       const { message } = await connection.call(meetBroker, { sender, to: this.id }, { deadlineMs: 2 * dialMs });
-      // The other broker ignores frames if this one had not joined when it introduced itself.
+      // Discard the connection if this broker has joined the cluster during the call. It introduced itself as a
+      // non-member, so the other broker would ignore its frames.
       if (!this.#isClosed && sender.folder === this.#host.identity().folder) this.#opened(connection, message);
     } catch (error) {
       if (isTaskdError(error, ...refusals)) refusal = error;
@@ -194,7 +204,7 @@ export class Link {
   }
 }
 
-/** Errors that an operator must see. All others mean that the broker is away. */
+/** Errors that an operator must see. All other errors only mean that the other broker is unavailable. */
 const refusals = [
   ErrorCode.CONFLICT,
   ErrorCode.DUPLICATE_ID,

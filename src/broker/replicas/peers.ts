@@ -1,6 +1,8 @@
 /**
- * The other brokers of the cluster. Checks that each belongs to this cluster, before any of its frames counts. A broker
- * that is refused while it starts, exits. A running one logs the refusal and goes on, unless its own folder is outdated.
+ * The other brokers of the cluster. Checks that a broker belongs to this cluster before accepting its frames.
+ *
+ * If a broker is refused during its startup, it exits. A running broker only logs the refusal, unless the reason is
+ * that its own data folder is outdated.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -25,7 +27,7 @@ export interface BrokerList {
 
 export class Peers implements LinkHost {
   readonly links: readonly Link[];
-  /** Undefined until the data folder has been looked at. A MEMBER's is set by `attach`. */
+  /** The state of this broker's data folder. Undefined until it was inspected. `attach` sets it to MEMBER. */
   folder: taskd.BrokerFolder | undefined;
   /** Called after each attempt to connect. */
   onMet: () => void = () => {};
@@ -97,7 +99,8 @@ export class Peers implements LinkHost {
   header(link: Link): taskd.ReplicaFrame.$Properties {
     const { stamps, set } = this.#member!;
     const sentMs = this.#runtime.clock.monotonicMs();
-    // The time is on the clock of the process that sent the heartbeat. A later process would misread it.
+    // `followingMs` is a time on the monotonic clock of the process that sent the heartbeat. Don't send it to a
+    // restarted process, which has a different clock.
     const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
     const wallMs = this.#runtime.clock.wallMs();
     const { problem, formerSilentMs } = set;
@@ -132,7 +135,7 @@ export class Peers implements LinkHost {
     const seenStamp = member?.stamps.seenOf(link.id) ?? 0;
     const isMember = sender.folder === BrokerFolder.FOLDER_MEMBER;
     if (member !== undefined && isMember) await this.#admit(member.stamps, link, sender, peer);
-    // Learn at once that the other broker has restarted or joined.
+    // If the other broker has restarted or joined, reconnect immediately to get its new identity.
     if (known?.process !== sender.process || known.folder !== sender.folder) link.reconnect();
     const replicas = Array.from(isMember ? [] : (member?.set.all() ?? []), ({ topicId, partition, log, raft }) => {
       const { state } = log.keeper;
@@ -165,9 +168,9 @@ export class Peers implements LinkHost {
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
     }
     stamps.saw(link.id, sender.stamp);
-    // Before its first vote counts, it must be on disk that this broker has taken part. See joining.ts.
+    // Record on disk that the sender has taken part, before accepting its first vote. See joining.ts.
     if (!seen[link.id - 1]) await stamps.save(0);
-    // The introduction on an abandoned connection may arrive after that on its successor, which has a higher id.
+    // Ignore a late `meet` from an abandoned connection. A newer connection has a higher `peer.id`.
     if (peer.id <= (link.peerId ?? 0)) return;
     link.peerId = peer.id;
     link.process = sender.process;

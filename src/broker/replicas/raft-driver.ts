@@ -1,6 +1,6 @@
 /**
- * Connects the Raft core of one partition to its log and to the other brokers. It has no policy: replica.ts decides when
- * it ticks, campaigns or hands over.
+ * Connects the Raft core of one partition to its log and to the other brokers. It has no policy: replica.ts decides
+ * when it ticks, campaigns or hands over.
  *
  * After each input, `pump` does this, at the latest at the end of the event-loop turn:
  * 1. Send the messages that don't depend on the disk. So a leader and its followers sync at the same time.
@@ -26,9 +26,9 @@ import { batchStart } from './stored-log.js';
 
 const { ReplicaKind: Kind } = taskd;
 
-/** A follower whose disk is stuck ignores the leader while it has so many steps to do. */
+/** A follower ignores the leader's messages while more steps than this are queued, for example on a stuck disk. */
 const backlogMax = 1_000;
-/** Where a batch's header has the number of records. */
+/** Position of the record count in a batch header. */
 const recordCountAt = 72;
 
 export interface DriverHost extends ReplicaLogHost {
@@ -37,7 +37,7 @@ export interface DriverHost extends ReplicaLogHost {
 
 export interface DriverEvents {
   send(to: number, message: Outgoing): void;
-  /** `pump` must be called in this turn of the event loop. */
+  /** Requests a call of `pump` in this turn of the event loop. */
   changed(): void;
   failed(error: unknown): void;
   /** Returns true if another replica can repair this one. */
@@ -53,10 +53,13 @@ export class RaftDriver {
   readonly #host: DriverHost;
   readonly #events: DriverEvents;
   readonly #boot: number;
-  /** Raft needs boots that grow. So the random boot of each follower gets a number here. */
+  /**
+   * A *boot* identifies one start of a follower. On the wire it is a random id, but Raft needs numbers that increase.
+   * This map has each follower's latest id, and the number assigned to it.
+   */
   readonly #boots = new Map<number, { readonly id: number; readonly number: number }>();
   readonly #controlBatches = new WeakMap<BatchEntry, Uint8Array>();
-  /** Entries that the log already has, although no `Ready` has listed them yet. */
+  /** Entries that `propose` has already appended to the log, but that `raft.ready()` has not returned yet. */
   readonly #proposed = new Set<BatchEntry>();
   #queuedCommit = 0;
   #isTrimming = false;
@@ -82,7 +85,7 @@ export class RaftDriver {
     this.snapshot = new SnapshotCopy(host.clock, this.disk);
   }
 
-  /** Committed, and on this broker's disk. Only valid on a leader. */
+  /** The offset below which records are both committed and on this broker's disk. Only valid on a leader. */
   get committedEnd(): number {
     return Math.min(this.raft.log.committedEnd, this.disk.log.syncedEnd);
   }

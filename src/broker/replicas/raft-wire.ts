@@ -26,7 +26,7 @@ const kinds = {
   resign: Kind.REPLICA_RESIGN,
 } as const;
 
-/** A large append becomes several. `batchOf` returns the bytes of an entry. */
+/** Splits a large append into several messages. `batchOf` returns the bytes of an entry. */
 export function encodeMessage(message: Message<Uint8Array>, batchOf: (entry: BatchEntry) => Uint8Array): Outgoing[] {
   if (message.kind === 'append') return encodeAppend(message, batchOf);
   const fields: Fields = { kind: kinds[message.kind], term: message.term };
@@ -85,7 +85,7 @@ function encodeAppend(
   return parts;
 }
 
-/** Returns undefined for a message that is not one of Raft, or whose batches are damaged. */
+/** Returns undefined if the message is not a Raft message, or if its batches are damaged. */
 export function decodeMessage(
   members: Members,
   from: number,
@@ -97,7 +97,7 @@ export function decodeMessage(
   const to = members.self;
   switch (kind) {
     case Kind.REPLICA_APPEND: {
-      // The payload is a view of the receive buffer.
+      // Copy the payload, because it is a view of the receive buffer.
       const entries = payload.length === 0 ? [] : checkedEntries(members, Buffer.from(payload));
       if (entries === undefined) return undefined;
       const [prevEnd, prevTerm, committedEnd] = [end, endTerm, otherEnd];

@@ -1,9 +1,9 @@
 /**
  * Performs Raft's writes on a partition's log, and reads entries for followers.
  *
- * The steps of all `Ready`s form one queue. Appends go to the log without waiting, so that they share syncs. Any other
- * write first waits until all earlier appends are on disk, and ends before the next step begins. A reply is released when
- * all writes before it are on disk.
+ * The steps from all results of `raft.ready()` form one queue. Appends go to the log without waiting, so that they
+ * share syncs. Any other write first waits until all earlier appends are on disk, and ends before the next step begins.
+ * A reply is sent when all writes before it are on disk.
  */
 import { readU64 } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
@@ -19,7 +19,7 @@ import { withRoom } from './with-room.js';
 /** Size of the entries in one append, unless a single batch is larger. */
 export const appendBytes: number = 1024 * 1024;
 const retryMs = 50;
-/** Where a batch's header has the append timestamp. */
+/** Position of the append timestamp in a batch header. */
 const timestampAt = 32;
 
 type Reply = readonly Message<Uint8Array>[];
@@ -34,21 +34,21 @@ export interface ReplicaLogHost {
   readonly clock: Clock;
   readonly store: LogStore;
   readonly members: Members;
-  /** Limits the reads from disk for followers that catch up. */
+  /** Returns false if a disk read must wait. This limits the rate at which followers catch up. */
   mayRead(): boolean;
 }
 
 export interface ReplicaLogEvents {
   replied(messages: Reply): void;
-  /** More is on disk, or entries were read. */
+  /** Called when more data has been synced, or when entries have been read from disk. */
   progressed(): void;
-  /** No further step is performed. */
+  /** Called after a fatal error. No further step is performed. */
   failed(error: unknown): void;
   unreadable(error: unknown): void;
 }
 
 export class ReplicaLog {
-  /** Replaced by an empty one if the leader no longer has the batches that follow it. */
+  /** Replaced by an empty log if the leader has already deleted the batches that this replica needs next. */
   log: PartitionLog;
   readonly #host: ReplicaLogHost;
   readonly #events: ReplicaLogEvents;
@@ -78,7 +78,7 @@ export class ReplicaLog {
     return this.#steps.length === 0 && this.#busy === undefined;
   }
 
-  /** Each entry must have its batch. */
+  /** Queues steps. The entry of each `append` step must have its batch in `data`. */
   add(steps: readonly Step[]): void {
     if (this.#isStopped) return;
     for (const step of steps) this.#steps.push(step);
@@ -127,7 +127,7 @@ export class ReplicaLog {
     this.#unsynced = [];
   }
 
-  /** Changes what the state journal stores for Raft. Durable after its next flush. */
+  /** Changes the Raft state in the state journal. The change is durable after the journal's next flush. */
   change(change: Partial<RaftState>): void {
     const { keeper } = this.log;
     keeper.change({ raft: { ...keeper.state.raft!, ...change } });
@@ -143,7 +143,7 @@ export class ReplicaLog {
   }
 
   #listen(log: PartitionLog): PartitionLog {
-    // On a full disk, a follower too must be able to store the deletion of a topic.
+    // Let `__cluster` use the reserved disk space, so that a follower with a full disk can store a topic deletion.
     if (log.topicId === clusterTopic.topicId) log.isInternal = log.isUrgent = true;
     log.onSynced = (end) => {
       if (this.#unsynced.length > 0) this.#unsynced = this.#unsynced.filter((entry) => entry.end > end);
@@ -177,7 +177,7 @@ export class ReplicaLog {
         this.#replies.push({ end: log.logEnd, messages: step.messages });
         return true;
       case 'commit':
-        // The voters must be stored no later than a recovery point above their record.
+        // Update the voters first. They must be on disk by the time the recovery point passes their VOTERS record.
         if (step.voters !== log.keeper.state.raft!.voters) this.change({ voters: step.voters });
         log.committedEnd = Math.max(log.committedEnd, step.end);
         return true;
@@ -212,7 +212,7 @@ export class ReplicaLog {
       }
       if (!this.#isStopped) await work();
     };
-    // The replies so far must not wait for an end that the work changes.
+    // Send the replies that are ready first. They refer to the log's current end, which `work` may change.
     this.#release();
     this.#run(run());
     return true;
@@ -243,7 +243,7 @@ export class ReplicaLog {
     }
   }
 
-  /** The leader's snapshot is already stored, and is taken over. */
+  /** Replaces the log by an empty one that starts at `offset`. Keeps the leader's snapshot, which is already stored. */
   async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
     const { keeper } = this.log;
     const { term, raft, snapshotEnd } = keeper.state;

@@ -1,9 +1,9 @@
 /**
  * All replicas of this broker, and the frames between it and the other brokers.
  *
- * The leading broker has a *lease*: it answers clients only for `leaseMs` after it sent a heartbeat that a majority has
- * followed. A follower votes for no other broker for longer than that. So a broker that was paused or cut off never
- * reports an outdated end of a log.
+ * The leading broker has a *lease*, which starts when it sends a heartbeat that a majority then accepts. It answers
+ * clients only for `leaseMs` from that time. After a heartbeat, a follower refuses to vote for another broker for
+ * longer than `leaseMs`. So a broker that was paused or cut off never reports an outdated end of a log.
  */
 import type { Logger } from '../../base/logger.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
@@ -27,7 +27,7 @@ import { withRoom } from './with-room.js';
 
 const { ReplicaKind: Kind } = taskd;
 
-/** Below the 450 ms for which a follower ignores requests for votes after a heartbeat. */
+/** Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
 /** A tick that is this late means that the process was paused. */
 const lateMs = 200;
@@ -37,11 +37,14 @@ const checkTicks = 10;
 const maintainTicks = 200;
 /** A broker with a problem campaigns only after this long without a leader, so that a healthy one wins if it can. */
 const problemWaitMs = 2_000;
-/** Reads of 1 MiB per tick for followers that catch up. This limits them to 80 MiB/s together. */
+/** Disk reads of 1 MiB per tick for followers that are catching up. This limits them to 80 MiB/s in total. */
 const readsPerTick = 4;
 const congestedBytes = 16 * 1024 * 1024;
 const openingMax = 16;
-/** The leader's clock decides when delayed records are due, and when records expire. */
+/**
+ * A broker avoids leading if its clock differs from the majority's by more than this. The leader's clock decides when
+ * delayed records are due, and when records expire.
+ */
 const clockErrorMsMax = 30_000;
 
 export interface ReplicaSetEvents {
@@ -51,7 +54,7 @@ export interface ReplicaSetEvents {
   lost(): void;
   /** Called about twice a second. */
   checked(): void;
-  /** Answers only on the leading broker. */
+  /** True if the topic was deleted. Always false unless this is the leading broker. */
   wasDeleted(topicId: number): boolean;
 }
 
@@ -80,15 +83,15 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
   readonly #changed = new Set<Replica>();
-  /** The replicas that may have a problem. The others have had none since they were last woken. */
+  /** The replicas that `#check` must examine. A replica is added when it wakes, and removed once it has no problem. */
   readonly #unchecked = new Set<Replica>();
   #wakes = 0;
   #control!: Replica;
   #isEstablished = false;
   #isPumpPlanned = false;
-  /** True during work that ends with `#pump`, so that no further turn is needed. */
+  /** True while running code that calls `#pump` at its end. `#planPump` then needn't schedule another call. */
   #willPump = false;
-  /** Grows with each `release`. */
+  /** Incremented by `release`, so that pending calls of `lead` can detect it. */
   #use = 0;
   #ticks = 0;
   #timer: Timer | undefined;
@@ -131,13 +134,13 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.contact.formerSilentMs;
   }
 
-  /** Differs from its earlier values after a log or a term has changed. */
+  /** A number that changes whenever a log or a term changes. */
   get version(): number {
     const { log } = this.#control;
     return this.#wakes + log.logEnd + log.keeper.state.term;
   }
 
-  /** The number of replicas that tick. That of `__cluster` always does. */
+  /** The number of replicas that get ticks. The replica of `__cluster` always gets them. */
   get awakeCount(): number {
     return this.#awake.size;
   }
@@ -161,7 +164,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#ledMs = this.clock.monotonicMs();
     this.#check();
     this.#planTick();
-    // The founder of a cluster has no other leader to wait for.
+    // The only voter (the founder of a cluster) campaigns immediately, because there can be no other leader.
     const voters = this.#control.raft?.log.membership.voters;
     if (voters?.length === 1 && voters[0] === this.members.self) this.#control.wake(true);
   }
@@ -174,7 +177,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     await Promise.all(Array.from(this.#replicas.values(), (replica) => replica.stop()));
   }
 
-  // For the broker's partitions.
+  // Methods of `SharedLogs`, called by the broker's partitions.
 
   async lead(topicId: number, partition: number): Promise<LeaderLog> {
     const use = this.#use;
@@ -184,7 +187,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return replica.lead();
   }
 
-  /** Ends all uses that `lead` has begun. */
+  /** Takes back all logs that `lead` has handed out, and rejects its pending calls. */
   release(): void {
     this.#use++;
     for (const replica of this.#replicas.values()) replica.release();
@@ -195,7 +198,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.#removeOwn(topicId);
   }
 
-  // For the replicas.
+  // Methods of `ReplicaHost`, called by the replicas.
 
   send(to: number, message: Outgoing): void {
     this.#links.find(({ id }) => id === to)?.add(message);
@@ -221,7 +224,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Frames.
 
-  /** Call this when a connection to or from a broker is new. Messages may have been lost. */
+  /**
+   * Call this after a connection to or from a broker was opened. Wakes all replicas, as messages may have been lost.
+   */
   connected(): void {
     for (const replica of this.#replicas.values()) replica.wake();
   }
@@ -232,7 +237,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     link.heard();
     link.problem = frame.problem;
     link.clockAheadMs = frame.wallMs - this.clock.wallMs();
-    // The follower's reply to that heartbeat may still wait for its disk.
+    // The follower has accepted a newer heartbeat. Count it as alive now, because its Raft reply may still be waiting
+    // for a disk sync.
     if (frame.followedMs > link.followedMs) this.#control.raft?.heard(link.id);
     link.followedMs = Math.max(link.followedMs, frame.followedMs);
     if (this.leader === this.members.self) this.contact.reported(frame.formerSilentMs);
@@ -250,7 +256,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
-    // Before its restart, this broker may have followed a leader whose lease is still valid.
+    // Ignore vote requests for `leaseMs` after startup, except for a handover (`flag`). Before its restart, this broker
+    // may have followed a leader whose lease is still valid.
     const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
     this.#control.receive(link.id, fields, payload);
@@ -308,7 +315,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.leader = leader;
     this.#isEstablished = isEstablished;
     if (isNew && leader !== undefined) {
-      // The followers must learn of the new leader before its requests for votes arrive.
+      // Pump `__cluster` first. The followers must know the new leader before they get its vote requests for the other
+      // partitions.
       this.#control.pump();
       for (const replica of this.#replicas.values()) replica.wake(leader === this.members.self);
     }
@@ -389,7 +397,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Creating and removing replicas.
 
-  /** All brokers are voters of a new partition. */
+  /** Returns the replica, and creates it if necessary. All brokers are voters of a new partition. */
   #ensure(topicId: number, partition: number): Promise<Replica> {
     const key = partitionKey(topicId, partition);
     const known = this.#replicas.get(key);

@@ -1,12 +1,13 @@
 /**
  * This broker's replica of one partition: when it ticks, leads and is repaired.
  *
- * The leader of `__cluster` is the *leading broker*. Every other partition moves its own leadership there. The leading
- * broker campaigns at once. If its log is behind, another replica wins, sends it the rest, and hands over.
+ * The leader of `__cluster` is the *leading broker*. Every other partition moves its leadership to that broker: the
+ * replica on the leading broker campaigns immediately. If its log is behind, another replica wins the election, sends
+ * it the missing records, and hands over.
  *
- * A replica *sleeps* while the leading broker leads its partition and has nothing to send. It then doesn't tick, and the
- * heartbeat between the brokers stands for it. While it is awake, it follows Raft's usual timeouts. Safety never depends
- * on ticks.
+ * A replica *sleeps* while the leading broker leads its partition and has nothing to send. A sleeping replica gets no
+ * ticks, and the heartbeat between the brokers replaces its own heartbeats. While it is awake, it follows Raft's usual
+ * timeouts. Safety never depends on ticks.
  *
  * ```
  *  whole ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ whole
@@ -35,11 +36,11 @@ import { withRoom } from './with-room.js';
 
 const { ReplicaKind: Kind } = taskd;
 
-/** A leader stays awake for so many ticks after its last work, so that the followers learn what is committed. */
+/** A leader stays awake for this many ticks after its last work, so that the followers learn what is committed. */
 const leaderTicks = 6;
-/** A follower that has got a request for its vote or for a leader stays awake for longer than an election timeout. */
+/** Ticks for which a follower stays awake after a vote request or a REPLICA_ASK. Longer than an election timeout. */
 const followerTicks = 25;
-/** A damaged replica asks for a leader at this interval. */
+/** Average interval at which a damaged replica sends REPLICA_ASK, to make a leader contact it. */
 const askTicks = 10;
 
 export const onFullDisk = 'is on a full disk';
@@ -51,7 +52,7 @@ export interface ReplicaHost extends DriverHost {
   /** The other brokers from which heartbeats arrive. */
   readonly peersUp: readonly number[];
   send(to: number, message: Outgoing): void;
-  /** Calls `pump` in this turn of the event loop, and `tick` until that returns false. */
+  /** Calls the replica's `pump` in this turn of the event loop. Then calls `tick` regularly, until it returns false. */
   wake(replica: Replica): void;
   /** A `Leading` is about to be deposed. */
   lost(): void;
@@ -152,7 +153,8 @@ export class Replica {
     const { raft } = driver;
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
-      // An emptied follower votes again only after an append that names its new boot.
+      // Stay awake if the follower has restarted (its `boot` has changed). An emptied follower votes again only after
+      // it gets an append with its new `boot`.
       const hasRestarted = this.#followers.get(from)?.boot !== fields.boot;
       this.#followers.set(from, fields);
       if (kind !== Kind.REPLICA_ACCEPTED || hasRestarted) this.#ticksLeft = leaderTicks;
@@ -165,7 +167,8 @@ export class Replica {
     else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;
       const isRefused = kind === Kind.REPLICA_VOTE && (raft.term !== term || raft.vote !== from);
-      // The request may be old, and the leading broker may have won without this vote.
+      // This replica has refused to vote for the leading broker, so it campaigns itself. It begins with a pre-vote,
+      // because the request may be old, and the leading broker may have won without this vote.
       if (isRefused && from === this.#host.leader && !this.#isControl && driver.mayCampaign) raft.challenge();
     }
     this.#host.wake(this);
@@ -295,8 +298,9 @@ export class Replica {
   }
 
   /**
-   * Returns false if this replica is the only voter, and goes on with the records that it can read. A log that can't be
-   * loaded always waits for another leader, because its stored voters may be outdated.
+   * Marks the replica as damaged, and returns true. If it is the only voter, returns false instead, and the replica
+   * continues with its readable records. A log that can't be loaded is always marked and waits for another leader,
+   * because its stored voters may be outdated.
    */
   #damaged(reason: string): boolean {
     const isOnlyVoter = this.log.keeper.state.raft!.voters === maskOf([this.#host.members.self]);
@@ -314,7 +318,7 @@ export class Replica {
     return true;
   }
 
-  /** A leader has everything that is committed, so this replica's batches aren't needed. */
+  /** Replaces the damaged log by an empty one. This is safe, because the leader has all committed records. */
   async #repair(): Promise<void> {
     if (this.#isStopped || this.#failure !== undefined) return;
     if (this.#leading !== undefined) {

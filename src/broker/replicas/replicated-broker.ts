@@ -1,5 +1,5 @@
 /**
- * The role `broker` in a cluster of several brokers. README.md in this folder explains the parts.
+ * The role `broker` in a cluster of replicated brokers. README.md in this folder explains the parts.
  *
  * To start: bind the port, open the folder or join (joining.ts), open the replicas, connect to the others.
  * To stop: hand over if this broker leads, stop its services, stop the replicas, close the logs.
@@ -29,14 +29,14 @@ import { canLead, Terms } from './terms.js';
 
 const { BrokerFolder } = taskd;
 
-/** How often the stamps are stored while they change. */
+/** How often the stamps (see brokers-file.ts) are saved while they change. */
 const stampMs = 5_000;
 /** A broker that has lost its disk raises its stamp by this much, so that the lost disk is refused if it returns. */
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
 /**
- * A leader that stops waits this long before and after its handover. Its shards move before it, and its clients
- * reconnect after it. That work would otherwise slow down the new leader's start.
+ * A stopping leader pauses this long before and after its handover. Its scheduler's shards move during the first pause,
+ * and its clients reconnect during the second. Otherwise that work would slow down the new leader's start.
  */
 const calmMs = 250;
 
@@ -44,7 +44,7 @@ export interface ReplicatedBrokerOptions extends BrokerOptions {
   readonly brokers: BrokerList;
   readonly client: ClientIdentity;
   readonly connections: Connections;
-  /** True if this server has the cluster's private keys. Only for the report of its health. */
+  /** True if this server has the cluster's private keys. Only used in the health report. */
   readonly hasKeys?: () => boolean;
   /** Called if the other brokers have seen a newer state of this broker's folder. The process must exit. */
   readonly onOutdated: (error: TaskdError) => void;
@@ -61,7 +61,7 @@ export class ReplicatedBroker {
   #set: ReplicaSet | undefined;
   #scrub: Scrub | undefined;
   #stampedMs = Number.NEGATIVE_INFINITY;
-  /** `ReplicaSet.version` at that time. */
+  /** `ReplicaSet.version` when the stamps were last saved. */
   #stampedVersion = 0;
   #isStopped = false;
 
@@ -125,7 +125,7 @@ export class ReplicatedBroker {
     return set.isLeading ? this.#terms.isServing : set.isComplete;
   }
 
-  /** Rejects if the data folder can't be this broker's. Changes nothing. */
+  /** Rejects if this broker can't use the data folder. Changes nothing. */
   async checkFolder(): Promise<void> {
     const { files } = this.#runtime;
     const { dataFolder, brokers } = this.#options;
@@ -171,7 +171,7 @@ export class ReplicatedBroker {
     };
     peers.attach(stamps, set);
     await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
-    // If one broker accepts this one, the fault lies with the one that refuses.
+    // Ignore refusals if another member has accepted this broker. The refusing broker is then the faulty one.
     const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
     const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
     if (refusal !== undefined) throw refusal;
@@ -210,7 +210,7 @@ export class ReplicatedBroker {
     await this.#store?.close();
   }
 
-  /** `hasBegun`: an earlier start has begun to join. */
+  /** Founds or joins the cluster. `hasBegun` is true if an earlier start of this broker began to join. */
   async #join(hasBegun: boolean): Promise<Stamps> {
     const { files, random, logger } = this.#runtime;
     const { dataFolder, brokers } = this.#options;
@@ -248,7 +248,7 @@ export class ReplicatedBroker {
     let logAtMs = clock.monotonicMs() + waitingLogMs;
     peers.connect();
     await this.#until(() => {
-      // A broker that runs alone may be about to restart with the list, so its refusal isn't final.
+      // UNKNOWN_METHOD isn't final. That broker runs without --brokers, and may be about to restart with the flag.
       const refusal = peers.refusals.find(({ cause }) => (cause as TaskdError).code !== ErrorCode.UNKNOWN_METHOD);
       if (refusal !== undefined) throw refusal;
       const missing = peers.links.filter(({ answer }) => answer === undefined);
@@ -268,7 +268,7 @@ export class ReplicatedBroker {
     return plan;
   }
 
-  /** Calls `isDone` after each attempt to connect. */
+  /** Waits until `isDone` returns true. Checks it after each attempt to connect. */
   async #until(isDone: () => boolean): Promise<void> {
     for (this.#assertRunning(); !isDone(); this.#assertRunning()) {
       await new Promise<void>((resolve) => {
@@ -291,11 +291,11 @@ export class ReplicatedBroker {
     const stamps = this.#stamps!;
     this.#terms.check(this.#peers.links);
     const nowMs = this.#runtime.clock.monotonicMs();
-    // An outdated folder must not raise its stamp before another broker has checked it.
+    // Save only while another broker is up. An outdated folder must not raise its stamp before it was checked.
     if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
     const { version } = set;
     if (version === this.#stampedVersion && !stamps.hasChanged) return;
-    // If this fails, for example on a full disk, the stored stamps are only older.
+    // Ignore a failure, for example on a full disk. The file then keeps the older stamps.
     stamps.save(Number(version !== this.#stampedVersion)).catch(() => {});
     this.#stampedMs = nowMs;
     this.#stampedVersion = version;

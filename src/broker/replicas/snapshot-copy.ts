@@ -1,9 +1,10 @@
 /**
  * Copies the snapshot of a partition's state (see partition-state.ts) from its leader to the followers. Followers don't
- * compute that state. They need the snapshot before they may trim their log, and it shortens their start as a leader.
+ * compute that state. A follower needs the snapshot before it may trim its log. The snapshot also speeds up its start
+ * if it becomes the leader.
  *
- * A snapshot has only committed state. So a follower stores it at once, even if its own log is shorter. It can't become the
- * leader before its log has everything that is committed.
+ * A snapshot has only committed state. So a follower stores it immediately, even if its own log ends before the
+ * snapshot. This is safe, because the follower can't become the leader until it has all committed records.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { snapshotBytesMax } from '../../log/snapshot-file.js';
@@ -17,7 +18,7 @@ const resendMs = 1_000;
 export class SnapshotCopy {
   readonly #clock: Clock;
   readonly #disk: ReplicaLog;
-  /** By follower. */
+  /** For each follower: the snapshot that was last sent to it, and when. */
   readonly #sent = new Map<number, { readonly end: number; readonly atMs: number }>();
   #receiving: { readonly end: number; readonly bytes: Uint8Array; length: number } | undefined;
 
@@ -32,8 +33,8 @@ export class SnapshotCopy {
   }
 
   /**
-   * Resolves with the messages for a follower that lacks the snapshot. With none if they were just sent. `damaged` returns
-   * true if another replica can take over.
+   * Resolves with the messages that carry the snapshot to a follower, or with no messages if they were sent recently.
+   * Calls `damaged` if the snapshot can't be read. That callback returns true if another replica can take over.
    */
   async partsFor(follower: number, damaged: (error: TaskdError) => boolean): Promise<Outgoing[]> {
     const { end } = this;
@@ -44,7 +45,7 @@ export class SnapshotCopy {
     const snapshot = await this.#disk.log.keeper.loadSnapshot(Number.POSITIVE_INFINITY);
     if (end !== this.end) return [];
     if (snapshot === undefined && damaged(damagedSnapshot())) return [];
-    // If the only copy is damaged, an empty one is sent. Each broker rejects it when it loads it.
+    // If the only copy is damaged, send an empty snapshot. Each broker detects that it is invalid when loading it.
     const bytes = snapshot?.bytes ?? new Uint8Array(0);
     return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
       fields: {

@@ -19,8 +19,8 @@ export async function batchStart(log: PartitionLog, offset: number): Promise<num
 }
 
 /**
- * Several batches of one term may be joined into one entry. Below the recovery point, only a few batches per term are
- * read. Rejects with DATA_LOSS if one of them is damaged.
+ * Reads the start and the entries of a log for Raft. Several batches of one term may be merged into one entry. Below
+ * the recovery point, only a few batches per term are read. Rejects with DATA_LOSS if one of them is damaged.
  */
 export async function readStored(
   members: Members,
@@ -49,7 +49,7 @@ export async function readStored(
   return { start, entries };
 }
 
-/** A binary search between two batch boundaries. Terms never decrease in a log. */
+/** Finds the end of `term` by binary search between two batch boundaries. Terms never decrease in a log. */
 async function endOfTerm(log: PartitionLog, term: number, low: number, high: number): Promise<number> {
   for (let middle = high - 1; low < high; middle = Math.floor((low + high) / 2)) {
     const header = await headerAt(log, middle);

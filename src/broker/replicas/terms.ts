@@ -7,8 +7,8 @@
  *      └──────────────────── stopping ◀────────────────────────────┘
  * ```
  *
- * A `Broker` is used for one such term. So groups, delayed records, the history and artifacts recover from their logs at a
- * change of the leader, just as they do after a restart of a single broker.
+ * Each period as the leader gets a new `Broker`. So after a leader change, groups, delayed records, the history and
+ * artifacts recover from their logs, just as they do after a restart of a single broker.
  */
 import { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
@@ -23,15 +23,15 @@ import { SwitchedServices } from './switched-services.js';
 const pollMs = 2;
 /** Before a handover, appended records get this long to be committed. */
 const settleMs = 100;
-/** Longer than Raft waits for the other broker. */
+/** Time limit for a handover. Longer than Raft's own limit for a transfer of the leadership. */
 const handOverMs = 1_000;
 /** The pause after a failed start. */
 const restartMs = 1_000;
-/** The pause between two handovers because of a problem. */
+/** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
 
 export class Terms {
-  /** Those of the serving broker. */
+  /** The metrics of the `Broker` that is serving. */
   metrics: MetricSet = new MetricSet();
   /** Counts the starts of a `Broker`, for metrics. */
   count = 0;
@@ -84,7 +84,7 @@ export class Terms {
   /** Stops the services. Records that are not committed yet get OUTCOME_UNKNOWN. */
   end(pauseMs = 0): void {
     this.#stop(pauseMs);
-    // After the services have stopped, so that they don't take the errors for faults.
+    // Release the logs after stopping the services. Otherwise they would treat the resulting errors as faults.
     this.#shared?.logs.release();
   }
 
@@ -111,7 +111,7 @@ export class Terms {
     logs.control.raft?.transfer(to);
     logs.control.wake();
     const hasMoved = (): boolean => logs.leader !== undefined && logs.leader !== logs.members.self;
-    // The new leader may need this broker's votes and records for the other partitions.
+    // Wait until all partitions have moved. The new leader may still need this broker's votes and records.
     await this.#until(
       handOverMs,
       () => hasMoved() && [...logs.all()].every(({ raft }) => raft?.leader === logs.leader),
@@ -131,7 +131,7 @@ export class Terms {
   async #begin(shared: SharedStore & { readonly logs: ReplicaSet }): Promise<void> {
     const { control } = shared.logs;
     if (control.raft!.term === this.#term) {
-      // The numbers of artifact files are unique only if each `Broker` has its own term.
+      // Resign to force a new term. Artifact file numbers are unique only if each `Broker` has its own term.
       control.raft!.resign();
       return control.wake();
     }

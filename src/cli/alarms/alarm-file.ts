@@ -55,7 +55,7 @@ const names = z
 const mailAddress = z
   .string()
   .regex(/^(?:[^\s@<>]+@[^\s@<>]+|[^\r\n@<>]*<[^\s@<>]+@[^\s@<>]+>)$/, { error: 'must be an email address' });
-/** Splits a text with several addresses. A comma that no address precedes is part of a display name. */
+/** Splits a list of addresses. Splits only after an address, because a display name may contain commas. */
 const mailAddresses = (text: string): string[] => text.trim().split(/(?<=@[^\s@,;，；]+)\s*[,;，；]\s*/);
 const truth = z.boolean({ error: 'must be true or false' }).optional();
 

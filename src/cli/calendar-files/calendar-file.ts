@@ -32,7 +32,7 @@ export function parseCalendarFile(bytes: Buffer, path: string, nowMs: number): C
   return { days: [...days], notes: [], unsupported: [] };
 }
 
-/** iCalendar may fold a line in the middle of a UTF-8 character. Moves each such fold behind the character. */
+/** iCalendar may fold (wrap) a line in the middle of a UTF-8 character. Moves such folds to the character's end. */
 function withWholeCharacters(bytes: Buffer): Buffer {
   if (bytes.includes(0)) return bytes;
   return Buffer.from(bytes.toString('latin1').replace(/(\r?\n[ \t])([\x80-\xbf]+)/g, '$2$1'), 'latin1');

@@ -7,17 +7,17 @@ import { type Component, dateValue, type Property, parseComponents, Unsupported 
 import { isAnniversary, occurrences, parseRule, type Rule } from './recurrence.js';
 
 export interface CalendarFile {
-  /** As `calendars.put` takes them. */
+  /** In the format that `calendars.put` accepts. */
   readonly days: readonly string[];
   /** What the user should know about the result. Each note begins with the file and the line. */
   readonly notes: readonly string[];
-  /** The entries that are missing from `days`, in the same form. */
+  /** Describes the entries that could not be converted to days, in the same format as `notes`. */
   readonly unsupported: readonly string[];
 }
 
-/** Rules are expanded until the end of the year that is this many years ahead. */
+/** Rules are expanded to the end of the current year plus this many years. */
 export const yearsAhead = 20;
-/** Bounds the time that the expansion takes. */
+/** Maximum number of RRULEs in a file. Limits the time for their expansion. */
 const rulesMax = 1_000;
 const daySeconds = 86_400;
 
@@ -99,7 +99,7 @@ function eventDays(
 
   if (rules.length === 1 && isAnniversary(rules[0]!, start) && added.length + removed.size === 0 && start <= today) {
     const days = Array.from({ length: Math.min(length, 366) }, (_, i) => dayText(start + i).slice(5));
-    // An event that continues after February 28 has other dates in leap years.
+    // Use yearless dates (MM-DD), unless the event continues past February 28. Its dates then differ in leap years.
     if (!days.slice(0, -1).some((day) => day === '02-28' || day === '02-29')) return { days, isCut: false };
   }
   let isCut = false;
@@ -115,7 +115,7 @@ function eventDays(
 
 /** Yields each day of the instances once. Omits days before 1970, because no job can fire on them. */
 function* covered(starts: readonly number[], length: number): Generator<string> {
-  // West of Greenwich, 1970 began on December 31.
+  // Start at 1969-12-31. West of Greenwich, that was the local date when 1970 began in UTC.
   let day = -1;
   for (const start of starts) for (day = Math.max(day, start); day < start + length; day++) yield dayText(day);
 }
@@ -123,7 +123,7 @@ function* covered(starts: readonly number[], length: number): Generator<string> 
 const partOfDay = (property: Property): Error =>
   new Unsupported(property, `${property.name} has a time of day, but a calendar has only whole days`);
 
-/** Accepts midnight too, because some programs export all-day events that way. */
+/** Parses a date. Also accepts a time of 00:00, because some programs export all-day events that way. */
 function wholeDay(property: Property, text: string): number {
   const { day, seconds = 0 } = dateValue(property, text);
   if (seconds !== 0) throw partOfDay(property);

@@ -16,12 +16,12 @@ export interface Rule {
   readonly months: readonly number[];
   readonly monthDays: readonly number[];
   readonly yearDays: readonly number[];
-  /** `nth` is 0 for each such weekday. */
+  /** `nth` selects one occurrence, as in "the 4th Thursday". 0 selects every occurrence of the weekday. */
   readonly weekdays: readonly { readonly weekday: number; readonly nth: number }[];
   readonly positions: readonly number[];
 }
 
-/** Parses an RRULE. What the rule leaves open comes from `start`, the day of the first event. */
+/** Parses an RRULE. Parts that the rule omits are taken from `start`, the day of the first event. */
 export function parseRule(property: Property, start: number): Rule {
   const refused = (part: string): Error => new Unsupported(property, `its RRULE has ${part}, which is not supported`);
   const parts = new Map<string, string>();
@@ -109,7 +109,7 @@ function periodOf({ frequency, weekStart }: Rule, start: number, index: number):
   return [firstDay(month - 1 + index), firstDay(month + index)];
 }
 
-/** True if `numbers` is empty, or names the place `at` (from 1) among `length` places. */
+/** True if `numbers` is empty or includes the 1-based position `at`. Negative numbers count back from `length`. */
 function allows(numbers: readonly number[], at: number, length: number): boolean {
   return numbers.length === 0 || numbers.includes(at) || numbers.includes(at - length - 1);
 }

@@ -38,7 +38,10 @@ export class AllowedCommands {
       .filter((path) => interpreter.test(basename(path)));
   }
 
-  /** Returns the path to execute. A relative `command` is looked up in the list. Throws a final failure. */
+  /**
+   * Returns the path to execute. A relative `command` is looked up among the allowed paths. Throws a `finalFailure` if
+   * the command is not found or not allowed.
+   */
   find(command: string): string {
     const candidates = isAbsolute(command) ? [resolve(command)] : this.#lookUp(command);
     for (const candidate of candidates) {
@@ -64,7 +67,7 @@ export class AllowedCommands {
     });
   }
 
-  /** Resolves the list's links at each call, because a deployment may have moved them. */
+  /** Resolves the symlinks in the allowed paths on each call, because a deployment may have changed their targets. */
   #allows(real: string): boolean {
     return this.#entries.some(({ path, isFolder }) =>
       isFolder ? real.startsWith(join(realFolder(path), '/')) : real === withRealFolder(path),

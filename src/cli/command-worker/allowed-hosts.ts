@@ -13,12 +13,12 @@ export interface HostPattern {
   readonly text: string;
   /** One origin for each allowed scheme. */
   readonly origins: readonly URL[];
-  /** True if the hosts below the origins' host are meant. */
+  /** True for `*.HOST`, which matches the subdomains of the host. */
   readonly isWildcard: boolean;
 }
 
 const fileBytesMax = 1024 * 1024;
-/** These headers choose the server behind an address, or say how the body is sent. */
+/** Headers that only the worker may set. They select the virtual host, or control how the body is sent. */
 const ownHeaders = ['host', 'content-length', 'transfer-encoding', 'connection', 'upgrade', 'expect', 'trailer', 'te'];
 
 /** Parses `[SCHEME://][*.]HOST[:PORT]`. */
@@ -75,7 +75,9 @@ export class AllowedHosts {
     );
   }
 
-  /** A secret belongs to one origin, so no run and no redirect can send it to another. */
+  /**
+   * Returns the `--headers` of this origin only, so that no run or redirect can send their secrets to another origin.
+   */
   headersFor({ origin }: URL): Headers {
     return this.#headers.get(origin) ?? {};
   }

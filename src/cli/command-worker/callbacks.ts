@@ -1,9 +1,9 @@
 /**
  * Receives the calls with which HTTP services report the end of long work.
  *
- * A callback's URL names one attempt, and ends with an HMAC-SHA-256 of that name and the app. So the worker keeps no
- * state but its key: after a restart it accepts the same URLs, and so does any other worker with the key. The shard's log
- * decides whether the attempt is still open.
+ * A callback's URL names one attempt, and ends with an HMAC-SHA-256 of that name and the app. So the signing key is the
+ * worker's only state. The worker accepts the same URLs after a restart, and so does any other worker with the key. The
+ * shard's log decides whether the attempt is still open.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
@@ -29,7 +29,7 @@ const keyLengthMin = 32;
 const connectionsMax = 512;
 /** How long a stopping worker waits for callbacks in progress. */
 const closeMsMax = 5_000;
-/** A proxy may put its own path in front. */
+/** Not anchored at the start, because a proxy may add a path prefix. */
 const callbackPath = /\/callback\/(\d{1,15}(?:\.\d{1,15}){4})\.([\w-]{43})$/;
 
 const schema = z.strictObject({
@@ -51,7 +51,7 @@ export function callbackKey(path: string): string {
   );
 }
 
-/** The file appears whole or not at all. If two workers create it at once, both use the first one. */
+/** Creates the key file atomically. If two workers do so at the same time, both use the key that was stored first. */
 function createKey(path: string): void {
   const draft = `${path}.${randomBytes(6).toString('hex')}`;
   try {

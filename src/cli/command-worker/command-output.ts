@@ -1,4 +1,4 @@
-/** Turns the output of one command into log lines and last lines. Memory is bounded, however much it prints. */
+/** Turns a command's output into log lines, and keeps the end of each stream. Memory use is bounded. */
 import { StringDecoder } from 'node:string_decoder';
 import { logAttemptBytesMax, logLineBytesMax } from '../../base/run-log-limits.js';
 
@@ -37,7 +37,7 @@ class Tail {
     this.#chunks.push(chunk);
     this.#bytes += chunk.bytes.length;
     this.total += chunk.bytes.length;
-    // Drop old chunks in batches, so that single bytes cost constant time.
+    // Drop old chunks in batches, so that adding many tiny chunks takes amortized constant time.
     if (this.#bytes < 2 * tailBytes) return;
     let count = 0;
     while (this.#bytes - this.#chunks[count]!.bytes.length > tailBytes)
@@ -49,7 +49,7 @@ class Tail {
     return this.#chunks.at(-1)!.source;
   }
 
-  /** The last `tailBytes` as text. If they begin within a line, begins with the next line if there is one. */
+  /** Returns the last `tailBytes` as text. Drops a partial first line, unless it is the only line. */
   text(): string {
     const kept = Buffer.concat(this.#chunks.map(({ bytes }) => bytes));
     if (this.total <= tailBytes) return kept.toString();

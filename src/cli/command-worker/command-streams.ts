@@ -1,6 +1,7 @@
 /**
- * Creates the standard streams of a command. Node.js gives its children sockets, on which `echo >/dev/stderr` and
- * `cat /dev/stdin` fail. So the outputs are named pipes, and the input is a file. Their names are removed at once.
+ * Creates the standard streams of a command. By default, Node.js uses sockets for them, on which `echo >/dev/stderr`
+ * and `cat /dev/stdin` fail. So the outputs are named pipes, and the input is a file. All are unlinked once they are
+ * open.
  */
 import { execFile } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ export interface CommandStreams {
   readonly ours: readonly number[];
 }
 
-/** Returns undefined if the machine has no `mkfifo` or no writable temporary folder. Sockets must do then. */
+/** Returns undefined if there is no `mkfifo` or no writable temporary folder. The caller then falls back to sockets. */
 export async function openStreams(input: string): Promise<CommandStreams | undefined> {
   const theirs: number[] = [];
   const ours: number[] = [];
@@ -28,7 +29,7 @@ export async function openStreams(input: string): Promise<CommandStreams | undef
     if (input !== '') writeFileSync(inputPath, input);
     theirs.push(openSync(inputPath, 'r'));
     for (const pipe of pipes) {
-      // Opening a pipe for writing blocks until it has a reader.
+      // Open the reading end first, because opening a pipe for writing blocks until it has a reader.
       ours.push(openSync(pipe, constants.O_RDONLY | constants.O_NONBLOCK));
       theirs.push(openSync(pipe, constants.O_WRONLY));
     }

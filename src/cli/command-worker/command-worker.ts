@@ -1,4 +1,4 @@
-/** `taskd --role=worker`: a worker with the built-in processors `exec` and `http`. Its start and its stop. */
+/** Starts and stops `taskd --role=worker`, a worker with the built-in processors `exec` and `http`. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
@@ -26,7 +26,7 @@ import { httpProcessor } from './http-processor.js';
 import { usersOf } from './users.js';
 import { parseWorkerFlags, type WorkerFlags } from './worker-flags.js';
 
-/** Commands get these variables of the worker. All others may be secrets. */
+/** The only environment variables that commands inherit from the worker. Any others may contain secrets. */
 const inherited = ['PATH', 'LANG', 'LC_ALL', 'TZ'];
 
 class AddressError extends Error {}
@@ -50,13 +50,13 @@ export async function commandWorker(argv: readonly string[]): Promise<number> {
 async function work(flags: WorkerFlags): Promise<void> {
   const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
-  // Every user can read a command line, and this one may contain a token or the value of a variable.
+  // Hide the command line. Every user can read it, and it may contain a token or the value of a variable.
   process.title = `taskd --role=worker --app ${app}`;
   const runtime = nodeRuntime(logger);
   const exec = execProcessorOf(flags, logger);
   const hosts = flags.allowHost && new AllowedHosts(flags.allowHost);
   if (flags.headers !== undefined) hosts!.readHeaders(flags.headers, process.env);
-  /** In the order of their start. */
+  /** Resources to close, in the order in which they were opened. */
   const opened: { close(): unknown }[] = [];
   try {
     opened.push(await reserveId(flags, workerId));
@@ -118,8 +118,8 @@ function execProcessorOf(flags: WorkerFlags, logger: Logger): ExecProcessor | un
 }
 
 /**
- * Refuses a second worker with the same id on this machine, because the two would end each other's sessions in turn.
- * Holds a name among Linux's abstract sockets, which the kernel frees when this process ends.
+ * Refuses a second worker with the same id on this machine, because the two would keep ending each other's sessions.
+ * The lock is a Linux abstract socket, which the kernel releases when this process ends.
  */
 async function reserveId({ server, app }: WorkerFlags, workerId: string): Promise<{ close(): unknown }> {
   const identity = JSON.stringify([parseServers(server).servers, app, workerId]);
@@ -174,7 +174,7 @@ function stopOnSignals(
   let isDraining = false;
   return new Promise((resolve) => {
     const stop = (): void => {
-      // End the commands before their runs are given up, so that they don't run beside their next attempt.
+      // End the commands before abandoning their runs, so that no command overlaps with its run's next attempt.
       if (isDraining) void Promise.resolve(exec?.close()).then(() => setImmediate(() => resolve(worker.stop())));
       else {
         isDraining = true;

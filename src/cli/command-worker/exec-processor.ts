@@ -1,4 +1,4 @@
-/** The processor `exec`: checks a run against what the operator allows, and turns its command's end into a report. */
+/** The processor `exec`: checks that the operator allows a run's command, executes it, and reports the outcome. */
 import { isAbsolute } from 'node:path';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
@@ -30,7 +30,7 @@ export interface ExecSettings {
 export const variableName: RegExp = /^[A-Za-z_]\w*$/;
 
 const text = z.string(must('text')).refine((value) => !value.includes('\0'), 'must not contain a NUL character');
-/** Other numbers would not keep their text: 1.10 would become 1.1. */
+/** Text, or an integer. Other numbers are refused, because their spelling could change: 1.10 would become 1.1. */
 const word = z.union([text, z.int().transform(String)], must('text or a small whole number: put quotes around it'));
 const exitCodes = z.array(
   z.int(must('an exit code')).min(0, must('0 to 255')).max(255, must('0 to 255')),
@@ -48,7 +48,7 @@ const schema = z.strictObject({
 });
 type Arguments = z.output<typeof schema>;
 
-/** Two streams and the notes must fit into a result. */
+/** Limit for each of stdout and stderr. Both streams and the notes must fit into a run's result. */
 const streamBytesMax = runArgumentsBytesMax / 2 - 1_024;
 const logSources = {
   stdout: taskd.LogSource.LOG_SOURCE_STDOUT,
@@ -59,7 +59,7 @@ const logSources = {
 export class ExecProcessor implements ManagedProcessor {
   readonly #settings: ExecSettings;
   readonly #guards: readonly Guard[];
-  /** The commands in progress, each with the means to stop it. */
+  /** The commands in progress. Maps the controller that stops a command to the promise of its end. */
   readonly #running = new Map<AbortController, Promise<unknown>>();
   #isClosed = false;
 

@@ -1,5 +1,5 @@
 /**
- * Executes one command in a process group of its own, in the guard's process.
+ * Executes one command in a process group of its own. This code runs in the guard process (see guard-main.ts).
  *
  * ```
  *   running ── exits ──► waits 5 s for the rest of its group ──┐
@@ -19,7 +19,7 @@ export interface CommandSpec {
   readonly path: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
-  /** Undefined: the guard's folder. */
+  /** The working folder. If undefined, the command uses that of the guard process. */
   readonly cwd: string | undefined;
   readonly input: string;
 }
@@ -48,9 +48,11 @@ export interface CommandListener {
 }
 
 export const outputBytesMax: number = 1024 ** 3;
-/** Helpers such as `tee` in `> >(tee log)` end shortly after the command. */
+/**
+ * How long to wait for processes that outlive the command. Helpers like `tee` in `> >(tee log)` end shortly after it.
+ */
 export const leftoverGraceMs = 5_000;
-/** Only a process outside the group can keep the output open after the group has ended. */
+/** How long to wait for the output to close after the group has ended. Only an outside process can keep it open. */
 const outputGraceMs = 1_000;
 const temporaryErrors = ['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE', 'ETXTBSY', 'EIO', 'ESTALE'];
 
@@ -158,14 +160,14 @@ function firstLine(path: string): string {
   }
 }
 
-/** Finds the marks of an editor on Windows. With them, a script fails obscurely, or runs in the wrong interpreter. */
+/** Detects a byte-order mark or CRLF. Both make a script fail with an obscure error, or use the wrong interpreter. */
 function scriptProblem(path: string): string | undefined {
   const line = firstLine(path);
   if (line.startsWith('\ufeff#!')) return 'it begins with a byte-order mark: remove it, for example with dos2unix';
   return /^#!.*\r$/.test(line) ? 'it has Windows line endings: convert it, for example with dos2unix' : undefined;
 }
 
-/** The system reports a missing interpreter like a missing program. This tells them apart. */
+/** Explains why a program can't start. The OS gives the same error for a missing program and a missing interpreter. */
 function programProblem(path: string): string | undefined {
   try {
     if (statSync(path).isDirectory()) return 'it is a folder: name a program in it';

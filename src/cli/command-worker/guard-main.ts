@@ -1,7 +1,7 @@
 /**
  * The guard: a process that executes the commands of one user for a worker. When its connection to the worker closes,
- * for example after `kill -9`, it ends all their process groups and exits. It starts the commands itself, so there is no
- * moment at which it doesn't know one.
+ * for example after `kill -9` of the worker, it ends the process groups of all commands and exits. The guard starts the
+ * commands itself, so it knows every command from the moment it starts.
  */
 import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { OutputLines } from './command-output.js';
@@ -22,7 +22,7 @@ export type FromGuard = { readonly id: number } & (
 const user = JSON.parse(process.argv[2]!) as User;
 const running = new Map<number, AbortController>();
 
-// Only the worker decides when commands stop. A listener for SIGUSR1 also keeps Node.js from opening its debugger.
+// Ignore signals, so that only the worker stops commands. A SIGUSR1 listener also keeps Node.js's debugger closed.
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => {});
 process.stderr.on('error', () => {});
 process.title = `taskd guard of ${user.name}`;
@@ -38,7 +38,10 @@ try {
   // System users often have no home folder. Their commands start in the root folder.
 }
 
-/** Node.js passes high descriptors on to its children, such as the 200 of a `flock` wrapper around the worker. */
+/**
+ * Closes inherited file descriptors, which Node.js would pass on to the commands. An example is descriptor 200 of a
+ * `flock` wrapper around the worker.
+ */
 function closeInherited(): void {
   const closeOnExec = 0o2000000;
   for (const descriptor of existsSync('/proc/self/fd') ? readdirSync('/proc/self/fd').map(Number) : []) {
@@ -51,7 +54,7 @@ function closeInherited(): void {
 }
 
 function send(message: FromGuard): void {
-  // The callback receives the error if the worker is gone.
+  // Ignore the error if the worker is gone. Without a callback, it would be emitted as an event.
   process.send!(message, () => {});
 }
 

@@ -12,10 +12,16 @@ export interface GuardLost {
   readonly problem: string;
 }
 
-/** A guard that doesn't confirm a stop within this many ticks is killed. Ticks leave out a pause of this process. */
+/**
+ * A guard that doesn't confirm a stop within this many ticks is killed. Counting ticks instead of elapsed time excludes
+ * any time for which the worker itself was paused.
+ */
 const silentTicksMax = 8;
 const tickMs = 500;
-/** After this time, a dead guard's last messages have arrived, and its newest command shows its own variables. */
+/**
+ * Delay before cleaning up after a dead guard. By then its last messages have arrived, and a command that it had just
+ * started can be found by its environment variables (see `endOrphan`).
+ */
 const settleMs = 200;
 
 interface Running {
@@ -27,7 +33,7 @@ interface Running {
 }
 
 /**
- * The worker's end of a guard: see guard-main.ts. Starts the process when it is needed. If the guard dies or
+ * The worker's handle for a guard process (see guard-main.ts). Starts the process on demand. If the guard dies or
  * hangs, this class ends the guard's commands.
  */
 export class Guard {
@@ -66,7 +72,7 @@ export class Guard {
     }
   }
 
-  /** The guard ends the commands that still run, and exits. */
+  /** Disconnects from the guard, which then ends its remaining commands and exits. */
   close(): void {
     if (this.#process?.child.connected) this.#process.child.disconnect();
   }
@@ -74,7 +80,8 @@ export class Guard {
   #start(): { child: ChildProcess; running: Map<number, Running> } {
     const { PATH, TMPDIR } = process.env;
     const child = fork(new URL('./guard-main.js', import.meta.url), [JSON.stringify(this.user)], {
-      // In a session of its own, the guard survives a signal to the worker's group. It gets none of the worker's secrets.
+      // In its own Unix session, the guard survives a signal to the worker's process group. Its environment has none of
+      // the worker's secrets.
       detached: true,
       env: { PATH, TMPDIR },
       cwd: '/',
@@ -107,7 +114,7 @@ export class Guard {
         : signal === null
           ? `exited with ${code}`
           : `was killed by ${signal}`;
-      // `close` would also wait for a child of the guard that hangs before its `exec`.
+      // Use a delay instead of the `close` event, which would also wait for a child that hangs before its `exec`.
       void delay(settleMs).then(() => lost(problem));
       if (this.#process?.child === child) this.#process = undefined;
     });

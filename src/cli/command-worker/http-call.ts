@@ -15,7 +15,10 @@ export interface HttpCall {
   /** The headers that describe the run and the body. */
   readonly ownHeaders: Headers;
   readonly body: Buffer | undefined;
-  /** True if the status 202 is the whole answer. A fault in its body must not repeat the accepted work. */
+  /**
+   * True if the service reports its result by callback. The body of a 202 response is then not read, so that a read
+   * error can't cause a retry of work that was already accepted.
+   */
   readonly hasCallback: boolean;
 }
 
@@ -30,20 +33,22 @@ export interface HttpAnswer {
   readonly bytes: number;
 }
 
-/** Twice what a result keeps, so that a secret at the cut is still recognized. */
+/**
+ * Bytes of the body to keep. Twice as many as a result holds, so that a secret that spans the cut is still redacted.
+ */
 const startBytes = 64 * 1024;
 const answerBytesMax = 64 * 1024 * 1024;
 const redirectsMax = 10;
 const redirects = [301, 302, 303, 307, 308];
 
-/** A URL for messages. Its query and its password may be secrets. */
+/** Formats a URL for messages. Omits the query and the password, which may be secrets. */
 export function shownUrl({ origin, pathname, protocol }: URL): string {
   return origin === 'null' ? `a URL with the scheme ${protocol}` : origin + pathname;
 }
 
 /**
- * Rejects with a final failure if a limit or the list of hosts forbids the call, and with Node's error if the network
- * fails. `isWanted` tells the status codes that are answers, even if they are redirects.
+ * Rejects with a `finalFailure` if a limit or the list of hosts forbids the call, and with Node's error if the network
+ * fails. A redirect is returned as the answer, not followed, if `isWanted` returns true for its status code.
  */
 export async function call(
   first: HttpCall,
@@ -74,7 +79,7 @@ export async function call(
     response.destroy();
     const target = new URL(location, url);
     next = { ...next, url: target, headers: target.origin === url.origin ? next.headers : {} };
-    // These are the rules of browsers and of `curl -L`.
+    // Switch to GET in the same cases as browsers and `curl -L`.
     if (status === 303 ? method !== 'HEAD' : status < 303 && method === 'POST') {
       next = { ...next, method: 'GET', body: undefined };
     }

@@ -16,7 +16,7 @@ import { checkArguments, checkFields, failure, finalFailure, fitted, must } from
 
 /** The time limit of a call whose run has no timeout. */
 const callMsDefault = 300_000;
-/** Hiding a shorter value would garble answers. */
+/** Shorter secrets are not redacted, because they would also match ordinary text in answers. */
 const secretLengthMin = 8;
 const keptBytes = 32 * 1024;
 const errorBodyLengthMax = 1_000;
@@ -183,7 +183,7 @@ function bodyText({ headers, start, bytes }: HttpAnswer): string {
   return text.includes('\0') ? `(${bytes} bytes of binary data)` : text;
 }
 
-/** Hides the secrets that a service has echoed: as they are, in JSON, or in a URL. */
+/** Redacts the secrets that a service has echoed, whether verbatim, JSON-escaped or URL-encoded. */
 function hidden(text: string, secrets: readonly string[]): string {
   return secrets
     .filter((secret) => secret.length >= secretLengthMin)

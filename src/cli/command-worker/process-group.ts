@@ -1,13 +1,16 @@
 /**
- * Finds and ends the processes of a command. The command leads a process group and a Unix session, which both have its
- * process id. On Linux, the other groups of that session count too: `timeout` and `set -m` create such groups.
+ * Finds and ends the processes of a command. The command is the leader of a process group and of a Unix session. Both
+ * have the command's process id as their id. On Linux, other groups in that session also count as part of the command,
+ * because `timeout` and `set -m` create such groups.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** The time between SIGTERM and SIGKILL. It is shorter than a lease, so a lost run ends before it starts elsewhere. */
 const termGraceMs = 5_000;
-/** A process that outlives SIGKILL this long hangs in the kernel, or belongs to another user. */
+/**
+ * How long to wait after SIGKILL. A process that survives longer is stuck in the kernel, or belongs to another user.
+ */
 const killWaitMs = 2_000;
 const pollMsMax = 200;
 
@@ -20,7 +23,7 @@ interface Member {
 let nextScan: Promise<Map<number, Member[]>> | undefined;
 let scanAllowedMs = 0;
 
-/** Returns the live processes by their session. Leaves out zombies, which stay in a container without an init process. */
+/** Returns the live processes by session id. Omits zombies, which are never reaped in a container without an init. */
 function scan(): Map<number, Member[]> {
   const found = new Map<number, Member[]>();
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
@@ -37,7 +40,10 @@ function scan(): Map<number, Member[]> {
   return found;
 }
 
-/** All commands that ask at about the same time share one scan. Scans take at most a quarter of the time. */
+/**
+ * Returns a command's processes. Concurrent calls share one scan of /proc. Scans are spaced so that they take at most a
+ * quarter of the time, but the interval between them is capped at `pollMsMax`.
+ */
 async function membersOf(leader: number): Promise<Member[]> {
   nextScan ??= delay(Math.max(0, scanAllowedMs - performance.now())).then(() => {
     nextScan = undefined;
@@ -70,7 +76,7 @@ function signalAll(leader: number, members: readonly Member[], ...signals: NodeJ
   }
 }
 
-/** Waits until the command has no processes, `limitMs` have passed or `stop` is aborted. Returns those that are left. */
+/** Waits until the command has no processes, `limitMs` have passed or `stop` is aborted. Returns the survivors. */
 export async function awaitEmpty(leader: number, limitMs: number, stop?: AbortSignal): Promise<Member[]> {
   const endMs = performance.now() + limitMs;
   for (let pauseMs = 5; ; pauseMs = Math.min(2 * pauseMs, pollMsMax)) {
@@ -80,10 +86,10 @@ export async function awaitEmpty(leader: number, limitMs: number, stop?: AbortSi
   }
 }
 
-/** Sends SIGTERM, and later SIGKILL. Resolves with sentences that say what did not go smoothly. */
+/** Sends SIGTERM, and later SIGKILL. Resolves with notes about processes that needed SIGKILL or survived it. */
 export async function endGroup(leader: number): Promise<string[]> {
   const members = await membersOf(leader);
-  // A stopped process handles SIGTERM only when it continues.
+  // Also send SIGCONT, because a stopped process can't handle SIGTERM.
   signalAll(leader, members, 'SIGTERM', 'SIGCONT');
   const stubborn = members.length === 0 ? [] : await awaitEmpty(leader, termGraceMs);
   signalAll(leader, stubborn, 'SIGKILL');

@@ -22,7 +22,7 @@ export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z
   const found = schema.safeParse(value);
   if (found.success) return found.data;
   const { issues } = found.error;
-  // A misspelt field also causes a missing one.
+  // Report an unknown field first, because a misspelt field also causes a "missing field" error.
   const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0]!;
   if (issue.code === 'unrecognized_keys') {
     return `there is no field ${issue.keys[0]}: use ${Object.keys(schema.shape).join(', ')}`;
@@ -43,7 +43,10 @@ export function must(be: string): { error: (issue: { readonly input?: unknown })
   return { error: ({ input }) => (input === undefined ? undefined : `must be ${be}`) };
 }
 
-/** Shortens a text at its start or end until its JSON has at most `bytesMax`. A larger result would be an artifact. */
+/**
+ * Shortens `text` until its JSON has at most `bytesMax` bytes. `keep` says which part remains. This keeps a result
+ * small enough that it isn't stored as an artifact.
+ */
 export function fitted(text: string, bytesMax: number, keep: 'start' | 'end'): string {
   let kept = text;
   while (Buffer.byteLength(JSON.stringify(kept)) > bytesMax) {

@@ -1,4 +1,4 @@
-/** The users as whom a worker runs commands. */
+/** The OS users under which a worker runs commands. */
 import { execFileSync } from 'node:child_process';
 import { userInfo } from 'node:os';
 import { InvalidArgumentError } from 'commander';

@@ -100,7 +100,7 @@ Examples:
         const change = changedOptions(flags, names);
         const isChange = Object.keys(change).length > 0;
         const before = await client.apps.limits(app).catch((error: unknown) => {
-          // Setting a limit creates the app.
+          // Ignore NOT_FOUND for a change, because setting a limit creates the app.
           if (!isChange || !isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         });
         const limits = withoutNull({ ...before, ...change });
@@ -145,7 +145,10 @@ export interface AppOwner {
   readonly scheduler: string;
 }
 
-/** Lists each app with its scheduler; a split app has a row for each shard, home shard first. If `app` is given, lists only that app. */
+/**
+ * Lists each app with its scheduler. A split app has a row for each shard, home shard first. If `app` is given, lists
+ * only that app.
+ */
 export async function appOwners(client: ControlClient, app?: string): Promise<AppOwner[]> {
   const wanted = (await client.apps.list()).filter(({ name }) => app === undefined || name === app);
   if (app !== undefined && wanted.length === 0) {

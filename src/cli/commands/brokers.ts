@@ -12,7 +12,7 @@ const columns: readonly Column<BrokerHealth>[] = [
   ['STATE', ({ isUp, problem }) => (isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down')],
 ];
 
-/** Adds the `taskctl cluster` commands, for brokers that keep replicas. */
+/** Adds the `taskctl cluster` commands, for replicated brokers. */
 export function addBrokers(program: Command, withNameServers: WithNameServers): void {
   const cluster = program.command('cluster').description('the brokers and their replicas');
   cluster

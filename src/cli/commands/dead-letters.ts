@@ -237,7 +237,7 @@ async function replayRuns(
         return ExitCode.FAILED;
       }
       if (replayed.length > 1) print(progress);
-      // The steps begin small, so that an early error or Ctrl-C affects few dead letters.
+      // Replay in small batches at first, so that an early error or Ctrl-C affects few dead letters.
       const size = Math.min(Math.max(1, index >> 2), replayStepMax, perSecond - (index % perSecond));
       const step = ids.slice(index, index + size);
       index += size;

@@ -20,7 +20,10 @@ export interface DeadFlags {
   readonly dryRun?: true;
 }
 
-/** Adds the filters for records. `forRuns` continues the help of the times if they also select runs. */
+/**
+ * Adds the filter flags for dead records. `forRuns` is appended to the help text of --since and --before, for commands
+ * in which these flags also select runs.
+ */
 export function addFilter(command: Command, forRuns = ''): Command {
   return command
     .option('--group <group>', 'dead letters of this consumer group, instead of runs')

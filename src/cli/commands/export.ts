@@ -37,7 +37,7 @@ export function addExport(program: Command, withSession: WithSession): void {
     .action((_format: string, typedApp: string, flags: ExportFlags) => {
       const machine = thisMachine();
       const { worker = defaultWorkerId(machine), zone = localZone(), user: owner = machine.user } = flags;
-      // A job that names no user must not become root's by default.
+      // Don't default to root: a job that names no user must not run as root unless --user says so.
       const defaultUser = flags.user ?? (machine.isRoot ? undefined : owner);
       return withSession(async ({ client, output, nowMs }) => {
         const options: ExportOptions = { system: flags.system === true, owner, defaultUser, zone, nowMs };

@@ -105,7 +105,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
 
 interface Source {
   readonly plan: Conversion;
-  /** Stands before the source of a draft in error messages. */
+  /** Prefix for a draft's `source` in error messages. */
   readonly place: string;
   readonly crontabs?: CrontabImport;
 }
@@ -159,7 +159,7 @@ export const parseKnownZone: (text: string) => string = asFlag((text) => {
   return zone;
 });
 
-/** Reports a parser's error as a wrong flag. Otherwise each job would be refused for it. */
+/** Reports a parser's error as an invalid flag value. Otherwise the same error would be reported for every job. */
 function asFlag(parse: (text: string) => string): (text: string) => string {
   return (text) => {
     try {

@@ -16,7 +16,7 @@ const columns: readonly Column<GraphNode>[] = [
   ['WAITS FOR', (node) => waitsFor(node) || '-'],
 ];
 
-/** What holds back the job's last run, or else its next fire. */
+/** Describes what the job's last run is waiting for, or else what its next fire is waiting for. */
 function waitsFor({ job, lastRun }: GraphNode): string {
   return job?.problem || lastRun?.waitsFor || job?.waitsFor || '';
 }

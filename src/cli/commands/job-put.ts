@@ -141,7 +141,7 @@ async function putOne(session: CommandContext, app: string, name: string, flags:
   return undefined;
 }
 
-/** Refuses a second kind of schedule, and names the flag that removes the first. */
+/** Throws if the job already has another kind of schedule. The message names the flag that removes the old schedule. */
 function checkSchedule(before: Job, flags: PutFlags): void {
   const old = scheduleNames.find((name) => Reflect.get(before, optionName(name)) && !(name in flags));
   const given = scheduleNames.find((name) => name in flags && Reflect.get(flags, name) !== 'none');
@@ -177,7 +177,7 @@ function definitionOf(processor: string, flags: PutFlags): JobDefinition {
   return { ...withoutNull(rest), ...(retry == null ? {} : { retry: withoutNull(retry) }), processor };
 }
 
-/** Warns now of arguments that a built-in processor would refuse at the job's first fire. */
+/** Warns about arguments that a built-in processor would refuse, so that the user learns it before the first fire. */
 async function noteArguments(output: Output, jobs: readonly Job[]): Promise<void> {
   for (const { app, name, processor, arguments: bytes, argumentsArtifact } of jobs) {
     if ((processor !== 'exec' && processor !== 'http') || argumentsArtifact !== undefined) continue;

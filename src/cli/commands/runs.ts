@@ -211,7 +211,7 @@ async function runWithKey({ client }: CommandContext, { app, idempotencyKey }: K
 
 export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON in it, or - for standard input';
 
-/** `--wait` says after this long why the run has not started. */
+/** If the run has not started after this long, `--wait` prints the reason. */
 const explainWaitMs = 2_000;
 
 /** Prints the id of a new run. With `--wait`, waits until the run has ended and prints all its details. */
@@ -230,7 +230,7 @@ export async function showSubmitted(
   const explain = ({ waitsFor }: Run): void => {
     if (waitsFor) output.understood(`run ${id} is stored, and waits for ${waitsFor}`);
   };
-  // `result` reports any error of this call, too.
+  // Ignore errors of `get`, because `result` below reports the same errors.
   const timer = setTimeout(() => client.runs.get(id).then(explain, () => {}), explainWaitMs);
   const run = await client.runs.result(id, wait === true ? 60_000 : wait).finally(() => clearTimeout(timer));
   output.one(output.isJson ? { ...runJson(run), ...duplicate } : runFields(run, nowMs + performance.now() - startedMs));

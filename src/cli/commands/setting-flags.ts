@@ -18,7 +18,7 @@ export function addSettingFlags(command: Command, names: readonly string[], isRe
   return command;
 }
 
-/** Like `clientOptions`, for flags that accept `none`. It becomes null. */
+/** Like `clientOptions`, but converts the flag value `none` to null. */
 export function changedOptions(flags: object, names: readonly string[]): Record<string, unknown> {
   const values = Object.entries(flags).map(([name, value]) => [name, value === 'none' ? null : value]);
   return clientOptions(Object.fromEntries(values), names);
