@@ -9,7 +9,7 @@ import { explain, misreading } from './yaml-faults.js';
 
 const secretBytesMax = 64 * 1024;
 
-/** Throws an `InvalidArgumentError` for the first fault. `page` is the documentation of the file. */
+/** Throws an `InvalidArgumentError` for the first mistake. `page` is the documentation page that errors refer to. */
 export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodType<T>, page: string): T {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false });
@@ -51,7 +51,10 @@ function whyOf(issue: z.core.$ZodIssue, page: string): string {
   return /received undefined$/.test(issue.message) ? missing : issue.message;
 }
 
-/** The message for a required setting that has a wrong value. A setting that was left out is reported as missing. */
+/**
+ * Returns a Zod error callback for a required setting. It reports an absent setting as missing, and any other invalid
+ * value with `message`.
+ */
 export function unlessMissing(message: string): (issue: { readonly input?: unknown }) => string {
   return ({ input }) => (input === undefined ? missing : message);
 }
@@ -67,7 +70,10 @@ export function attempt<T>(context: z.RefinementCtx, parse: () => T): T {
   }
 }
 
-/** A secret in the file at `path`: the text itself, `{ env: NAME }` or `{ file: PATH }`. */
+/**
+ * Schema for a secret, written as literal text, `{ env: NAME }` or `{ file: PATH }`. PATH is relative to the folder of
+ * the settings file `path`.
+ */
 export function secretSetting<T>(path: string, environment: Environment, parse: (text: string) => T): z.ZodType<T> {
   return z
     .union([z.string(), z.strictObject({ env: z.string() }), z.strictObject({ file: z.string() })], {

@@ -1,6 +1,6 @@
 /** The table of taskd's settings: the flag, environment variable and help text of each one. */
 
-/** The roles of a cluster on taskd's own log. */
+/** The roles of a cluster that uses taskd's own log instead of Kafka. */
 export const roleNames = ['nameserver', 'broker', 'scheduler'] as const;
 /** On Kafka, the role `artifacts` takes the place of the broker. */
 export const allRoleNames: readonly Role[] = [...roleNames, 'artifacts'];

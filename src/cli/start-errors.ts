@@ -21,7 +21,7 @@ export class ZeroCopyError extends Error {
   override readonly name = 'ZeroCopyError';
 }
 
-/** A file of `--plugin` can't be used. `problem` has the cause and the remedy. */
+/** A `--plugin` file can't be used. `problem` states the cause and how to fix it. */
 export class PluginError extends Error {
   override readonly name = 'PluginError';
 
@@ -35,7 +35,7 @@ class SettingsFileError extends Error {
   override readonly name = 'SettingsFileError';
 }
 
-/** Calls `read`, and marks its refusal as a fault in the settings, not in the data folder. */
+/** Calls `read`. Converts INVALID to a `SettingsFileError`, so that `explainStart` doesn't blame the data folder. */
 export function readSettingsFile<T>(read: () => T): T {
   try {
     return read();

@@ -112,7 +112,7 @@ function shouldTryNextServer(error: TaskdError): boolean {
   return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING) || isUnable(error);
 }
 
-/** True if a server has answered, but has a bad disk or can't reach the other brokers. */
+/** True if the server answered with a disk error, or reported that it can't reach the other brokers. */
 function isUnable(error: TaskdError): boolean {
   return isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED);
 }

@@ -3,7 +3,10 @@ import { settings } from './settings.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** Variables that are not settings. taskctl reads the first. The second is a secret, so it has no flag. */
+/**
+ * Allowed variables that are not in `settings`. TASKD_SERVER is for taskctl. The Kafka password has no flag, because it
+ * is a secret.
+ */
 const foreign: ReadonlySet<string> = new Set(['TASKD_SERVER', 'TASKD_KAFKA_PASSWORD']);
 
 /**

@@ -60,7 +60,7 @@ export function readYamlList(text: string, path: string, kind: EntryKind): ListE
   }
   keepSources(document);
   const value = expand(document, path) ?? [];
-  // The file may also be a single entry without a list, as "taskctl jobs get --json" prints it.
+  // Also accept a single entry instead of a list, because "taskctl jobs get --json" prints that form.
   const isSingle = isMapping(value);
   const entries = isSingle ? [value] : value;
   if (!Array.isArray(entries)) {

@@ -7,9 +7,12 @@ const testDeadlineMs = 30_000;
 
 /** An active alarm. */
 export interface Alarm {
-  /** `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`; about a scheduler: `stalled` or `unregistered`. */
+  /**
+   * For an app: `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`. For a scheduler: `stalled` or
+   * `unregistered`.
+   */
   readonly kind: string;
-  /** Only in an alarm about a scheduler: its node id. */
+  /** The scheduler's node id. Set only in an alarm about a scheduler. */
   readonly server?: string;
   /** Empty in an alarm about a scheduler. */
   readonly app: string;
@@ -47,7 +50,7 @@ export interface AlarmReceiver {
 }
 
 export interface AlarmList {
-  /** The alarms about the scheduler that answers, then the others, newest first. */
+  /** Alarms about the responding scheduler come first. Alarms about apps follow, newest first. */
   readonly alarms: readonly Alarm[];
   /** Number of older alarms omitted from `alarms`. */
   readonly more: number;

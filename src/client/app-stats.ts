@@ -27,7 +27,7 @@ export async function statsOf(schedulers: Schedulers, app: App): Promise<AppStat
   };
 }
 
-/** Lists a worker with sessions in several shards once, with the leases of all these sessions. */
+/** Merges the shards' worker lists. A worker connected to several shards appears once, with its leases summed. */
 function workersOf(answers: readonly taskd.AppStatsResponse[]): AttachedWorker[] {
   const workers: (AttachedWorker & { leases: number })[] = [];
   for (const answer of answers) {

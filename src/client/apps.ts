@@ -13,14 +13,14 @@ export interface AppPlacement {
   readonly appId: number;
   /** The app's home shard. */
   readonly shard: number;
-  /** Absent if the app has only its home shard, and no operator has fixed that. */
+  /** Absent if the app uses only its home shard, unless `apps.split` has pinned it to one shard. */
   readonly split?: AppSplit;
 }
 
 export interface AppSplit {
-  /** The shards that take new runs, home shard first. */
+  /** The shards that accept new runs, home shard first. */
   readonly shards: readonly number[];
-  /** Shards that take no new runs, but still have unfinished ones. */
+  /** Shards that no longer accept new runs, but still have unfinished ones. */
   readonly merging: readonly number[];
   /** True if `apps.split` has set the number of shards. */
   readonly byHand: boolean;
@@ -34,7 +34,7 @@ export interface AttachedWorker {
   /** Current number of leases. */
   readonly leases: number;
   readonly processors: readonly string[];
-  /** Both are absent if the worker has none. */
+  /** `tags` and `zone` are each absent if the worker didn't set them. */
   readonly tags?: readonly string[];
   readonly zone?: string;
   /** The worker's address as the scheduler sees it. */
@@ -114,7 +114,7 @@ export class Apps {
       await this.#schedulers.awaitRules(app, policyRules, what);
       const { extraShards } = await this.#schedulers.ask(app.shard, appSettings, appFields(app));
       await this.merge(appName);
-      // The home shard is last, so that the app keeps its jobs and limits if the call fails before.
+      // Delete in the home shard last, so that the app keeps its jobs and limits if an earlier step fails.
       for (const shard of [...extraShards, app.shard]) {
         await commandOnApp(this.#schedulers, this.#log, { ...app, shard }, what, taskd.RecordType.APP_DELETE, value);
       }
@@ -127,9 +127,9 @@ export class Apps {
   }
 
   /**
-   * Spreads the app's new runs over `groups` shards, so that several schedulers share its work. The app keeps this
-   * number until `merge` is called; 1 prevents automatic splits. Resolves with the shards, home shard first. Rejects with
-   * CONFLICT if the app has limits.
+   * Spreads the app's new runs over `groups` shards, so that several schedulers share its work. The number of shards
+   * stays fixed until `merge` is called, so passing 1 prevents automatic splits. Resolves with the shards, home shard
+   * first. Rejects with CONFLICT if the app has limits.
    */
   async split(appName: string, groups: number): Promise<readonly number[]> {
     checkInteger(groups ?? null, 'groups', 1, appShardsMax);
@@ -137,8 +137,8 @@ export class Apps {
   }
 
   /**
-   * Sends the app's new runs to its home shard again. Other shards finish the runs that they have. From now on, the
-   * schedulers split the app when they need to.
+   * Undoes a split: new runs go to the app's home shard again, and the other shards finish their existing runs. Also
+   * re-enables automatic splitting.
    */
   async merge(appName: string): Promise<void> {
     await this.#setGroups(appName, 0);

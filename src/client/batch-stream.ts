@@ -26,7 +26,7 @@ export interface BatchStreamEvents {
   ending(nextOffset: number): void;
 }
 
-/** A buffer that no stream is using. Allocating one for each batch would take a tenth of a consumer's time. */
+/** An idle buffer, kept for reuse. Allocating a buffer for each batch would take 10 % of a consumer's time. */
 let spare: ArrayBufferLike | undefined;
 const spareBytesMax = 2 * 1024 * 1024;
 

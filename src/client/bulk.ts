@@ -8,7 +8,7 @@ import { checkedText } from './policy.js';
 import { deadStates, type RunState } from './run.js';
 import type { Runs } from './runs.js';
 
-/** Number of changes that are in progress at the same time. */
+/** Maximum number of concurrent changes. */
 const parallelMax = 200;
 const pageRuns = 10_000;
 
@@ -37,7 +37,7 @@ export interface RunSelector {
 export interface BulkProgress {
   readonly total: number;
   readonly done: number;
-  /** Jobs or runs to which the action no longer applied, for example because another client was faster. */
+  /** Number of jobs or runs to which the action no longer applied, for example because another client changed them. */
   readonly skipped: number;
 }
 
@@ -46,7 +46,7 @@ export interface ApplyOptions {
   readonly onProgress?: (progress: BulkProgress) => void;
   /** Maximum number of changes per second. Default: no limit. */
   readonly perSecond?: number;
-  /** Aborting it makes `apply` resolve after the current step. */
+  /** If this signal is aborted, `apply` resolves after the current step. */
   readonly signal?: { readonly aborted: boolean };
 }
 
@@ -89,7 +89,7 @@ export class Bulk {
     this.#dead = dead;
   }
 
-  /** `pause` leaves out the jobs that are paused, and `resume` those that are not. */
+  /** Selects jobs for an action. `pause` selects only jobs that are not paused, and `resume` only paused jobs. */
   async jobs(app: string, action: JobAction, filter: JobSelector = {}): Promise<Selection> {
     checkAction(action, jobActions);
     checkFilter(filter, jobSelectorNames);
@@ -119,7 +119,7 @@ export class Bulk {
     }
     const sinceMs = filter.sinceMs === undefined ? 0 : instantMs(filter.sinceMs, 'sinceMs');
     const untilMs = filter.untilMs === undefined ? Number.POSITIVE_INFINITY : instantMs(filter.untilMs, 'untilMs');
-    /** For each matching run, its parent or ''. */
+    /** Maps the id of each matching run to its parent's id, or to '' if it has no parent. */
     const found = new Map<string, string>();
     for (let before: string | undefined; ; ) {
       const page = await this.#runs.list(app, {
@@ -136,7 +136,7 @@ export class Bulk {
       if (page.length < pageRuns) break;
       before = page.at(-1)!.id;
     }
-    // Cancelling or replaying a parent includes its parts.
+    // Skip parts whose parent is selected, because cancelling or replaying a parent includes its parts.
     const ids = [...found.keys()].filter((id) => action === 'purge' || !found.has(found.get(id)!));
     return this.#selection(ids.reverse(), (id) =>
       action === 'cancel' ? this.#runs.cancel(id) : this.#dead[action](id),
@@ -181,7 +181,10 @@ function checkAction(action: string, actions: readonly string[]): void {
     throw new TaskdError(ErrorCode.INVALID, `the action is ${shown(action)}: give ${actions.join(', ')}`);
 }
 
-/** Also refuses a condition that is undefined or empty. It may come from an unset variable, and would match everything. */
+/**
+ * Validates a filter. Rejects undefined or empty conditions: they may come from an unset variable, and would match
+ * everything.
+ */
 function checkFilter(filter: object, names: Readonly<Record<string, true>>): void {
   checkOptions(filter, 'the filter', names);
   for (const [name, value] of Object.entries(filter)) {

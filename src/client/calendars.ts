@@ -8,7 +8,7 @@ import { checkName } from './job-definition.js';
 import { appFields, type Schedulers } from './schedulers.js';
 import { commandOnApp, type ShardLog } from './shard-log.js';
 
-/** Manages the calendars of apps. A calendar lists days on which the jobs that name it don't fire. */
+/** Manages the calendars of apps. A calendar is a list of excluded days: jobs that use it don't fire on those days. */
 export class Calendars {
   readonly #schedulers: Schedulers;
   readonly #log: ShardLog;
@@ -74,7 +74,7 @@ export class Calendars {
 
 const leapYear = 2000;
 
-/** See `Calendar.days` in job-policy.proto. */
+/** Encodes a date as a number: YYYYMMDD, or MMDD for every year. See `Calendar.days` in job-policy.proto. */
 function dayNumber(text: unknown): number {
   const match = typeof text === 'string' ? /^(?:([1-9]\d{3})-)?(\d\d)-(\d\d)$/.exec(text) : null;
   const [year = 0, month = 0, day = 0] = match?.slice(1).map((digits) => Number(digits ?? 0)) ?? [];

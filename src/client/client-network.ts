@@ -139,7 +139,8 @@ export class ClusterNetwork implements ClientNetwork {
 
   async schedulers(): Promise<readonly Address[]> {
     const known = await this.#discovery().known(schedulerService);
-    // After a restart of the only server, its scheduler may answer before the registry has listed it again.
+    // If no scheduler is listed, use the last known ones. After a single-server cluster restarts, its scheduler may
+    // answer before it has registered again.
     if (known.length > 0) this.#lastSchedulers = known;
     return this.#schedulers.order(this.#lastSchedulers);
   }
@@ -149,7 +150,7 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   callerTo(address: Address): ReturnType<Connections['to']> {
-    // The scheduler may be in the process of one of several brokers.
+    // Watch for a hung broker, because the scheduler may share a process with a replicated broker.
     this.#leading.watch();
     return this.#connections.to(address);
   }

@@ -65,7 +65,7 @@ export class DeadReplay {
       this.skipped.push({ id: letter.dead.id, why });
       return;
     }
-    // Write no mark for a claimed dead letter, because that mark would block the next attempt too.
+    // Skip a dead letter that another replay has claimed. Writing a mark for it would block later replays for longer.
     const { clock } = this.#network.topics;
     const blockedMs = this.#topic.marks(letter.partition).blockedMs(letter.offset, clock.at(clock.now()));
     if (blockedMs > 0) {

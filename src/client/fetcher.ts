@@ -316,7 +316,8 @@ export class Fetcher {
     try {
       const request = { topicId: this.#topicId, partition: this.#partition, spec };
       const { message } = await this.#callers.to(leader).call(listOffsets, request);
-      // A log that has become shorter was replaced by an older copy. The next fetch finds that out.
+      // If the log has become shorter, it was restored from an older copy. Skip this check; the next fetch detects the
+      // restore.
       if (message.offset < readTo) throw dataReplaced();
       const check = { end: message.offset, beganMs };
       // Keep the older log end. If we kept only the newest, a fetcher that is always a little behind would never reach

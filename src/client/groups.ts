@@ -174,24 +174,31 @@ export class Groups {
     await this.#leaders.askCoordinator(name, movePartition, { group: name, memberId, topic, partition }, deadlineMs);
   }
 
-  /** Deletes a group with its offsets and retries. Its dead letters stay. Rejects with CONFLICT while it has members. */
+  /**
+   * Deletes a group, its offsets and its retry topics, but not its dead letters. Rejects with CONFLICT while the group
+   * has members.
+   */
   async remove(name: string): Promise<void> {
     checkName(name, 'the group');
     try {
       await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
     } catch (error) {
-      // An earlier call may have ended between the two steps.
+      // An interrupted earlier call may have deleted the group but not its retry topics. Finish that call's work.
       if (isTaskdError(error, ErrorCode.NOT_FOUND) && (await this.#removeRetries(name)) > 0) return;
       throw error;
     }
     await this.#removeRetries(name);
   }
 
-  /** Deletes the retry topics, which a new group of this name would read from their beginning. Returns their number. */
+  /**
+   * Deletes the group's retry topics, and returns how many there were. Otherwise a new group with the same name would
+   * consume the old retries.
+   */
   async #removeRetries(group: string): Promise<number> {
     const topics = new Topics(this.#network.topics);
     const prefix = retryTopicName(group, '');
-    // In the first release, retry.a.b.c could belong to the group a.b. Keep such a topic if that group exists.
+    // Topic names from taskd's first release are ambiguous: retry.a.b.c may belong to group a or to group a.b. When
+    // deleting group a, keep that topic if group a.b exists.
     const others = (await this.list(`${group}.`)).map(({ name }) => `retry.${name}.`);
     const isOwn = (name: string): boolean => name.startsWith(prefix) && !others.some((other) => name.startsWith(other));
     const own = (await topics.list()).filter(({ name }) => isOwn(name));

@@ -83,10 +83,13 @@ export function jobChange(
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
 }
 
-/** The deepest settings are `retry.delaysMs[i]` and `after[i].job`. */
+/** How deep `copied` must go. The most deeply nested settings are `retry.delaysMs[i]` and `after[i].job`. */
 const settingsDepth = 3;
 
-/** Copies dates, arrays and plain objects. Unlike `structuredClone`, it leaves wrong values for the checks to name. */
+/**
+ * Copies dates, arrays and plain objects. Unlike `structuredClone`, it passes other values through unchanged, so that
+ * validation can report them.
+ */
 function copied<V>(value: V, depth: number): V {
   if (typeof value !== 'object' || value === null || depth === 0) return value;
   if ('getTime' in value && typeof value.getTime === 'function') {
@@ -98,7 +101,7 @@ function copied<V>(value: V, depth: number): V {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copied(each, depth - 1)])) as V;
 }
 
-/** Returns the option with which another definition gets the arguments of `job`. */
+/** Returns the job's arguments in the form that a `JobDefinition` takes: `arguments` or `argumentsArtifact`. */
 export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argumentsArtifact'> {
   if (job.argumentsArtifact !== undefined) return { argumentsArtifact: job.argumentsArtifact };
   return job.arguments.length === 0 ? {} : { arguments: job.arguments };
@@ -125,18 +128,18 @@ export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
     paused: job.paused,
     expectedVersion: job.version,
   };
-  // Only these two policies have a `queueMax`, so a change to another one removes it.
+  // Only 'allow' and 'queue-all' support `queueMax`, so remove it when `overlap` changes to anything else.
   if (change.overlap !== undefined && change.overlap !== 'allow' && change.overlap !== 'queue-all') {
     Reflect.deleteProperty(now, 'queueMax');
   }
   const { retry } = change;
-  // Leave a `retry` of the wrong type unchanged, so that the check of the definition reports it.
+  // Merge `retry` only if it is an object. Pass any other value through, so that validation reports it.
   const isPartial = typeof retry === 'object' && retry !== null && !Array.isArray(retry);
   const definition = merged(now, isPartial ? { ...change, retry: merged(now.retry!, retry) } : change);
   const { cron = '', zone = '', processor } = definition;
   const isSameSchedule = change.dialect === undefined && cron === job.cron && zone === job.zone;
   if (job.dialect !== 'format-1' || !isSameSchedule) return definition;
-  // The scheduler doesn't check names in records with the legacy dialect.
+  // Check a new processor name here, because the scheduler doesn't check names in records with the legacy dialect.
   if (processor !== job.processor) checkNewProcessor(processor);
   return withFormat1(definition);
 }

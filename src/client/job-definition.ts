@@ -47,7 +47,7 @@ export interface Retry {
 export interface Work extends RunPolicy {
   /** Name of the processor, as the workers register it. */
   readonly processor: string;
-  /** Bytes are passed unchanged, anything else as JSON. At most 64 MiB; above 64 KiB, they become an artifact. */
+  /** Bytes are passed unchanged, anything else as JSON. At most 64 MiB. Above 64 KiB, stored as an artifact. */
   readonly arguments?: Payload;
   /** Instead of `arguments`: the digest of an artifact whose content is the arguments. */
   readonly argumentsArtifact?: string;
@@ -84,9 +84,9 @@ export interface Submission extends Work {
   readonly delayMs?: number;
   /** The parent of the run's spans, as in W3C Trace Context. Default: the active span of OpenTelemetry, if any. */
   readonly traceparent?: string;
-  /** If a run of the app has this key, no run is created, and the call returns that run's id. At most 256 bytes. */
+  /** If a run of the app already has this key, the call returns that run's id and creates no run. At most 256 bytes. */
   readonly idempotencyKey?: string;
-  /** A run keeps its key until it has ended, but at least this long after its submission. Default: 24 hours. */
+  /** The key is reserved until the run has ended, and for at least this long after submission. Default: 24 hours. */
   readonly idempotencyMs?: number;
 }
 
@@ -279,7 +279,7 @@ export function jobPut(
 /**
  * The record that submits a single run. Throws INVALID, or TOO_LARGE with the limit that was exceeded. If `clock` is
  * given, also throws INVALID when `runAtMs` is more than `aheadMsMax` in the future. Without this check the submission
- * would succeed, but the run would end as REFUSED. `items` is the size of a map.
+ * would succeed, but the run would end as REFUSED. `items` is the number of items passed to `runs.map`.
  * @internal
  */
 export function runSubmit(

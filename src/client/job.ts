@@ -7,19 +7,19 @@ import { type JobPolicy, policyIn, type RunPolicy } from './policy.js';
  */
 export type JobDialect = 'format-1' | 'cron' | 'quartz';
 
-/** Why a fire created no run. docs/jobs.md explains each reason. */
+/** Why a fire (a scheduled time of a job) created no run. docs/jobs.md explains each reason. */
 export type SkipReason = (typeof skipReasons)[number];
 export const skipReasons = ['overlap', 'missed', 'merged', 'clock'] as const;
 
 /** Consecutive fires that created no run. */
 export interface Skip {
   readonly reason: SkipReason;
-  /** The first of them. For 'merged': the fire whose run replaces them. */
+  /** Time of the first skipped fire. For 'merged', the time of the fire that they were merged into. */
   readonly fireMs: number;
   readonly count: number;
 }
 
-/** A job at the time of the scheduler's answer. Settings of its policies are absent if they have their defaults. */
+/** A snapshot of a job, as reported by the scheduler. Policy settings with default values are omitted. */
 export interface Job extends RunPolicy, JobPolicy {
   readonly app: string;
   readonly name: string;
@@ -30,7 +30,7 @@ export interface Job extends RunPolicy, JobPolicy {
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
-  /** Set if the arguments are stored as an artifact: its digest. Only `jobs.get` loads them into `arguments` then. */
+  /** The artifact's digest, if the arguments are stored as one. In that case, only `jobs.get` fills in `arguments`. */
   readonly argumentsArtifact?: string;
   readonly cron: string;
   /** Determines how the fields `cron` and `zone` are interpreted. */
@@ -45,7 +45,10 @@ export interface Job extends RunPolicy, JobPolicy {
   readonly nextFireMs?: number;
   readonly fires: number;
   readonly skipped: number;
-  /** The last 20 skips, oldest first, and `skipped` by reason. Both are absent if no fire was skipped. */
+  /**
+   * `skips` lists the last 20 skips, oldest first. `skippedBy` counts the skipped fires by reason. Both are absent if
+   * no fire was skipped.
+   */
   readonly skips?: readonly Skip[];
   readonly skippedBy?: Readonly<Record<SkipReason, number>>;
   /** For a job with `after`: what its next fire waits for, as text. */

@@ -141,7 +141,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     return { id: formatRunId(shard, run) };
   }
 
-  /** The times of the job's schedule in a period, past or future. Rejects with INVALID if it has no fixed times. */
+  /**
+   * Returns the job's scheduled times within a past or future period. Rejects with INVALID if the job's schedule has no
+   * fixed times.
+   */
   async fires(appName: string, name: string, period: Period & { readonly limit?: number }): Promise<number[]> {
     checkName(name, 'the job');
     checkOptions(period, 'the period', { ...periodNames, limit: true });
@@ -163,9 +166,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Creates a run for each time of the job's schedule in the period, whether or not the job has run then. The runs
-   * execute one after another, oldest first, and regular runs go before them. A fire that already has an unfinished
-   * backfill gets no second one, so the call can be repeated.
+   * Creates a run for each scheduled time in the period, even if the job already ran at that time. These runs execute
+   * one at a time, oldest first, and the job's regular runs take precedence. A time that already has an unfinished
+   * backfill run gets no second run, so the call is safe to repeat.
    */
   async backfill(
     appName: string,

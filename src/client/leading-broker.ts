@@ -1,12 +1,12 @@
 /**
- * Finds the leader among several brokers. That broker leads all partitions, and the others answer NOT_LEADER.
+ * Finds the leader among replicated brokers. That broker leads all partitions, and the others answer NOT_LEADER.
  *
  * A *probe* is a small lookup that only the leader answers without an error. A *search* probes the last known leader
- * first, and then all brokers at once, until one of them answers. So a broker that hangs doesn't delay the search.
+ * first, and then all brokers at once, until one probe succeeds. So a hung broker doesn't delay the search.
  *
- * A search begins when a call has failed, or when calls wait for a broker that sends nothing. If that broker stays
- * silent while another one leads, the connections to it are reset. Their calls fail, and the callers repeat them. This
- * includes calls to a scheduler in the same process.
+ * A search begins when a call fails, or when a broker with pending calls sends nothing. If that broker stays silent and
+ * another broker is the leader, the connections to the silent broker are reset. The pending calls then fail, and their
+ * callers retry. This includes calls to a scheduler that runs in the silent broker's process.
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { type Instance, listedBrokers } from '../discovery/instance.js';
@@ -15,19 +15,22 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import { describeTopics } from '../wire/methods.js';
 
-/** The pause between two rounds of probes. It is longer in a long search, because a majority is probably down then. */
+/**
+ * Minimum pause between rounds of probes. The pause grows during a long search, because a majority is then probably
+ * down.
+ */
 const roundMs = 20;
 const roundMsMax = 500;
 const searchMsPerRoundMs = 25;
 const watchMs = 200;
 /**
- * These count intervals of `watchMs` in which calls waited for a broker and nothing arrived. Long polls are silent too,
- * so the broker first gets a probe, which it answers if it is alive.
+ * Thresholds for how long a broker with pending calls has been silent, in intervals of `watchMs`. A healthy broker is
+ * also silent during a long poll, so the first step is only a probe.
  */
 const probeAfter = 2;
 const searchAfter = 3;
 const abandonAfter = 5;
-/** A former leader has this long to answer its probe after another broker has answered. */
+/** Once a new leader is found, the old one has this long to answer its probe before its connections are reset. */
 const graceMs = 50;
 const probeRequest = { topicIds: [0] };
 
@@ -39,7 +42,7 @@ interface Member {
   problem: TaskdError | undefined;
   /** See `Connections.readsWhileWaiting`. */
   reads: number | undefined;
-  /** The number of silent intervals in a row. */
+  /** Number of consecutive `watchMs` intervals in which calls were pending and the broker sent nothing. */
   silent: number;
 }
 
@@ -69,7 +72,7 @@ export class LeadingBroker {
     return this.#members.length > 0;
   }
 
-  /** Takes the list of brokers from the registered ones, and returns `instances`. */
+  /** Updates the broker list from the metadata of the registered brokers. Returns `instances` unchanged. */
   learn(instances: readonly Instance[]): readonly Instance[] {
     const addresses = listedBrokers(instances);
     const list = addresses.map(formatAddress).join();
@@ -90,7 +93,7 @@ export class LeadingBroker {
     return instances;
   }
 
-  /** Call this before each call to a broker's process, so that its silence is noticed. */
+  /** Starts watching for silent brokers. Call this before each request to a process that may run a broker. */
   watch(): void {
     if (this.isReplicated) this.#watchLater();
   }
@@ -101,7 +104,7 @@ export class LeadingBroker {
     return this.#leader?.address;
   }
 
-  /** Resolves with the leader. Rejects with the most useful error of the probes if there is none within `withinMs`. */
+  /** Resolves with the leader. If no leader is found within `withinMs`, rejects with the most useful probe error. */
   find(withinMs: number): Promise<Address> {
     const known = this.current();
     if (known !== undefined) return Promise.resolve(known);
@@ -148,7 +151,7 @@ export class LeadingBroker {
     for (const member of this.#members) this.#probe(member);
   }
 
-  /** `isWatching`: the probe is for a broker that is silent. */
+  /** `isWatching` is true if the probe is sent because the broker is silent, rather than as part of a search. */
   #probe(member: Member, isWatching = false): void {
     member.probe ??= this.#connections
       .to(member.address)
@@ -181,11 +184,12 @@ export class LeadingBroker {
     member.problem = error;
     // A leader that is only busy or slow stays in use.
     if (member === this.#leader && !isTaskdError(error, ErrorCode.BUSY, ErrorCode.DEADLINE)) this.#leader = undefined;
-    // One broker may have a wrong certificate. If most of them refuse for good, the fault is in this client's settings.
+    // End the search only if most brokers return a permanent error, which means that this client is misconfigured. A
+    // single broker may just have a wrong certificate.
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
     const hinted = this.#members.find(({ address }) => formatAddress(address) === error.hint);
-    // A follower knows another leader than this client, or none. Calls may be about to go to a broker that hangs.
+    // Start a search if this follower reports no leader, or a different leader from ours. Our leader may be hung.
     if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))
       this.check();
     if (isFirst && this.#round !== undefined && hinted !== undefined && hinted !== member) this.#probe(hinted);
@@ -206,7 +210,7 @@ export class LeadingBroker {
     );
   }
 
-  /** Watches the brokers for as long as calls wait for one of them. */
+  /** Checks for silent brokers every `watchMs`, as long as any broker has pending calls. */
   #watchLater(): void {
     if (this.#isClosed) return;
     this.#watch ??= this.#clock.timer(watchMs, () => {

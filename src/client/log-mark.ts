@@ -23,7 +23,7 @@ export interface LogMark {
   startId: number | undefined;
 }
 
-/** One mark, or one for each of several logs. */
+/** A single mark, or one mark per log. */
 export type Marks = LogMark | readonly LogMark[];
 
 const checkMs = 3_000;

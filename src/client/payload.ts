@@ -13,14 +13,14 @@ import { thrownLine, wrongReturn } from '../base/user-code.js';
 export type Payload = unknown;
 
 /**
- * Replaces JSON as the format of arguments and results. All clients and workers of an app need the same codec. It isn't
- * called for `undefined` or a `Uint8Array`, which are stored as they are. taskd copies the bytes in both directions, so
- * a codec may reuse its buffer, and may keep the bytes that it gets.
+ * Replaces JSON as the format of arguments and results. All clients and workers of an app need the same codec. The
+ * codec isn't called for `undefined` or a `Uint8Array`. taskd copies the bytes in both directions, so `encode` may
+ * reuse its output buffer, and `decode` may keep its input.
  */
 export interface PayloadCodec {
   /** Returns at least one byte. Throws if it can't encode the value. */
   encode(value: unknown): Uint8Array;
-  /** Throws if the bytes have another format. */
+  /** Throws if the bytes are not in this codec's format. */
   decode(bytes: Uint8Array): unknown;
   /**
    * The module whose default export is this codec: `import.meta.url`, or an absolute path. Only needed for processors
@@ -65,7 +65,7 @@ function encodeWith(codec: PayloadCodec, value: unknown, what: string): Uint8Arr
     const message = `the codec can't encode ${what} (${thrownLine(cause)}): pass a value that it supports, or bytes`;
     throw new TaskdError(ErrorCode.INVALID, message, { cause });
   }
-  // An empty payload would be read as `undefined`.
+  // Require at least one byte, because an empty payload would be decoded as `undefined`.
   if (isBytes(bytes) && bytes.length > 0) return Buffer.from(bytes);
   const got = isBytes(bytes) ? 'no bytes' : wrongReturn(bytes);
   const remedy = 'encode must return a Uint8Array of at least one byte';
@@ -102,7 +102,7 @@ function shortAscii(text: string): Buffer | undefined {
   return bytes;
 }
 
-/** Decodes a payload; an empty one gives `undefined`. Throws INVALID if the bytes have another format. */
+/** Decodes a payload; an empty one gives `undefined`. Throws INVALID if the bytes can't be decoded. */
 export function decodePayload(bytes: Uint8Array, what: string, codec?: PayloadCodec): unknown {
   if (codec === undefined) return parsePayload(payloadText(bytes), what);
   if (bytes.length === 0) return undefined;

@@ -1,4 +1,4 @@
-/** The optional settings of jobs and runs that say when, where and how many at a time. docs/jobs.md explains each. */
+/** Optional settings that control the timing, routing and concurrency of jobs and runs. See docs/jobs.md. */
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkBoolean, checkInteger, instantMs } from '../base/option-values.js';
@@ -21,13 +21,13 @@ import {
 /** The version of the replay rules (`App.rules`) that these settings need. */
 export const policyRules = 6;
 
-/** At most `count` starts in any period of `perMs`. */
+/** A rate limit: at most `count` runs start in any window of `perMs`. */
 export interface Rate {
   readonly count: number;
   readonly perMs: number;
 }
 
-/** How a worker is chosen. `plugin:NAME` is a picker that the scheduler has loaded. */
+/** How a worker is chosen. `plugin:NAME` selects a strategy from one of the scheduler's plugins. */
 export type Strategy =
   | 'least-dispatched'
   | 'round-robin'
@@ -38,13 +38,15 @@ export type Strategy =
 
 /** Settings that jobs and single runs share. */
 export interface RunPolicy {
-  /** What the run is about, such as a customer. Keys take turns, and limits apply to the runs with the same key. */
+  /** Groups related runs, for example by customer. The scheduler serves keys in turn, and applies limits per key. */
   readonly key?: string;
-  /** Maximum number of runs at the same time with this key. For a job without a key: of the job's runs and parts. */
+  /**
+   * Maximum number of concurrent runs with this key. If a job has no key, the limit covers the job's runs and parts.
+   */
   readonly concurrency?: number;
-  /** Like `concurrency`, for the number of starts. Retries count too. */
+  /** Limits how often runs start, including retries. Applies to the same runs as `concurrency`. */
   readonly rate?: Rate;
-  /** How many runs the key starts in each of its turns, 1 to 1,000. Default 1. */
+  /** The key's weight: how many of its runs start each time it is served. 1 to 1,000. Default 1. */
   readonly share?: number;
   /** Default 'least-dispatched'. */
   readonly strategy?: Strategy;
@@ -58,47 +60,47 @@ export interface RunPolicy {
   readonly parts?: number;
   /** Runs the processor once on each connected worker. */
   readonly broadcast?: boolean;
-  /** The processor that runs when all parts have ended, whether or not they have succeeded. */
+  /** Name of a processor that runs once all parts have ended, whether or not they succeeded. */
   readonly summary?: string;
 }
 
 export const overlapNames = ['queue-one', 'allow', 'skip', 'queue-all', 'cancel-previous'] as const;
 export const missedNames = ['once', 'all', 'skip'] as const;
 
-/** A job of the same app, or of another one. */
+/** A job's name, for a job of the same app, or `{ app, job }` for a job of another app. */
 export type JobReference = string | { readonly app: string; readonly job: string };
 
 /** Settings of jobs. A job has at most one of `cron`, `everyMs`, `afterEndMs` and `after`. */
 export interface JobPolicy<Time = number> {
-  /** What a fire does while an earlier run is unfinished. Default 'queue-one'. */
+  /** What happens if the job fires while an earlier run is unfinished. Default 'queue-one'. */
   readonly overlap?: (typeof overlapNames)[number];
-  /** Maximum number of waiting runs for 'queue-all', and of all runs for 'allow'. Default 1,000. */
+  /** With overlap 'queue-all', limits the job's waiting runs. With 'allow', limits all its runs. Default 1,000. */
   readonly queueMax?: number;
-  /** What happens to fires that are more than a minute late. Default 'once'. */
+  /** What to do if the job fires more than a minute late. Default 'once'. */
   readonly missed?: (typeof missedNames)[number];
-  /** Fires that are later than this are skipped, whatever `missed` says. */
+  /** If the job would fire more than this many milliseconds late, that fire is skipped, regardless of `missed`. */
   readonly missedWithinMs?: number;
-  /** Fires at this interval, counted from `startMs` or from 1970. At least 100. */
+  /** The job fires at this interval, counted from `startMs` or from 1970. At least 100 ms. */
   readonly everyMs?: number;
-  /** Fires at once, and then this long after each run has ended. */
+  /** The job fires immediately, and then this long after each run has ended. */
   readonly afterEndMs?: number;
-  /** No fires before this time. */
+  /** The job doesn't fire before this time. */
   readonly startMs?: Time;
-  /** No fires after this time. */
+  /** The job doesn't fire after this time. */
   readonly endMs?: Time;
   /** Delays each fire by up to this long. */
   readonly jitterMs?: number;
-  /** Names of the app's calendars. The job doesn't fire on their days. */
+  /** Names of calendars of this app. The job doesn't fire on the days that they list. */
   readonly calendars?: readonly string[];
-  /** Fires when each of these jobs has succeeded since the last fire. At most 10. */
+  /** The job fires once all these jobs have succeeded since it last fired. At most 10 jobs. */
   readonly after?: readonly JobReference[];
-  /** Successes that are older than this don't count for `after`. */
+  /** `after` ignores successful runs that are older than this. */
   readonly afterWithinMs?: number;
   /** Other apps whose jobs may run after this job and read its results. */
   readonly sharedWith?: readonly string[];
 }
 
-/** Converts one setting between its option and its field in a record. */
+/** Converts one setting between its form in the API and its form in a log record. */
 interface Setting {
   encode(value: unknown, name: string): unknown;
   decode?(field: never): unknown;
@@ -114,7 +116,7 @@ const integer = (min: number, max: number): Setting => ({
   },
 });
 
-/** Throws INVALID unless `value` is text that arrives unchanged in UTF-8. */
+/** Throws INVALID unless `value` is a non-empty string without lone surrogates, which UTF-8 can't encode. */
 export function checkedText(value: unknown, name: string): string {
   if (typeof value !== 'string' || value === '') throw invalid(name, value, 'a string that is not empty');
   if (/\p{Cs}/u.test(value)) throw invalid(name, value, 'text without a lone surrogate');
@@ -240,7 +242,11 @@ function refuse(problem: string): void {
   if (problem !== '') throw new TaskdError(ErrorCode.INVALID, problem);
 }
 
-/** Returns the RunPolicy for the options, or null. `items` is the size of a map. Throws INVALID. @internal */
+/**
+ * Validates the options and returns their RunPolicy, or null if all have their defaults. `items` is the number of items
+ * passed to `runs.map`. Throws INVALID.
+ * @internal
+ */
 export function runPolicyOf(options: RunPolicy, isOfJob: boolean, items?: number): taskd.RunPolicy | null {
   const fields = encoded(options, runSettings);
   if (fields === undefined && items === undefined) return null;
@@ -263,7 +269,7 @@ export function policyIn(view: taskd.JobView): RunPolicy & JobPolicy {
   return { ...decoded(view.policy, runSettings), ...decoded(view.jobPolicy, jobSettings) };
 }
 
-/** Returns only the properties of a job that are settings of this file. */
+/** Returns only the job's `RunPolicy` and `JobPolicy` properties. */
 export function policyOf(job: RunPolicy & JobPolicy): RunPolicy & JobPolicy {
   return Object.fromEntries(Object.entries(job).filter(([name]) => name in runSettings || name in jobSettings));
 }

@@ -32,7 +32,9 @@ interface QueueState {
   readonly partition: number;
   readonly queue: SendQueue<BufferedCall>;
   readonly guard: MarkGuard;
-  /** The producer id last given to this queue. `#identify` uses it to avoid assigning the same id twice. */
+  /**
+   * The producer id last given to this queue. `#identify` checks it, so that the queue never gets the same id twice.
+   */
   usedId: number;
   /** When the queue's timer fires, or Infinity if no timer is set. */
   wakeMs: number;

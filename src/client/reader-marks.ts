@@ -7,7 +7,7 @@ import { confirmMarks, type LogMark } from './log-mark.js';
  * log. Positions are stored as *marks*: the offset and append time of a record.
  */
 export class ReaderMarks {
-  /** The record before the reader's position. */
+  /** The mark of the record just before the reader's position. */
   last: LogMark | undefined;
   readonly #topicId: number;
   readonly #partition: number;

@@ -1,6 +1,6 @@
 /**
- * Creating or deleting a topic is not idempotent. If the broker failed during the first attempt, the change may be
- * stored already, and the second attempt would fail because of it.
+ * Makes it safe to retry the creation or deletion of a topic. If the broker failed during the first attempt, the change
+ * may already be stored. A plain retry would then fail with ALREADY_EXISTS or NOT_FOUND.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { Caller } from '../rpc/caller.js';

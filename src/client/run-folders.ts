@@ -13,9 +13,12 @@ export interface RunRange {
   to: number;
   /** Creation time of the last run in the range. */
   toMs: number;
-  /** The submitted runs, without the other ids between them. Undefined if there were more than `idsMax`. */
+  /** Ids of the runs that this client submitted in the range. Undefined if there were more than `idsMax`. */
   ids: number[] | undefined;
-  /** True once the broker is back on an earlier folder. The range then covers only `ids`, if they are known. */
+  /**
+   * True once the broker has switched from this range's data folder back to an earlier one. If `ids` is set, the range
+   * then matches only those ids, instead of everything between `from` and `to`.
+   */
   isLeft: boolean;
 }
 
@@ -33,7 +36,7 @@ export class RunFolders {
   /** Indexed by shard. Each shard's ranges are ordered newest first. */
   readonly #ranges: (RunRange[] | undefined)[] = [];
 
-  /** The first range in each data folder, by `jobsTopicId`, in the order in which this client came to the folders. */
+  /** The first range in each data folder, by `jobsTopicId`. Ordered by when this client first used each folder. */
   readonly #firsts = new Map<number, ShardRange>();
 
   /** Records a submitted run. */
@@ -62,7 +65,7 @@ export class RunFolders {
     );
   }
 
-  /** Returns one range of each data folder that this client used before the folder of `range`. */
+  /** Returns the first range of each data folder that this client used before the given range's folder. */
   before({ jobsTopicId }: RunRange): ShardRange[] {
     const earlier: ShardRange[] = [];
     for (const [id, first] of this.#firsts) {

@@ -2,7 +2,7 @@ import { taskd } from '../wire/generated/messages.js';
 import { referenceName } from '../wire/policy-rules.js';
 import { formatRunId } from './run-id.js';
 
-/** A part's place in its parent. */
+/** Identifies a part: its parent run, and its index among the parent's parts. */
 export interface PartOf {
   /** The id of the parent. */
   readonly parent: string;
@@ -11,7 +11,7 @@ export interface PartOf {
   readonly total: number;
 }
 
-/** How the parts of a run have ended so far. */
+/** Counts a run's parts, and their outcomes so far. */
 export interface PartCounts {
   readonly total: number;
   readonly succeeded: number;
@@ -19,10 +19,10 @@ export interface PartCounts {
   readonly failed: number;
 }
 
-/** What a run has to do with keys, schedules and other runs. Each property is absent if it doesn't apply. */
+/** A run's key, scheduled time and related runs. Each property is absent if it doesn't apply. */
 export interface RunLinks {
   readonly key?: string | undefined;
-  /** For a run of a job's schedule: the planned time of its fire. Retries, replays and backfills have it too. */
+  /** The scheduled time, if a job's schedule created the run. Also set for retries, replays and backfills. */
   readonly fireMs?: number | undefined;
   /** Set if the run is a part of a map, of a broadcast, or of a run with `parts`. */
   readonly part?: PartOf | undefined;
@@ -43,7 +43,7 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   };
 }
 
-/** Returns a value for each job that a run came after, by the job's name. @internal */
+/** For a run of a job with `after`: calls `of` for each upstream run, and returns the values by job name. @internal */
 export function byInput<T>(
   message: taskd.RunLinks.$Properties,
   of: (runId: string, result: Uint8Array) => T,

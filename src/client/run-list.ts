@@ -16,7 +16,7 @@ export interface RunQuery {
 
 /**
  * Returns runs, newest first. Offsets of different shards can't be compared, so the runs of a split app are ordered by
- * creation time, then by shard, then by offset. `find` returns the run `query.before`, if its time is needed.
+ * creation time, then by shard, then by offset. `find` is used to look up the creation time of the run `before`.
  */
 export async function runList(
   schedulers: Schedulers,
@@ -53,7 +53,7 @@ export async function runList(
   return merged(lists, limit);
 }
 
-/** Keeps the order within each list. Of runs with the same creation time, those of an earlier list come first. */
+/** Merges lists that are sorted newest first. If creation times are equal, the run from the earlier list wins. */
 function merged(lists: readonly Run[][], limit: number): Run[] {
   const runs: Run[] = [];
   for (const list of lists) list.reverse();

@@ -51,14 +51,14 @@ export interface Run extends RunLinks {
   readonly error: string;
   /** Id of the dead run that this run replays. */
   readonly replayOf?: string;
-  /** For a run of a job with `after`: the id of the run of each of these jobs. */
+  /** For a run of a job with `after`: maps the name of each upstream job to the id of its run. */
   readonly after?: Readonly<Record<string, string>>;
   /** What the run is waiting for, as text. */
   readonly waitsFor: string;
   /** Set only by `runs.get` and `runs.result`; empty in lists. `runs.result` doesn't load an `argumentsArtifact`. */
   readonly arguments: Uint8Array;
   readonly result: Uint8Array;
-  /** Set if the arguments or the result are stored as an artifact: its digest. */
+  /** Digests of the artifacts that hold the arguments and the result. Each is absent if no artifact is used. */
   readonly argumentsArtifact?: string;
   readonly resultArtifact?: string;
   /** The full size of the arguments. Set only if the history truncated them to 8 KiB. */
@@ -175,7 +175,7 @@ export function stateNumber(state: RunState): taskd.RunState {
   throw new TaskdError(ErrorCode.INVALID, `"${state}" is not a run state: use one of ${names}`);
 }
 
-/** What a submission has created, or found. */
+/** The result of a submission. */
 export interface Submitted<P extends string = string> {
   readonly id: RunId<P>;
   /** Set if an earlier run has the idempotency key. `id` is then the id of that run. */

@@ -62,11 +62,11 @@ export interface RunFilter {
 const filterNames: OptionNames<RunFilter> = { states: true, job: true, limit: true, before: true };
 const filterRemedies = { state: "write states: ['DEAD']" };
 
-/** A map. Its settings apply to each item and to the summary. `arguments` are those of the summary. */
+/** Options of `runs.map`. They apply to each item and to the summary, but `arguments` goes only to the summary. */
 export interface MapOptions<T extends TaskMap<T> = AnyTasks, P extends ProcessorName<T> = ProcessorName<T>>
   extends Omit<Submission, 'processor' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary'> {
   readonly processor: P;
-  /** The processor that runs when all items have ended. Its result is that of the map. */
+  /** The processor that runs once all items have ended. Its result becomes the result of the whole map. */
   readonly summary?: ProcessorName<T>;
   /** The arguments of each part. At most 1,000,000 items. */
   readonly items: readonly T[P]['args'][];
@@ -127,8 +127,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Runs a processor once for each item, and then the summary. Resolves with the id of the whole when all items are on
-   * disk. If the call fails, repeat it with the same `idempotencyKey` and the same items: it adds only the missing ones.
+   * Runs a processor once for each item, and then runs the `summary` processor. Resolves with the id of the parent run
+   * once all items are on disk. If the call fails, repeat it with the same `idempotencyKey` and the same items. Only
+   * the missing items are then added.
    */
   async map<P extends ProcessorName<T>>(appName: string, map: MapOptions<T, P>): Promise<Submitted<never>> {
     checkOptions(map, 'a map', mapNames);
@@ -148,7 +149,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     ) as Promise<Submitted<never>>;
   }
 
-  /** Yields the parts of a run by index, with their results. Throws NOT_FOUND if the run ended too long ago. */
+  /** Yields a run's parts in index order, with their results. Throws NOT_FOUND if the run ended too long ago. */
   async *parts(id: string, from = 0): AsyncIterable<Part> {
     const { shard, run } = parseRunId(id);
     checkInteger(from, 'from', 0, mapItemsMax);
@@ -240,14 +241,17 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Call this when a request for a run of `range` has failed. If the broker is back on a folder that this client used
-   * earlier, the folder of `range` was a mistake, and won't return. Then rejects with DATA_REPLACED if this client may
-   * have got the id from that folder. Otherwise resolves with true, and the request should be repeated.
+   * Call this when a request for a run in `range` has failed. Resolves with true if the caller should look up the run's
+   * range again and retry.
+   *
+   * That is the case if the broker has switched back to a data folder that this client used earlier. The folder of
+   * `range` is then assumed to be gone for good. If this client may have got `id` from that abandoned folder, the call
+   * rejects with DATA_REPLACED instead.
    */
   async #hasOtherRange(id: string, range: RunRange | undefined, cause: unknown): Promise<boolean> {
     if (range === undefined || !isTaskdError(cause, ErrorCode.DATA_REPLACED)) return false;
     for (const earlier of this.#folders.before(range)) {
-      // The check rejects unless the broker uses that folder.
+      // Test whether the broker uses the folder of `earlier`. If it doesn't, `#isReplaced` rejects.
       if ((await this.#isReplaced(earlier.shard, earlier.range).catch(() => undefined)) === undefined) continue;
       range.isLeft = true;
       const { shard, run } = parseRunId(id);

@@ -14,7 +14,7 @@ import { callDeadlineMs, type SchedulerNetwork } from './schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from './topic-directory.js';
 
 const retryMs = 200;
-/** Send a batch to another scheduler after this long without an answer. The time doubles until a call succeeds. */
+/** Initial timeout before a batch is sent to another scheduler. It doubles with each timeout, until a call succeeds. */
 const silentMsMin = 2_000;
 /** Placeholder metadata. It lists no leaders, because the schedulers look them up themselves. */
 const jobsTopic: TopicMetadata = {
@@ -53,7 +53,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   forget(): void {}
 
-  /** Called after a failed call. Looks up a scheduler again, unless the call had gone to an earlier scheduler. */
+  /** Called after a failed call. Picks a scheduler again, unless the relay has already switched from the failed one. */
   stale(): void {
     const failed = this.#failed;
     if (failed !== undefined && this.#scheduler !== undefined && !isSame(failed, this.#scheduler)) return;
@@ -76,7 +76,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     );
   }
 
-  /** Makes a call, and switches to another scheduler if this one doesn't answer soon: it may be paused or cut off. */
+  /** Makes a call with a short timeout. On timeout, switches schedulers, because this one may be paused or cut off. */
   async #timed<A>(address: Address, call: TimedCall<A>, deadlineMs: number): Promise<A> {
     try {
       const answer = await call(Math.min(deadlineMs, this.#silentMs));

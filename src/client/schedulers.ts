@@ -52,10 +52,10 @@ const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
 const replacedPauseMs = 100;
-/** A broker needs longer than this to stop and start again. */
+/** A broker can't restart faster than this. So `confirm` skips its check for a restored log after a faster answer. */
 const restartMsMin = 100;
 const markCheckMs = 2_000;
-/** An owner checks every 10 s whether it can change to newer rules. */
+/** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
 const rulesMsMax = 12_000;
 const appsMax = 10_000;
 const anyShard = -1;
@@ -82,14 +82,14 @@ export class Schedulers {
     this.#isClosed = true;
   }
 
-  /** Resolves when no command, such as a submission or the change of a job, is in progress, or after `limitMs`. */
+  /** Waits up to `limitMs` until no command is in progress. A command is a submission, a job change or similar. */
   async commandsEnded(limitMs: number): Promise<void> {
     if (this.#commands === 0) return;
     const { clock } = this.#network;
     let timer: Timer | undefined;
     await new Promise<void>((resolve) => {
       timer = clock.timer(limitMs, resolve);
-      // Check at the end of the turn, because the command may begin its next step first.
+      // Check at the end of the turn, because a command with several steps may be about to start its next one.
       this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && resolve()));
     });
     timer?.cancel();
@@ -173,7 +173,7 @@ export class Schedulers {
     );
   }
 
-  /** Like `requireRules`, but waits for a shard that has just been created or is changing to newer rules. */
+  /** Like `requireRules`, but first waits up to `rulesMsMax`, in case the shard is new or is upgrading its rules. */
   async awaitRules(app: App, rules: number, what: string): Promise<void> {
     const { clock } = this.#network;
     for (
@@ -212,10 +212,10 @@ export class Schedulers {
     return { app, owner };
   }
 
-  /** Like `locate`, for an extra shard of a split app. Leaves the cache of apps alone. */
+  /** Like `locate`, but for an extra shard of a split app. Doesn't update the cache of apps. */
   async locateIn(name: string, shard: number): Promise<Location> {
     const location = await this.#resolve({ app: name, verb: 'work', shard });
-    // An older scheduler answers with the home shard.
+    // An older scheduler ignores `shard` and returns the home shard. The extra shard's owner is then unknown.
     return location.app.shard === shard ? location : { app: { ...location.app, shard }, owner: undefined };
   }
 
@@ -253,7 +253,8 @@ export class Schedulers {
         if (!isTaskdError(error) || !isRetriable(error)) throw error;
         problem = error;
       }
-      // Each call to such a scheduler would wait for another attempt to connect.
+      // Schedulers that could not be reached in this round. They are skipped, because each further call would wait for
+      // another connection attempt.
       const unreachable = new Set<string>();
       for (const address of candidates) {
         let next: Address | undefined = address;
@@ -283,7 +284,7 @@ export class Schedulers {
         }
       }
       if (this.#isClosed) continue;
-      // Fail early only if no scheduler can be verified. Otherwise another one may take over.
+      // Fail early only if every scheduler failed the certificate check. Otherwise a verified one may take over.
       if (!isCached && unverified > 0 && unverified === candidates.length) throw problem;
       const waitMs = Math.min(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), endMs - clock.monotonicMs());
       if (waitMs <= 0) throw problem ?? noneAnswered(deadlineMs);
@@ -292,11 +293,11 @@ export class Schedulers {
   }
 
   /**
-   * Like `ask`, for the result of a command that is already stored. If no scheduler answers, rejects with
+   * Like `ask`, but fetches the result of a command that is already stored. If no scheduler answers, rejects with
    * OUTCOME_UNKNOWN, because other codes would tell the caller to repeat the command. `what` names the command.
    *
-   * Rejects with DATA_REPLACED if the broker was restored meanwhile from a copy without the record `stored`. The answer
-   * is then about another record at the same offset.
+   * Rejects with DATA_REPLACED if the broker has meanwhile been restored from a copy that lacks the record `stored`.
+   * The scheduler's answer would then describe a different record at the same offset.
    */
   async confirm<Q, A, QIn, AIn>(
     what: string,

@@ -123,7 +123,10 @@ export class SendQueue<T> {
   #epoch = 0;
   #nextSequence = 0;
   #nextIndex = 0;
-  /** See `InitProducerResponse.first_batch_alone`. */
+  /**
+   * If true, an epoch's second batch waits until the first is acknowledged. Clusters on Kafka need this (see
+   * `InitProducerResponse.first_batch_alone`).
+   */
   #isFirstAlone = false;
   /**
    * The error that caused a pending reset. Batches that fail in the reset get this error. The reset waits until no

@@ -26,8 +26,8 @@ export interface RecordSender {
 }
 
 /**
- * Stores a command that concerns a whole app, and waits until the scheduler has applied it. Rejects with the scheduler's
- * reason if it was refused. `what` names the command.
+ * Stores a command that concerns a whole app, and waits until the scheduler has applied it. If the scheduler refuses
+ * the command, rejects with its reason. `what` names the command in error messages.
  */
 export async function commandOnApp(
   schedulers: Schedulers,

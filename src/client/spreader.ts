@@ -4,13 +4,16 @@ import { submitTargets } from '../wire/methods.js';
 import type { LogMark } from './log-mark.js';
 import { type App, appFields, type Schedulers } from './schedulers.js';
 
-/** While a client submits, it asks for the app's shards this often. */
+/** How often the client refreshes an app's list of shards while it is submitting runs. */
 const refreshMs = 2_000;
-/** An older answer is not used, so runs go to the home shard. */
+/** The list of shards expires after this time. Runs then go to the home shard. */
 const validMs = 10_000;
-/** For an app that isn't split, the client asks only after this many submissions. */
+/** For an app that isn't split, the client considers a refresh only once per this many submissions. */
 const submitsMin = 16;
-/** Consecutive runs go to the same shard, so that batches stay large. These limits end such a series. */
+/**
+ * A *series* of consecutive runs goes to one shard, to keep batches large. It ends after `seriesMs` or `seriesMax`
+ * runs.
+ */
 const seriesMs = 10;
 const seriesMax = 256;
 
@@ -59,17 +62,18 @@ export class Spreader {
 
   async #refresh(app: App, spread: Spread, nowMs: number): Promise<void> {
     spread.askedMs = nowMs;
-    // An error needs no handling, because the home shard takes every run. Older schedulers don't know this method.
+    // Ignore errors, because the home shard accepts every run. For example, older schedulers lack this method.
     const answer = await this.#schedulers.ask(app.shard, submitTargets, appFields(app), refreshMs).catch(() => {});
     if (answer === undefined || app.mark === undefined) return;
     const { shards, processors, offset, appendMs } = answer;
-    // The mark keeps runs out of a restored log that doesn't have the split. No worker would look for them there.
+    // The mark identifies the record that split the app. If a restore removes that record, the mark makes submissions
+    // to the extra shards fail. Otherwise those runs would be stored in shards that no worker serves.
     if (spread.mark?.offset !== offset) spread.mark = { ...app.mark, offset, appendMs, startId: undefined };
     const { mark } = spread;
     spread.targets = shards.length === 0 ? [] : [app, ...shards.map((shard) => ({ ...app, shard, mark }))];
     spread.processors = new Set(processors);
     spread.validUntilMs = nowMs + validMs;
-    // Clients that start together should not all begin with the same shard.
+    // Vary the starting shard, so that clients that start together don't all pick the same one.
     spread.series += Math.floor(nowMs);
   }
 }

@@ -12,7 +12,7 @@ import { type App, appFields, type Schedulers } from './schedulers.js';
 import type { ShardLog, Stored } from './shard-log.js';
 import { Spreader } from './spreader.js';
 
-/** Maximum number of items of a map that are being stored at the same time. */
+/** Maximum number of `runs.map` items that are written concurrently. */
 const itemsInFlightMax = 2_000;
 
 /** Writes the records that submit runs. */
@@ -50,7 +50,7 @@ export class Submitter {
     return this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record));
   }
 
-  /** Submits the parent of a map and then its items. The scheduler ignores the items that it already has. */
+  /** Implements `runs.map`: submits the parent run, then its items. The scheduler ignores duplicate items. */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
     return this.#schedulers.using(appName, true, 'submit', async (app) => {
       const submitted = await this.#submit(app, record);
@@ -65,7 +65,10 @@ export class Submitter {
     });
   }
 
-  /** True if an earlier map may still wait for items. Rejects with CONFLICT if it has another number of them. */
+  /**
+   * True if the existing map run `run` has not ended, and so may still be missing items. Rejects with CONFLICT if its
+   * number of items is not `count`.
+   */
   async #lacksItems({ shard, jobsTopicId }: App, run: number, count: number): Promise<boolean> {
     const answer = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId }).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;

@@ -1,4 +1,6 @@
-/** What the other addresses in `--brokers` mean for a broker that starts without the cluster's keys. */
+/**
+ * Helpers for a replicated broker that starts without the cluster's keys. They use the other addresses in `--brokers`.
+ */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
@@ -11,8 +13,9 @@ import { SecurityFolder } from './security-folder.js';
 const probeMs = 2_000;
 
 /**
- * Adds the other brokers to the servers that may admit this one. The string in `--join` may be older than they are. They
- * can be verified only if the string names the cluster's own authority.
+ * Adds the other brokers to the servers that this broker asks when it joins, because the `--join` string may predate
+ * them. Adds nothing unless the string has the hash of the cluster's certificate authority, which is needed to verify
+ * those brokers.
  */
 export function withOtherBrokers(join: ClusterEntry, others: readonly Address[]): ClusterEntry {
   if (!join.credentials?.authority?.startsWith('sha256:')) return join;
@@ -22,7 +25,7 @@ export function withOtherBrokers(join: ClusterEntry, others: readonly Address[])
 
 /**
  * Call this before a broker without `--join` creates new keys. Rejects with CONFLICT if another broker already has a
- * certificate. That happens if the cluster's first server has lost its disk, and starts with its usual command.
+ * certificate. That happens if the cluster's first server loses its disk and is restarted with its usual command.
  */
 export async function refuseSecondKeys(
   runtime: Runtime,
@@ -30,7 +33,7 @@ export async function refuseSecondKeys(
   others: readonly Address[],
 ): Promise<void> {
   if (others.length === 0 || (await new SecurityFolder(dataFolder).read('authority.pem')) !== undefined) return;
-  // No certificate has this authority, so the handshake fails at every server that has one.
+  // Probe with a fake authority hash. If a broker has a certificate, verification fails, and the error tells us so.
   const credentials = { token: '', authority: `sha256:${'0'.repeat(64)}` };
   const hasCertificate = await Promise.all(
     others.map((address) =>

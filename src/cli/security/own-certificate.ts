@@ -40,7 +40,7 @@ export class OwnCertificate {
   readonly #now: () => number;
   #loaded: Loaded;
   #reading: Promise<unknown> = Promise.resolve();
-  /** The last reason why a new certificate was not used. */
+  /** Why the last reload failed. Kept so that the same warning is not logged again. */
   #fault: string | undefined;
 
   private constructor(

@@ -80,15 +80,15 @@ export class Protection {
   }
 
   /**
-   * Stores a connection string for `taskctl` on this machine. Call this method before the server accepts connections.
-   * The string also names the name servers `others`.
+   * Stores a connection string for `taskctl` on this machine. The string lists this server and the name servers in
+   * `others`. Call this method before the server accepts connections.
    */
   async inviteLocalAdmin({ host, port }: Address, others: readonly Address[] = []): Promise<void> {
     if (this.#cluster instanceof ClusterMember) return;
     await this.#cluster.inviteLocalAdmin({ host: isEveryAddress(host) ? '127.0.0.1' : host, port }, others);
   }
 
-  /** Registers the handlers that let other servers join and that manage tokens, unless this server only is a member. */
+  /** Registers the handlers for joining the cluster and for managing tokens. A `ClusterMember` has no such handlers. */
   register(server: ServiceRegistry): void {
     if (!(this.#cluster instanceof ClusterMember)) this.#cluster.register(server);
   }
@@ -175,7 +175,10 @@ export class Protection {
   }
 }
 
-/** The end of the warning about a failed periodic task. Empty if the cause is not the server with the keys. */
+/**
+ * Returns a suffix for the warning about a failed periodic task. The suffix is empty unless the server with the
+ * cluster's keys could not be reached or verified.
+ */
 function causeOf(error: unknown): string {
   const keeper = ": the server with the cluster's keys";
   if (isUnverifiedServer(error)) {

@@ -3,7 +3,7 @@
  * who runs taskd can read the folder.
  *
  * The first server creates the cluster and its certificate authority. All other servers *join* that cluster. A *keeper*
- * has the cluster's private keys: the first server, and each of several brokers. Other servers are *members*.
+ * is a server with the cluster's private keys: the first server, or a replicated broker. Other servers are *members*.
  *
  * | file            | content                                                                                   |
  * | --------------- | ----------------------------------------------------------------------------------------- |
@@ -27,7 +27,7 @@ export class SecurityFolder {
   readonly #parent: string;
   readonly #path: string;
 
-  /** `name` differs only for the folder of `--keys`. */
+  /** `name` is the subfolder's name. It is overridden only to open the folder given by `--keys`. */
   constructor(dataFolder: string, name = 'security') {
     this.#parent = dataFolder;
     this.#path = join(dataFolder, name);
@@ -66,12 +66,12 @@ export class SecurityFolder {
   }
 
   /**
-   * Replaces one file, unless it has this content. After a crash it has the old or the new content. Rejects with
-   * STORAGE_FULL or STORAGE_FAILED.
+   * Replaces one file atomically: after a crash, the file has either the old or the new content. Skips the write if the
+   * content is unchanged. Rejects with STORAGE_FULL or STORAGE_FAILED.
    */
   write(name: SecretName, text: string): Promise<void> {
     return writing(join(this.#path, name), async () => {
-      // An earlier write may have failed between the rename and the sync.
+      // Sync even if the content is unchanged: an earlier write may have failed between its rename and its sync.
       if (text === (await this.read(name).catch(() => undefined))) await syncFolder(this.#path);
       else await replace(this.#path, name, text);
     });
@@ -102,7 +102,7 @@ export function identityIn(text: string): TlsIdentity {
   return { certificate: text, key: text };
 }
 
-/** Waits for a write that the server can do without. If the write fails, logs a warning that names the file. */
+/** Awaits a write whose failure is not fatal. If the write fails, logs a warning that names the file. */
 export async function optionalWrite(logger: Logger, write: Promise<void>): Promise<void> {
   try {
     await write;

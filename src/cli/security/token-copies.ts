@@ -1,16 +1,16 @@
 /**
- * Compares and merges copies of the list of tokens. An entry only moves one way: it is added, its revocation time gets
- * earlier, and its revocation comes into force. So copies can be merged in any order, and a merge never undoes a
- * revocation.
+ * Compares and merges copies of the token list. Only three changes are possible: a token is added, its revocation time
+ * moves earlier, or its revocation takes effect. None is ever undone, so copies can be merged in any order without
+ * losing a revocation.
  */
 import { createHash } from 'node:crypto';
 import type { taskd } from '../../wire/generated/messages.js';
 import type { IssuedToken } from './issued-tokens.js';
 
-/** Lists are never changed in place, so the digest of each is computed once. */
+/** Caches the digest of each list. This is safe because lists are never changed in place. */
 const digests = new WeakMap<readonly IssuedToken[], Buffer>();
 
-/** Equal for two lists if neither has anything that the other lacks. */
+/** Hashes the token ids and their revocation states. Two lists with the same digest need no merge. */
 export function digestOf(tokens: readonly IssuedToken[]): Buffer {
   let digest = digests.get(tokens);
   if (digest === undefined) {
@@ -30,7 +30,7 @@ export function newerTokens(tokens: readonly IssuedToken[], known: readonly Issu
   });
 }
 
-/** Returns all that either list knows, in the order of issue. */
+/** Returns the union of both lists, sorted by issue time. For a token in both, the earlier revocation wins. */
 export function mergedTokens(own: readonly IssuedToken[], others: readonly IssuedToken[]): IssuedToken[] {
   const byId = new Map(own.map((each) => [each.id, each]));
   for (const other of others) {

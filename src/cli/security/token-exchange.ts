@@ -1,12 +1,14 @@
 /**
- * What a broker that has the keys sends to the other brokers. In an *exchange*, two brokers merge their lists of tokens.
+ * Replicates the token list and the cluster's keys to the other brokers. In an *exchange*, two brokers merge their
+ * token lists.
  *
- * - A change is acknowledged after exchanges with a majority, and a command begins with such exchanges. Two majorities
- *   share a broker, so each command sees all acknowledged changes.
- * - A broker without the keys has no list, and doesn't count for a majority. It may have lost a disk with changes that
- *   only one other broker has. So it gets the keys and the list only after all brokers have answered.
- * - No call returns the keys. They are only sent to the addresses in this broker's own `--brokers`, so a token alone
- *   can't get them.
+ * - Each token command first exchanges lists with a majority. A change is acknowledged only after it has reached a
+ *   majority. Any two majorities overlap, so each command sees all acknowledged changes.
+ * - A broker without the keys has no list, and doesn't count towards a majority. It may have lost its disk, and some
+ *   changes may now exist on only one other broker. So it gets the keys and the list only after all brokers have
+ *   answered.
+ * - No request can fetch the keys, so a token is not enough to obtain them. A broker only pushes the keys, and only to
+ *   the addresses in its own `--brokers`.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import type { Caller } from '../../rpc/caller.js';
@@ -16,16 +18,16 @@ import type { KeyCopy } from './key-copy.js';
 import { digestOf, newerTokens, readCopies, writeCopies } from './token-copies.js';
 
 export interface OtherBroker {
-  /** For messages. */
+  /** Used in error messages. */
   readonly address: string;
   readonly caller: Pick<Caller, 'call'>;
 }
 
 /**
- * How an exchange has ended.
- * - merged: each side has the other's list, and the other broker has both on disk.
- * - keyless: the other broker waits for the keys.
- * - unable: the other server can't hold the keys, because it runs an older release or without `--brokers`.
+ * The result of an exchange:
+ * - merged: both brokers have the merged list, and the other broker has written it to disk.
+ * - keyless: the other broker has not received the keys yet.
+ * - unable: the other server can't hold the keys. It runs an older release, or was started without `--brokers`.
  */
 type Outcome = 'merged' | 'keyless' | 'unable' | TaskdError;
 
@@ -55,11 +57,15 @@ export class TokenExchange implements TokenCopies {
     throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: ${remedy}`);
   }
 
-  /** Exchanges with all brokers, and sends the keys to those without. Rejects if a broker refuses, but not if it is down. */
+  /**
+   * Exchanges lists with all brokers, and sends the keys to brokers that lack them. Rejects if a broker returns an
+   * error. A broker that is down is not an error.
+   */
   async repair(): Promise<void> {
     const exchangeAll = (): Promise<Outcome[]> => Promise.all(this.#others.map((other) => this.#exchange(other)));
     const first = await exchangeAll();
-    // A list that was read before a broker has lost its disk may lack a change that the lost disk had. So read all again.
+    // If a broker has no keys, exchange again. It may have lost its disk during the first round, and the lists read
+    // before then may lack a change that was on that disk.
     const outcomes = first.includes('keyless') && !first.some(isFailure) ? await exchangeAll() : first;
     if (!outcomes.some(isFailure)) {
       const keyless = this.#others.filter((_, i) => first[i] === 'keyless' && outcomes[i] === 'keyless');
@@ -69,7 +75,10 @@ export class TokenExchange implements TokenCopies {
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Resolves with undefined as soon as a majority has merged, counting this broker. Otherwise resolves with the reasons. */
+  /**
+   * Exchanges lists with all brokers. Resolves with undefined as soon as a majority, including this broker, has merged.
+   * Otherwise resolves with a text that says why each remaining broker did not.
+   */
   #withMajority(): Promise<string | undefined> {
     let needed = Math.ceil(this.#others.length / 2);
     return new Promise((resolve) => {

@@ -4,7 +4,7 @@ import type { Clock } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
 import type { BrokerSource } from '../topic-directory.js';
 
-/** If this process has never seen a server for artifacts, it waits only this long for one. */
+/** How long callers keep retrying if this process has never seen an artifact server. */
 const firstWaitMs = 10_000;
 
 /** Finds the server that has the artifacts: the broker, or on Kafka the server with the role `artifacts`. */
@@ -24,7 +24,8 @@ export class ArtifactServers implements BrokerSource {
     const isOnKafka = brokers.some(({ metadata }) => metadata[kafkaKey] !== undefined);
     const servers = isOnKafka ? await this.#known(artifactsService) : brokers;
     if (!isOnKafka || servers.length > 0) {
-      // A broker that is no longer listed may only have lost its way to the name servers.
+      // If no broker is listed, use the last known addresses. A broker may be running but cut off from the name
+      // servers.
       if (servers.length === 0) return this.#last;
       this.#giveUpMs = Number.POSITIVE_INFINITY;
       this.#last = servers.flatMap(({ addresses }) => addresses);

@@ -16,13 +16,16 @@ import { bytesSource, groupsOf, inFlightMax, type Sized, type Source, type Trans
 
 /** A file or folder that the broker stores. Times are in milliseconds since 1970. */
 export interface Artifact {
-  /** `sha256:` and the hex digits of the content's SHA-256. For a folder, the content is the list of its entries. */
+  /** `sha256:` followed by the content's SHA-256 in hex. For a folder, the content is the list of its entries. */
   readonly digest: string;
   readonly kind: 'file' | 'folder';
   /** Size of the content, in bytes. */
   readonly size: number;
   readonly createdMs: number;
-  /** The artifact stays at least until then, and longer if it is used or named. */
+  /**
+   * End of the artifact's *lease*: it is kept at least until this time. Using the artifact renews the lease. An
+   * artifact is also kept while something references it.
+   */
   readonly keepUntilMs: number;
 }
 
@@ -32,7 +35,7 @@ export interface StoredArtifact {
   /** Number and total size of the files. */
   readonly files: number;
   readonly size: number;
-  /** How many bytes the broker didn't have yet. */
+  /** Number of bytes that had to be uploaded. */
   readonly sentBytes: number;
 }
 
@@ -42,7 +45,7 @@ export interface KeepOptions {
 }
 
 export interface CacheOptions {
-  /** A folder in which digests of local files are kept, so that later processes needn't read unchanged files again. */
+  /** A folder for caching the digests of local files, so that later processes don't reread unchanged files. */
   readonly digestCache?: string;
 }
 
@@ -56,7 +59,7 @@ export interface RangeOptions {
 export interface ArtifactList {
   /** Newest first. */
   readonly artifacts: readonly Artifact[];
-  /** The number of all the app's artifacts, and what they count against its quota. */
+  /** Totals for the whole app: the number of artifacts, and the bytes counted against its quota. */
   readonly count: number;
   readonly usedBytes: number;
   /** Undefined: no limit. */
@@ -66,7 +69,7 @@ export interface ArtifactList {
 export interface RemovedArtifacts {
   readonly removed: number;
   readonly removedBytes: number;
-  /** Artifacts that stay because a job, a run, the history or a folder names them. */
+  /** Number of artifacts that were kept because a job, a run, the history or a folder references them. */
   readonly inUse: number;
   /** The size of the unfinished uploads that `collect` has deleted. */
   readonly unfinishedBytes: number;
@@ -87,7 +90,7 @@ const readBytesMax = 1024 * 1024 * 1024;
 
 /**
  * Stores files and folders under the SHA-256 of their content. Only content that the app doesn't have yet is sent. An
- * interrupted upload continues where it stopped, also in another process.
+ * interrupted upload resumes where it stopped, even from another process.
  */
 export class Artifacts {
   readonly #transfers: Transfers;
@@ -116,7 +119,7 @@ export class Artifacts {
         await this.#transfers.ask(addArtifactFolder, { app, digest, keepMs });
         break;
       } catch (error) {
-        // A file was deleted during the upload, or was found damaged.
+        // Retry on NOT_FOUND: the broker deleted one of the files during the upload, or found it damaged.
         if (!isTaskdError(error, ErrorCode.NOT_FOUND) || tries === 3) throw error;
       }
     }
@@ -142,9 +145,9 @@ export class Artifacts {
   }
 
   /**
-   * Writes an artifact to `path`, and checks its digest. The path appears only when all of it is there. If `path`
-   * already has this content, nothing is fetched. Another file is replaced. Another folder is not: the call then rejects
-   * with ALREADY_EXISTS.
+   * Downloads an artifact to `path`, and checks its digest. `path` appears only once the download is complete. If
+   * `path` already has this content, nothing is fetched. An existing file with different content is replaced. An
+   * existing folder with different content makes the call reject with ALREADY_EXISTS.
    */
   async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
     checkOptions(options, 'artifacts.get', cacheNames);
@@ -178,7 +181,10 @@ export class Artifacts {
     return Buffer.concat(chunks);
   }
 
-  /** Yields the content of an artifact, or a range of it. Throws DATA_LOSS at the end if the whole has another digest. */
+  /**
+   * Yields the content of an artifact, or a range of it. After reading a whole artifact, throws DATA_LOSS if the
+   * content doesn't match the digest.
+   */
   async *stream(app: string, digest: string, options: RangeOptions = {}): AsyncIterable<Uint8Array> {
     yield* this.#transfers.read(app, ...(await this.#range(app, digest, options)));
   }
@@ -211,8 +217,8 @@ export class Artifacts {
   }
 
   /**
-   * Deletes an artifact before its lease ends. For a folder, also deletes the files that nothing else needs. Rejects with
-   * CONFLICT if a job, a run, the history or a folder names the artifact.
+   * Deletes an artifact before its lease ends. For a folder, also deletes the files that nothing else needs. Rejects
+   * with CONFLICT if a job, a run, the history or a folder references the artifact.
    */
   async remove(app: string, digest: string): Promise<RemovedArtifacts> {
     const result = await this.#collect(app, parseDigest(digest));
@@ -221,7 +227,7 @@ export class Artifacts {
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 
-  /** Has the broker read one artifact, or all of the app's, and compare their digests. */
+  /** Asks the broker to check stored content against its digest. Without `digest`, checks all artifacts of the app. */
   async verify(app: string, digest?: string): Promise<VerifiedArtifacts> {
     checkName(app, 'the app');
     const only = digest === undefined ? new Uint8Array(0) : parseDigest(digest);
@@ -266,7 +272,7 @@ export class Artifacts {
     return { digest: formatDigest(source.digest), kind: 'file', files: 1, size: source.size, sentBytes };
   }
 
-  /** True if `root` has the artifact's content. Throws ALREADY_EXISTS if it has something that must not be replaced. */
+  /** True if `root` already has the artifact's content. Throws ALREADY_EXISTS if `root` must not be overwritten. */
   async #isThere(root: string, info: taskd.ArtifactInfo, { digestCache }: CacheOptions): Promise<boolean> {
     if (!pathExists(root)) return false;
     const [own, ...entries] = await this.#trees.entries(root, digestCache);
@@ -286,7 +292,7 @@ export class Artifacts {
       if (contents === undefined) await this.#getFile(app, group[0]!, staged);
       else for (const [i, { path, kind }] of group.entries()) staged.create(path, contents[i]!, kind === 'executable');
     });
-    // Links come last, so that no file is written through one, even where names ignore case.
+    // Create symbolic links last, so that no file is written through a link, even on a case-insensitive file system.
     for (const { path, kind, target } of entries) if (kind === 'link') staged.link(path, target);
   }
 

@@ -1,4 +1,4 @@
-/** The list of a folder's entries, which is the content of the folder's artifact (`ArtifactFolder`). */
+/** Encodes and decodes `ArtifactFolder`, the list of a folder's entries. A folder is stored as this list. */
 import { digestAt, digestBytes } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';

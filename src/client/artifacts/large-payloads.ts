@@ -9,7 +9,7 @@ import type { Run } from '../run.js';
 import type { App, Schedulers } from '../schedulers.js';
 import type { Transfers } from './transfers.js';
 
-/** The version of the replay rules (`App.rules`) from which records may name artifacts. */
+/** The first version of the replay rules (`App.rules`) that allows records to reference artifacts. */
 const artifactRules = 5;
 
 /** The fields that RunSubmit, JobPut and JobRun share. */
@@ -22,13 +22,13 @@ export function needsArtifact({ arguments: bytes, argumentsArtifact }: WithArgum
   return (bytes?.length ?? 0) > runArgumentsBytesMax || Boolean(argumentsArtifact);
 }
 
-/** The warning for a payload that could not be loaded, or none if it is not an artifact. */
+/** Returns the warning for a payload whose artifact could not be loaded. Returns [] if there is no digest. */
 function notStored(what: string, digest: string | undefined): string[] {
   return digest === undefined ? [] : [`${what} no longer stored: the artifact ${digest} has expired or is damaged`];
 }
 
 export class LargePayloads {
-  /** `run` and `job` load only the beginning of a larger payload. */
+  /** For payloads above this size, the methods `run` and `job` load only the beginning. */
   loadedBytesMax: number = payloadBytesMax;
   readonly #schedulers: Schedulers;
   readonly #transfers: Transfers;
@@ -39,8 +39,9 @@ export class LargePayloads {
   }
 
   /**
-   * Returns a copy of the record whose arguments are an artifact with a new lease. Call this only if `needsArtifact`
-   * is true.
+   * Uploads the record's arguments as an artifact, and returns a copy of the record that references it. If the record
+   * already references an artifact, checks that artifact and renews its lease. Call this only if `needsArtifact` is
+   * true.
    */
   async stored<R extends WithArguments>(app: App, record: R): Promise<R> {
     await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact');
@@ -92,7 +93,10 @@ export class LargePayloads {
     return { ...job, warning: warnings.flat().join('; ') };
   }
 
-  /** Returns undefined if there is no digest or no such artifact. `fullBytes` is set if `bytes` is only the beginning. */
+  /**
+   * Loads the artifact with the digest `text`, or returns undefined if there is none. If `bytes` is truncated,
+   * `fullBytes` is the full size.
+   */
   async #load(app: string, text: string | undefined): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
     if (text === undefined) return undefined;
     try {

@@ -1,6 +1,6 @@
 /**
- * Computes the digests of local files and folders. Remembers them, so that an unchanged file is not read again. Like
- * git, it takes a file as unchanged if its size, times and inode are.
+ * Computes the digests of local files and folders, and caches them so that an unchanged file is not read again. As in
+ * git, a file counts as unchanged if its size, timestamps and inode are the same.
  */
 import { artifactBytesMax, folderEntriesMax } from '../../base/artifact-limits.js';
 import { digestAt, digestBytes, digestOf, hexOf } from '../../base/digest.js';
@@ -8,19 +8,19 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { digestOfFile, pacer, readTextIfAny, Staged, scan } from '../../runtime/node/local-files.js';
 import { type FolderEntry, hasContent } from './folder-list.js';
 
-/** Number of files and folders whose digests stay in memory. */
+/** Maximum number of root paths whose digests are cached in memory. */
 const rootsMax = 16;
 const noDigest = new Uint8Array(0);
 
-/** Digests by the stamp of their file. A stamp includes the inode, so it identifies the file. */
+/** Maps a file's *stamp* (size, timestamps and inode) to its digest. The inode makes the stamp unique to the file. */
 type Known = ReadonlyMap<string, Uint8Array>;
 
 export class LocalTrees {
   readonly #byRoot = new Map<string, Known>();
 
   /**
-   * Returns the entry of `root` itself, and then those in it. `cacheFolder` keeps the digests for other processes. The
-   * cache only saves time: if it can't be read or written, the files are read.
+   * Returns the entry for `root`, followed by the entries inside it. Digests are cached in `cacheFolder` for other
+   * processes. Cache errors are ignored: the digests are then computed from the files.
    */
   async entries(root: string, cacheFolder: string | undefined): Promise<FolderEntry[]> {
     const cacheFile = cacheFolder && `${cacheFolder}/${hexOf(digestOf(Buffer.from(root))).slice(0, 32)}.json`;

@@ -19,9 +19,9 @@ import {
 } from '../../wire/methods.js';
 import type { TopicDirectory } from '../topic-directory.js';
 
-/** A lost connection costs at most the parts that are in flight. */
+/** Large artifacts are transferred in parts of this size. After a lost connection, only parts in flight are resent. */
 const partBytes = 1024 * 1024;
-/** Requests of one transfer that are in flight at the same time. */
+/** Maximum number of concurrent requests per transfer. */
 export const inFlightMax = 4;
 
 export type ArtifactBrokers = Pick<TopicDirectory, 'anyBroker'>;
@@ -65,7 +65,7 @@ export class Transfers {
 
   readonly #withinMs: number;
 
-  /** A transfer fails if one request has no success for `withinMs`. */
+  /** Each request is retried for up to `withinMs`. After that, the transfer fails. */
   constructor(brokers: ArtifactBrokers, withinMs: number = deliveryTimeoutMs) {
     this.#withinMs = withinMs;
     this.#brokers = brokers;
@@ -115,7 +115,10 @@ export class Transfers {
     return formatDigest(source.digest);
   }
 
-  /** Makes an artifact keep those whose digests stand as text in it. */
+  /**
+   * Tells the broker to scan this artifact's text for digests. The artifacts with those digests are then kept as long
+   * as this one.
+   */
   async markText(app: string, digest: Uint8Array): Promise<void> {
     await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {});
   }
@@ -130,7 +133,7 @@ export class Transfers {
         `${text} has ${size} bytes; at most ${bytesMax} can be read here: pass its digest in the arguments, and fetch it with artifacts.get`,
       );
     }
-    // After a damaged read, the broker has replaced its copy if another broker has an intact one.
+    // On a digest mismatch, read once more if the broker has repaired its copy from another broker (see `#check`).
     return this.#loadOnce(app, { digest, size }).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.DATA_LOSS) || error.retry !== Retry.SAME) throw error;
       return this.#loadOnce(app, { digest, size });
@@ -147,7 +150,7 @@ export class Transfers {
     return new Uint8Array(bytes.buffer);
   }
 
-  /** With `renews`, reads one byte, which renews the lease. */
+  /** Returns the artifact's metadata. If `renews` is true, also renews its lease by reading one byte. */
   async stat(app: string, digest: Uint8Array, renews = false): Promise<taskd.ArtifactInfo> {
     const { artifacts } = await this.#call(
       getArtifacts,
@@ -166,7 +169,7 @@ export class Transfers {
     for (let offset = from; offset < to || ahead.length > 0; ) {
       for (; offset < to && ahead.length < inFlightMax; offset += partBytes) {
         const reading = this.#get(app, [{ digest, offset, length: Math.min(partBytes, to - offset) }]);
-        // The caller may stop before this part is needed.
+        // Avoid an unhandled rejection: the caller may stop iterating before this part is awaited.
         reading.catch(() => {});
         ahead.push(reading);
       }
@@ -177,7 +180,7 @@ export class Transfers {
     if (hasher !== undefined) await this.#check(app, digest, hasher.digest());
   }
 
-  /** Returns the contents of a group from `groupsOf`, or undefined if the group needs `read`. */
+  /** Downloads a group from `groupsOf` in one request. Returns undefined for a large item: use `read` for that. */
   async readGroup(app: string, group: readonly Sized[]): Promise<Uint8Array[] | undefined> {
     if (group[0]!.size > partBytes) return undefined;
     const ranges = group.map(({ digest, size }) => ({ digest, length: size }));
@@ -196,7 +199,10 @@ export class Transfers {
     return this.#call(getArtifacts, { app, ranges }, undefined, (_, payload) => Buffer.from(payload));
   }
 
-  /** Rejects if the digests differ. The broker then checks its copy, so that the next upload replaces a damaged one. */
+  /**
+   * Rejects if the digests differ. First asks the broker to verify its copy, so that a damaged copy is repaired, or is
+   * replaced by the next upload.
+   */
   async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
     if (Buffer.compare(wanted, found) === 0) return;
     const answer = await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => undefined);
@@ -215,7 +221,7 @@ export class Transfers {
     return group.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** Tries twice, because the stored beginning of an earlier upload may be wrong. */
+  /** Uploads in parts. Retries once on CONFLICT, because the parts left by an earlier upload may be corrupt. */
   #putParts(app: string, source: Source, keepMs: number): Promise<number> {
     return this.#resume(app, source, keepMs).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
@@ -244,7 +250,7 @@ export class Transfers {
     return missingBytes;
   }
 
-  /** `use` gets the answer while its payload is still valid. */
+  /** Calls `use` with the answer, and returns its result. The answer's payload is valid only until `use` returns. */
   async #call<Q, A, QIn, AIn, T>(
     method: Method<Q, A, QIn, AIn>,
     request: QIn,

@@ -26,14 +26,16 @@ export function blockingRecords(work: PartitionWork<ConsumerRecord>): BlockingRe
   return found.sort((a, b) => a.offset - b.offset);
 }
 
-/** True if the number of records keeps a full partition from being read. Otherwise their bytes do. */
+/**
+ * For a full partition: true if it has hit the limit on records (`aheadMax`), false if it has hit the limit on bytes.
+ */
 export function isFullByCount(work: PartitionWork<ConsumerRecord>): boolean {
   return work.tasks.length * 2 > aheadMax;
 }
 
 /**
- * The blocking record that keeps a full partition from being read: the oldest one, or, if the bytes are the limit, the
- * one with the most records behind it. The partition must have a blocking record.
+ * Returns the blocking record that stalls a full partition. At the record limit, this is the oldest blocking record. At
+ * the byte limit, it is the one with the most records waiting behind it. The partition must have a blocking record.
  */
 export function stallingRecord(work: PartitionWork<ConsumerRecord>): Task<ConsumerRecord> {
   const isByCount = isFullByCount(work);
@@ -41,7 +43,7 @@ export function stallingRecord(work: PartitionWork<ConsumerRecord>): Task<Consum
   return [...work.blocking].reduce((worst, each) => (weight(each) > weight(worst) ? each : worst));
 }
 
-/** Names a blocking record in a message. The record must not be dropped. */
+/** Describes a blocking record for an error message. Don't call this for a dropped task, which has no record. */
 export function describeBlocking({ record, offset }: Task<ConsumerRecord>): string {
   const { key, failure } = record!.asStored();
   const which = `the record at offset ${offset} ${key === undefined ? 'without a key' : `with key ${shown(key.toString())}`}`;

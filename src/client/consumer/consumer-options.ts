@@ -60,9 +60,9 @@ export interface ConsumerOptions {
    */
   readonly releaseTimeoutMs?: number;
   /**
-   * How many records are handled at the same time, up to a total of `concurrency`:
-   * - 'partition' (default): one record of each partition.
-   * - 'key': one record of each key, or `concurrencyPerKey`. Records without a key don't wait for each other.
+   * Which records may be handled at the same time. `concurrency` limits the total.
+   * - 'partition' (default): one record per partition.
+   * - 'key': up to `concurrencyPerKey` records per key (default 1). Records without a key don't wait for each other.
    * - 'none': any records, in any order.
    *
    * `runBatch` ignores this option: it handles one batch of each partition at a time.

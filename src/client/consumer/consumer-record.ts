@@ -54,7 +54,7 @@ export class ConsumerRecord {
     return new ConsumerRecord(this.#stored);
   }
 
-  /** Returns the record for the attempt after `failure`. @internal */
+  /** Returns a copy of this record for the next attempt, with `failure` as its failure history. @internal */
   after(failure: Failure): ConsumerRecord {
     return new ConsumerRecord({ ...this.#stored, failure });
   }

@@ -155,7 +155,10 @@ export class Consumption {
     partition.idle?.();
   }
 
-  /** Reports if the partition is full and nothing in it can run before a retry. Reports each blocking record once. */
+  /**
+   * Calls `trouble` if the partition is stalled: it is full, and all its queued records wait for an in-place retry.
+   * Each blocking record is reported only once.
+   */
   #checkStall(partition: OpenPartition, work: PartitionWork<ConsumerRecord>): void {
     if (work.blocking.size === 0 || work.isStopped || partition.reader?.isFull !== true) return;
     if (work.runningCount > 0 || work.ready.length > 0) return;

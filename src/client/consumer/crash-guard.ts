@@ -13,9 +13,10 @@
  * Before each record, the note "alone N" is committed; N counts the attempts with this record. After `aloneMax`
  * crashes, the record becomes a dead letter.
  *
- * A record that is retried in place holds the committed offset back, and each crash resets its attempts. A later record
- * that crashes the process would then never be found. So if an examined record fails, the examination ends, and the
- * rest of its partition waits until that record is done and committed.
+ * In-place retries need special care. While a record is retried in place, the committed offset can't advance, and each
+ * crash resets the record's attempt count. The examination would never reach a later record that causes the crashes. So
+ * if an examined record fails, the examination ends. The rest of the partition then waits until the failed record is
+ * done and committed.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -86,7 +87,7 @@ export class CrashGuard {
     this.#queue.reserve(partition.work!);
     this.#examining = this.#examining
       .then(() => this.#examine(partition, alone))
-      // A note could not be committed. The next consumer will examine the partition.
+      // Ignore a failure to commit a note. The next consumer will examine the partition.
       .catch(() => {})
       .finally(() => {
         this.#queue.release(partition.work!);
@@ -135,7 +136,7 @@ export class CrashGuard {
     const message = `${partition.name} is suspected of crashing its consumers, so all its keys wait for ${describeBlocking(task)}`;
     this.#callbacks.trouble(new TaskdError(ErrorCode.BUSY, message), partition);
     while (!work.isStopped && work.doneEnd <= offset) await elapse(this.#clock, barrierLookMs);
-    // If the commit fails and the process crashes, the next consumer waits for the same record again.
+    // Ignore a failed commit. At worst, the next consumer waits for the same record again after a crash.
     if (!work.isStopped) await this.#committer.commit(examinationMs).catch(() => {});
     this.#queue.setBarrier(work, undefined);
     this.#runner.plan();

@@ -56,7 +56,7 @@ export interface SessionEvents<W> {
 const findMs = 10_000;
 const backoffFirstMs = 50;
 const backoffMaxMs = 2_000;
-/** One outage is reported at most this often. */
+/** Minimum interval between `trouble` calls during one outage. */
 const reportMs = 500;
 const leaveMs = 3_000;
 /** The event loop counts as blocked after this time: two heartbeat intervals. */
@@ -281,7 +281,8 @@ export class GroupSession<W> {
   }
 
   #isFinal(error: TaskdError): boolean {
-    // The connection string has worked before, so the problem is at the server or in a clock, and may be corrected.
+    // Retry a failed certificate check if this member has joined before. Its connection string is known to work, so the
+    // cause is the server or a wrong clock, and may be temporary.
     if (this.#hasJoined && isUnverifiedServer(error)) return false;
     return finalCodes.includes(error.code) && error.retry === Retry.NEVER;
   }

@@ -113,7 +113,7 @@ export class GrouplessTopics {
     const metadata = await this.#network.topics.find(topic);
     if (metadata === undefined || !this.#events.isRunning()) return;
     const open = [...this.#consumption.partitions].filter(({ topicId }) => topicId === metadata.topicId);
-    // If none is open, the topic was deleted and created again, and `#await` reads it.
+    // If no partition with this topic id is open, the topic was deleted and recreated. `#await` handles that case.
     if (open.length === 0) return;
     const known = new Set(open.map(({ partition }) => partition));
     const added = this.#partitionsOf(metadata).filter(({ partition }) => !known.has(partition));
@@ -184,7 +184,7 @@ export class GrouplessTopics {
       offsets = await Promise.all(partitions.map((partition) => this.#startOf(partition, isNew)));
     } catch (error) {
       if (isNew && this.#events.isRunning()) {
-        // The next attempt adds all partitions again.
+        // Forget these partitions, because the next attempt will add them again.
         for (const partition of partitions) this.#consumption.forget(partition, 'lost');
         this.#events.lost(partitions);
       }

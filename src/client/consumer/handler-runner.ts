@@ -315,7 +315,7 @@ export class HandlerRunner {
   #park(handling: Handling, inPlace: InPlaceRetries, next: NextAttempt): void {
     const task = handling.tasks[0]!;
     if (task.work.isStopped) {
-      // A release doesn't wait for retries. The partition's next member starts again at this record, or before it.
+      // The partition is being released, so don't wait for the retry. Its next consumer will read this record again.
       this.#queue.drop(task.work);
       this.#finish(handling, false);
       return;

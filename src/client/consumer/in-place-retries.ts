@@ -1,6 +1,7 @@
 /**
  * Retries failed records without a retry topic, so that later records with the same key can't overtake them. Between
- * its attempts, a record is parked in the work queue, where it blocks its key and the partition's commit.
+ * attempts, a record is *parked* in the work queue. Later records with its key wait, and the committed offset can't
+ * advance past it.
  *
  * Nothing is stored. The next consumer of the partition reads the record again, before the later records of its key,
  * and counts its attempts from 1.
@@ -45,7 +46,7 @@ export class InPlaceRetries {
     this.#timers = new Timers(clock);
   }
 
-  /** Undefined if the failed attempt was the last one. Rejects if the topic's delays can't be looked up. */
+  /** Returns the next attempt, or undefined if none is left. Rejects if the topic's delays can't be looked up. */
   async nextAttempt(record: ConsumerRecord, error: string): Promise<NextAttempt | undefined> {
     const stored = record.asStored();
     const failure = failedAgain(stored.failure, this.#group, stored, error, this.#clock.wallMs());
@@ -63,7 +64,7 @@ export class InPlaceRetries {
     this.#parked.set(task, timer);
   }
 
-  /** Cancels the timers of dropped partitions, which would keep those partitions in memory. */
+  /** Cancels the retry timers of dropped partitions. Otherwise the timers would keep those partitions in memory. */
   cancelDropped(): void {
     for (const [task, timer] of this.#parked) {
       if (!task.work.isDropped) continue;

@@ -41,8 +41,8 @@ export interface ReaderOptions {
   /** Set only for a retry topic: the group that owns it. Each record has its failure history in a header. */
   readonly retryOf: string | undefined;
   /**
-   * True: each record gets its own copy of its bytes. Otherwise a record that waits for a long time keeps its whole
-   * batch in memory, which `bytesMax` doesn't count.
+   * If true, each record gets its own copy of its bytes. Otherwise records share their batch's buffer, so one waiting
+   * record keeps the whole batch in memory. `bytesMax` doesn't count that memory.
    */
   readonly copiesRecords: boolean;
   /**
@@ -145,7 +145,7 @@ export class PartitionReader {
     const { copiesRecords } = this.#options;
     try {
       const body = batchBody(bytes, header);
-      // A decompressed body is a copy already.
+      // Copy an uncompressed body, because `bytes` is only a temporary view. A decompressed body is already a copy.
       readRecords(
         compressionOf(header) === Compression.NONE ? Buffer.from(body) : body,
         baseOffset,
@@ -208,7 +208,7 @@ export class PartitionReader {
   }
 }
 
-/** Copies the record's bytes. Avoids `Buffer.from`, whose small buffers keep a shared pool in memory. */
+/** Copies the record's bytes. Avoids `Buffer.from`, because a small Buffer keeps Node's shared pool slab in memory. */
 function copyOf(record: StoredRecord): StoredRecord {
   const { key, value, headers } = record;
   return {

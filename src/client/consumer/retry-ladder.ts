@@ -69,7 +69,7 @@ export function retriedTopic(name: string): string | undefined {
   return parts.join('.') || undefined;
 }
 
-/** The settings with which a missing topic is created. Only dead-letter topics have any. */
+/** The settings for creating the topic `name`. Dead-letter topics get their own retention; others use the defaults. */
 export function initialConfig(name: string): TopicConfig {
   return name.startsWith('dlq.') && retriedTopic(name) !== undefined ? { retentionMs: deadLettersKeptMs } : {};
 }

@@ -28,7 +28,7 @@ export class RetryTopics {
   readonly #producer: Pick<TopicProducer, 'send'>;
   readonly #group: string;
   readonly #delaysMs: readonly number[] | undefined;
-  /** Topics that this object has used. */
+  /** Names of the topics that `partitionsOf` has already looked up. */
   readonly #used = new Set<string>();
   readonly #ladders = new Map<string, { readonly delaysMs: readonly number[]; readonly askedMs: number }>();
 
@@ -106,22 +106,22 @@ export class RetryTopics {
    */
   async partitionsOf(name: string, origin: string): Promise<number> {
     const { topics } = this.#network;
-    // An older entry of the directory may be that of a deleted topic.
+    // On first use, drop the cached metadata, because the topic may have been deleted since it was cached.
     if (!this.#used.has(name)) topics.forgetNamed(name);
     this.#used.add(name);
-    // The directory forgets a topic as soon as any request finds that it was deleted.
+    // Later calls can trust the cache: a topic is evicted as soon as any request finds that it was deleted.
     if (!topics.knowsName(name)) {
-      // The source topic may have been deleted while the record waited for its retry. Don't create it again.
+      // Look up the source topic without creating it. It may have been deleted while the record waited for its retry.
       const [source] = (await topics.ask(describeTopics, { names: [origin], verb: 'consume' })).topics;
       const partitions = source?.partitions ?? 1;
       const request = { name, partitions, replicas: 1, ifAbsent: true, config: writeTopicConfig(initialConfig(name)) };
       try {
         await topics.ask(createTopic, request);
       } catch (error) {
+        // ALREADY_EXISTS is ignored. It only means that `origin` has gained partitions since `name` was created.
         if (isTaskdError(error, ErrorCode.QUOTA) && partitions > 1) {
           // The limit on partitions is reached. A topic with one partition is enough to store the record.
           await topics.ask(createTopic, { ...request, partitions: 1 });
-          // Ignore ALREADY_EXISTS. It only means that `origin` has gained partitions since this topic was created.
         } else if (!isTaskdError(error, ErrorCode.ALREADY_EXISTS)) throw error;
       }
     }

@@ -13,7 +13,7 @@
  *   `'key'`, records with the same key start in offset order, `concurrencyPerKey` at a time; records without a key
  *   never wait. With `'none'`, no record waits. If the handler takes batches, `order` is ignored, and each partition
  *   runs one batch at a time.
- * - A record that is retried in place is *blocking* from its first failure until it is done: no further record of its
+ * - A record that is retried in place is *blocking* from its first failure until it is done: no further record with its
  *   key starts. Between its attempts it is PARKED, and doesn't count as a running handler.
  * - The `doneEnd` of a partition is the offset to commit: all records below it are done. Records above `doneEnd` stay
  *   in the queue even if they are done, and the queue holds at most `aheadMax` records per partition. So if one handler
@@ -34,7 +34,7 @@ export interface Task<R> {
   readonly work: PartitionWork<R>;
   readonly offset: number;
   readonly bytes: number;
-  /** Undefined if the record waits for no key, or is done. */
+  /** The queue of this record's key. Undefined if the record is not ordered by key, or is done. */
   line: KeyLine<R> | undefined;
   /** Cleared once the record is done or dropped. */
   record: R | undefined;
@@ -271,20 +271,20 @@ export class WorkQueue<R> {
     return work.doneEnd > before;
   }
 
-  /** A running record has failed. No further record of its key starts until this one is finished. */
+  /** Call this when a running record has failed. No further record with its key starts until it is finished. */
   block(task: Task<R>): void {
     const { work, line } = task;
     if (work.blocking.has(task)) return;
     work.blocking.add(task);
     if (line === undefined) return;
     line.blockingCount++;
-    // The record stays in `ready`, where `#take` skips it.
+    // If the key's next record is READY, set it back to WAITING. It stays in `work.ready`, but `#take` skips it.
     if (line.first?.state === TaskState.READY) line.first.state = TaskState.WAITING;
   }
 
   /**
-   * Frees the handler slot of a blocking record, and keeps the record until `retry`. `record` is what the next attempt
-   * gets. The partition must not be stopped.
+   * Frees the handler slot of a blocking record, and holds the task until `retry` is called. The next attempt receives
+   * `record`. The partition must not be stopped.
    */
   park(task: Task<R>, record: R): void {
     assert(task.state === TaskState.RUNNING && !task.work.isStopped, 'only running tasks can be parked');
@@ -311,7 +311,7 @@ export class WorkQueue<R> {
 
   /**
    * From now on, hands out only the records below `startedMax`. If the partition is paused or has a parked record,
-   * `doneEnd` can't get that far, so the partition is dropped instead.
+   * `doneEnd` can't reach `startedMax`, so the partition is dropped instead.
    */
   stop(work: PartitionWork<R>): void {
     if (work.isStopped) return;
@@ -370,7 +370,7 @@ export class WorkQueue<R> {
         continue;
       }
       task.state = TaskState.RUNNING;
-      // A retry has left its line at its first attempt.
+      // Remove the task from its key's queue. A retried task was already removed at its first attempt.
       if (task.line?.first === task) this.#leaveLine(task, task.line);
       work.runningCount++;
       if (task.offset > work.startedMax) work.startedMax = task.offset;
