@@ -1,7 +1,7 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
  * finds that a leader has changed. Only one refresh is in flight at a time, and it looks up the waiting topics
- * together. With several brokers, all requests go to the one that `leading-broker.ts` has found.
+ * together. With replicated brokers, all requests go to their leader (see `leading-broker.ts`).
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
@@ -125,7 +125,10 @@ export class TopicDirectory {
     return leader;
   }
 
-  /** While several brokers elect a leader: resolves when they have one, or after `withinMs`. Otherwise undefined. */
+  /**
+   * If the replicated brokers have no known leader, returns a promise that resolves when a leader is found, or after
+   * `withinMs`. Otherwise returns undefined.
+   */
   election(withinMs: number): Promise<unknown> | undefined {
     const leading = this.#leading;
     if (!leading?.isReplicated || leading.current() !== undefined) return undefined;
@@ -169,7 +172,9 @@ export class TopicDirectory {
     this.#want(topicId);
   }
 
-  /** Calls `listener` after each lookup, and when a new leader is found. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` after each lookup, and when a new leader is found. Returns a function that removes the listener.
+   */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -181,7 +186,7 @@ export class TopicDirectory {
     this.#answeredMs.clear();
   }
 
-  /** Calls a method of any broker: see `anyBroker`. */
+  /** Calls `method` on the first broker that answers. See `anyBroker`. */
   ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, deadlineMs: number = lookupDeadlineMs): Promise<A> {
     let mayBeDone = false;
     return this.anyBroker('calls', deadlineMs, async (caller, leftMs) => {
@@ -233,7 +238,7 @@ export class TopicDirectory {
           this.#leading?.check();
         }
       }
-      // The search for the leader has its own pauses.
+      // Don't increase the backoff: the search for the leader has its own.
       if (this.#leading?.isReplicated && problem?.retry === Retry.OTHER) failures = 0;
       const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
       if (clock.monotonicMs() + pauseMs > endMs) throw problem ?? noBroker();
@@ -242,14 +247,15 @@ export class TopicDirectory {
     throw problem ?? noBroker();
   }
 
-  /** The brokers to ask. Of several brokers, that is only the leader. */
+  /** Returns the brokers to ask. With replicated brokers, returns only the leader. */
   async #brokers(endMs: number): Promise<readonly Address[]> {
     const listing = this.#source.brokers();
-    // Several brokers are known already, so don't wait for a name server. It may have failed together with the leader.
+    // The addresses of replicated brokers are already known, so don't wait for a name server. The name server may have
+    // failed together with the leader.
     const brokers = this.#leading?.isReplicated ? [] : await listing;
     if (!this.#leading?.isReplicated) return brokers;
     listing.catch(() => {});
-    // Return to the caller's loop now and then, because the list of brokers may change.
+    // Limit the wait, so that the caller's loop fetches the list of brokers again. The list may have changed.
     return [await this.#leading.find(Math.min(pauseMaxMs, endMs - this.#runtime.clock.monotonicMs()))];
   }
 

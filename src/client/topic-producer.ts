@@ -156,7 +156,8 @@ export class TopicProducer {
    * instead of each `send`.
    */
   room(): Promise<void> {
-    // Records that wait for a lookup aren't in the buffer yet. Half of their limit leaves room for the largest record.
+    // Records that wait for a lookup aren't in the buffer yet, so limit them here. Stopping at half of
+    // `pendingBytesMax` leaves room for one more record of the maximum size.
     if (this.#pendingBytes >= Math.min(this.#settings.bufferBytesMax, pendingBytesMax / 2)) {
       const waiting = [...this.#targets.values(), ...this.#levels.values()].filter(
         ({ pending }) => pending !== undefined,

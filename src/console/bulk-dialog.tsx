@@ -7,7 +7,7 @@ import { count } from './quantities.js';
 import { type TextKey, text } from './texts.js';
 import { parseLocalTime } from './times.js';
 
-/** The titles of the actions, and of the filter's fields besides the state. */
+/** For jobs and for runs: the labels of the actions and of the filter fields. The state field is handled separately. */
 const kinds: Readonly<Record<'jobs' | 'runs', Record<'actions' | 'fields', Readonly<Record<string, TextKey>>>>> = {
   jobs: {
     actions: { pause: 'pause', resume: 'resume', remove: 'remove' },
@@ -108,7 +108,7 @@ function BulkDialog({ app, kind, initial, onChanged, onClose }: BulkProps & { on
       {text(name)}
       <select
         value={fields[name] ?? ''}
-        // Each action has its own states.
+        // Reset the state filter when the action changes, because each action applies to different states.
         onChange={(event) => change({ state: '', [name]: event.currentTarget.value })}
       >
         {options.map(([value, title]) => (

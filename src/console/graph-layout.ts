@@ -4,7 +4,7 @@ export const boxWidth = 200;
 export const boxHeight = 64;
 const columnGap = 56;
 const rowGap = 16;
-/** Height of the lane in which an arrow crosses a column. */
+/** Height of a *lane*: the space reserved between boxes for an arrow that crosses their column. */
 const laneHeight = 4;
 
 export interface Layout {
@@ -16,11 +16,11 @@ export interface Layout {
   readonly arrows: readonly string[];
 }
 
-/** A box or a lane. `y` is its middle. */
+/** A box or a lane. `y` is its vertical center. */
 interface Slot {
   readonly column: number;
   readonly height: number;
-  /** The slots in the column before that have an arrow to this one. */
+  /** The slots in the previous column that have an arrow to this slot. */
   readonly sources: Slot[];
   y: number;
 }
@@ -28,7 +28,7 @@ interface Slot {
 /** For each job, the jobs that it runs after. */
 export type Edges = ReadonlyMap<string, readonly string[]>;
 
-/** Splits a graph into those that have no arrow between them. Drops arrows from jobs that are not in `edges`. */
+/** Splits a graph into its connected components. Drops arrows from jobs that are not in `edges`. */
 export function separate(edges: Edges): Edges[] {
   const groupOf = new Map([...edges.keys()].map((id) => [id, [id]]));
   for (const [id, earlier] of edges) {
@@ -43,7 +43,7 @@ export function separate(edges: Edges): Edges[] {
   return [...new Set(groupOf.values())].map((ids) => new Map(ids.toSorted().map((id) => [id, known(id)])));
 }
 
-/** `edges` is a result of `separate`. */
+/** Lays out one connected component, as returned by `separate`. */
 export function layOut(edges: Edges): Layout {
   const columns: Slot[][] = [];
   const add = (column: number, height: number, sources: Slot[]): Slot => {
@@ -55,7 +55,7 @@ export function layOut(edges: Edges): Layout {
   const routes: Slot[][] = [];
   const entered = new Set<string>();
   const place = (id: string): Slot[] => {
-    // Changes in several apps at the same time can form a circle. Its closing arrow is left out.
+    // Concurrent changes in several apps can create a dependency cycle. Omit the arrow that would close the cycle.
     if (entered.has(id)) return boxes.has(id) ? [boxes.get(id)!] : [];
     entered.add(id);
     const earlier = edges.get(id)!.flatMap(place);
@@ -73,7 +73,7 @@ export function layOut(edges: Edges): Layout {
 
   const heightOf = (slots: readonly Slot[]): number => slots.reduce((sum, slot) => sum + slot.height + rowGap, -rowGap);
   const height = Math.max(...columns.map(heightOf));
-  // Sorting each column by the mean height of its sources avoids most crossings.
+  // Sort each column by the mean `y` of each slot's sources. This avoids most crossings.
   const pull = ({ sources }: Slot): number => sources.reduce((sum, { y }) => sum + y / sources.length, 0);
   for (const slots of columns) {
     let top = (height - heightOf(slots)) / 2;

@@ -9,7 +9,7 @@ import { linkTo } from './router.js';
 import { State } from './runs.js';
 import { text } from './texts.js';
 
-/** To find the jobs, the server reads all jobs of the app. So they are refreshed less often than their runs. */
+/** The graph is refreshed less often than the runs, because the server must read all jobs of the app to build it. */
 const jobsRefreshMs = 60_000;
 const runsRefreshMs = 5_000;
 
@@ -36,7 +36,7 @@ interface Focus {
 
 const keyOf = ({ app, job }: Reference): string => JSON.stringify([app, job]);
 
-/** Pictures of the jobs that run after other jobs, with the state of their latest runs. */
+/** Draws the dependency graph of jobs, with the state of each job's latest run. */
 export function JobGraph({ app, job }: Focus): VNode {
   const path = pathOf(['apps', app, 'graph'], { job });
   const loaded = useLoaded(path, jobsRefreshMs, (signal) => get<Graph>(path, signal));
@@ -57,7 +57,7 @@ export function JobGraph({ app, job }: Focus): VNode {
   );
 }
 
-/** If the newest run is a part, returns its parent. */
+/** Loads a job's newest run. If that run is a part of another run, returns the parent run instead. */
 async function latestRun({ app, job }: Reference, signal: AbortSignal): Promise<Run | null> {
   const [run] = (await get<RunList>(pathOf(['apps', app, 'runs'], { job, limit: '1' }), signal)).runs;
   return run?.part === undefined ? (run ?? null) : get<Run>(pathOf(['runs', run.part.parent]), signal);
@@ -105,7 +105,7 @@ function Picture({ layout, box }: { layout: Layout; box: (key: string) => VNode 
 
 interface BoxProps {
   readonly of: GraphJob;
-  /** Null if the job has no run, and undefined until it is loaded. */
+  /** The job's latest run. Null if the job has no run, and undefined while loading. */
   readonly run: Run | null | undefined;
   readonly focus: Focus;
   readonly onChanged: () => void;

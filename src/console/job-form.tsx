@@ -23,7 +23,7 @@ type Trigger = keyof typeof triggers;
 const scheduled = ['cron', 'everyMs', 'afterEndMs', 'after'] as const;
 const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'];
 
-/** Further attributes of some inputs. */
+/** Extra HTML attributes for some of the inputs. */
 const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>> = {
   processor: { required: true, list: 'processors' },
   summary: { list: 'processors' },
@@ -36,7 +36,10 @@ const attributes: Readonly<Partial<Record<SettingName, Record<string, unknown>>>
   priority: { min: 0, max: 9, required: true },
 };
 
-/** The settings that the server refuses together with the user's other choices. The form hides and resets them. */
+/**
+ * Returns the settings that the server would reject in combination with the chosen trigger and overlap policy. The form
+ * hides and resets these settings.
+ */
 function unusable(trigger: Trigger, { overlap }: Fields): SettingName[] {
   const names: SettingName[] = scheduled.filter((name) => name !== trigger);
   if (trigger === 'after') names.push('start', 'end', 'jitterMs', 'calendars');

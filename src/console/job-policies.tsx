@@ -16,7 +16,7 @@ const reasons: Readonly<Record<SkipReason, TextKey>> = {
 };
 const optionalNames: readonly SettingName[] = ['afterWithinMs', ...groups.flatMap(({ names }) => names)];
 
-/** Entries of a description list for the optional settings that a job has. */
+/** Renders the optional settings that a job uses, as entries of a `<dl>`. */
 export function Policies({ of: job }: { of: Job }): VNode {
   const fields = fieldsOf(job);
   const shown = (name: SettingName): ComponentChildren => {
@@ -39,7 +39,7 @@ export function Policies({ of: job }: { of: Job }): VNode {
   );
 }
 
-/** The fires of a job that created no run: totals by reason, and the latest of them. */
+/** Shows a job's skipped fires (those that created no run): the totals by reason, and the most recent skips. */
 export function Skips({ of: { skips, skippedBy } }: { of: Job }): VNode | null {
   if (skips === undefined || skippedBy === undefined) return null;
   const totals = (Object.keys(reasons) as SkipReason[]).filter((reason) => skippedBy[reason] > 0);

@@ -40,7 +40,7 @@ export interface Run {
   readonly fire?: string;
   readonly part?: { readonly parent: string; readonly index: number; readonly total: number };
   readonly parts?: PartCounts;
-  /** The ids of the runs that this run came after, by their jobs. */
+  /** The upstream runs that this run came after. Maps each upstream job to the id of its run. */
   readonly after?: Readonly<Record<string, string>>;
   /** Full sizes of the arguments and the result. Set only if they were truncated for storage in the run history. */
   readonly argumentsBytes?: number;
@@ -61,7 +61,7 @@ export interface Rate {
 export type JobReference = string | { readonly app: string; readonly job: string };
 export type SkipReason = 'overlap' | 'missed' | 'merged' | 'clock';
 
-/** The settings of a job that are absent if they have their defaults. */
+/** Optional job settings. The server omits those that have their default value. */
 interface JobPolicies {
   readonly everyMs?: number;
   readonly afterEndMs?: number;

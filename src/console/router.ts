@@ -41,8 +41,8 @@ export function go(parts: readonly string[], query?: Readonly<Record<string, str
 }
 
 /**
- * Returns a `go` for use after a request. It does nothing if the user has opened another page in the meantime. Call this
- * while rendering.
+ * Returns a variant of `go` that does nothing if the user has since opened another page. Call `goIfStillHere` while
+ * rendering, and call the returned function when a request has finished.
  */
 export function goIfStillHere(): (parts: readonly string[]) => void {
   const here = pathOf(currentPlace().parts);

@@ -27,8 +27,8 @@ export function RunPage({ id, place }: { id: string; place: Place }): VNode {
 }
 
 /**
- * False if the console can't submit the same again: the arguments are truncated or not JSON, the run is a part, or it
- * has parts that no job defines.
+ * False if the console can't resubmit this run. That is the case if the arguments are truncated or not JSON, if the run
+ * is a part of another run, or if it is a one-off run with parts.
  */
 function canRunAgain(run: Run): boolean {
   if (run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;
@@ -109,7 +109,7 @@ function Details({ of: run, place, reload }: { of: Run; place: Place; reload: ()
   );
 }
 
-/** Entries of a description list for a run's key, fire and related runs. */
+/** Renders a run's key, fire time and related runs, as entries of a `<dl>`. */
 function Links({ of: { key, fire, part, after } }: { of: Run }): VNode {
   return (
     <>

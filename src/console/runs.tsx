@@ -19,7 +19,7 @@ const groups: Readonly<Partial<Record<TextKey, readonly string[]>>> = {
   dead: deadStates,
 };
 
-/** The bulk action and states that suit the list's filter. */
+/** Returns the initial action and state for the bulk dialog, based on the list's state filter. */
 function bulkFields(state: string): BulkFields {
   if (state === 'dead') return { action: 'replay' };
   if (deadStates.some((each) => each === state)) return { action: 'replay', state };

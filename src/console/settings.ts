@@ -4,7 +4,10 @@ import type { Job, JobReference, Rate } from './model.js';
 import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
 
-/** Converts between a value and its text in a form. Neither function is called for a default, which is empty text. */
+/**
+ * Converts between a setting's value and its text in a form. Empty text stands for the default, and neither function is
+ * called for it.
+ */
 interface Kind {
   readonly control: 'text' | 'number' | 'datetime-local' | 'checkbox' | 'lines' | 'json' | 'jobs';
   format(value: never): string;
@@ -35,7 +38,7 @@ function parseRate(given: string): Rate {
   return { count: Number(count), perMs: parseDuration(`${digits || 1}${unit}`) };
 }
 
-/** Leaves out rows without a job. */
+/** Parses the list of job dependencies. Skips rows whose job name is empty. */
 function parseReferences(given: string): JobReference[] {
   const references = JSON.parse(given) as JobReference[];
   return references.filter((each) => (typeof each === 'string' ? each : each.job) !== '');
@@ -119,7 +122,7 @@ const settingNames = Object.keys(table) as SettingName[];
 /** A form's raw input. An empty string selects the default. */
 export type Fields = Readonly<Record<SettingName, string>>;
 
-/** The settings that a simple job doesn't need. */
+/** Advanced settings, grouped into the collapsible sections of the job form. */
 export const groups: readonly { title: TextKey; note: TextKey; names: readonly SettingName[] }[] = [
   { title: 'groupPeriod', note: 'groupPeriodNote', names: ['start', 'end', 'jitterMs', 'calendars'] },
   { title: 'groupOverlap', note: 'groupOverlapNote', names: ['overlap', 'queueMax', 'missed', 'missedWithinMs'] },
@@ -150,7 +153,7 @@ export function parseField(name: SettingName, given: string): unknown {
   }
 }
 
-/** Builds a request body from the fields that differ from `before`, so that all other settings stay exactly as they are. */
+/** Builds a request body from only the fields that differ from `before`, so that other settings stay unchanged. */
 export function changedSettings(fields: Fields, before: Fields): Record<string, unknown> {
   const changed = settingNames.filter((name) => fields[name] !== before[name]);
   return Object.fromEntries(changed.map((name) => [name, parseField(name, fields[name])]));

@@ -12,13 +12,16 @@ export interface CommittedBatch {
 
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
-  /** True if `batch` may take long. A log in this process then begins its next write before it calls `batch`. */
+  /** True if `batch` may be slow. An in-process log then starts its next write before it calls `batch`. */
   readonly isSlow?: boolean;
   batch(batch: CommittedBatch): void;
   /**
-   * A log in this process may offer a client's batch before it is committed, if the reader has got all earlier batches.
-   * Return true to take it. It is then not passed to `batch`. It is committed when a later batch is passed, or when
-   * `caughtUp` reports an offset above it. If it is lost in a crash, so is everything that was appended after it.
+   * An in-process log may call this with a client's batch that isn't committed yet, provided that the reader has
+   * received all earlier batches. Return true to accept the batch early. The `batch` callback is then not called for
+   * it.
+   *
+   * An accepted batch is known to be committed once a later batch is delivered, or `caughtUp` reports a higher offset.
+   * If a crash loses the batch, it also loses everything that was appended later.
    */
   preview?(batch: CommittedBatch): boolean;
   /**
@@ -58,15 +61,15 @@ export interface TaskLog {
    * Retries reuse the same sequence numbers, so no record is appended twice. Rejects with OUTCOME_UNKNOWN if the
    * outcome is still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
    *
-   * `sources` are the logs from which the records were derived, by default this one. Rejects with DATA_REPLACED if one of
-   * them has been replaced by an older copy, and lacks what its oldest open reader has read.
+   * `sources` are the logs from which the records were derived, by default this log. Rejects with DATA_REPLACED if a
+   * source was replaced by an older copy that lacks records which the source's oldest open reader has already read.
    */
   append(
     records: readonly NewRecord[],
     batchClass: BatchClass,
     sources?: readonly TaskLog[],
   ): Promise<readonly number[]>;
-  /** Why the oldest pending append is being retried, if the log knows it. */
+  /** The error that is causing the oldest pending append to be retried, if known. */
   readonly appendProblem?: TaskdError | undefined;
   /** Reads all committed records from `offset` on, and continues with new ones as they are committed. */
   read(offset: number, reader: LogReader): LogSubscription;

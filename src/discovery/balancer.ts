@@ -91,9 +91,9 @@ export class Balancer implements Picker {
   #isPanicking = false;
   /** True if all candidates are unhealthy and none has answered during the panic. All of them are then used. */
   #isLastResort = false;
-  /** Number of picks until unhealthy candidates are tried. */
+  /** Number of picks left before the next trials start. */
   #picksToTrial = picksPerTrial;
-  /** Number of candidates on trial, and its maximum. */
+  /** Number of candidates on trial, and the limit for that number. */
   #trials = 0;
   #trialsMax = 1;
   /** When the next ejection or slow-start step ends. At that time, the picker needs a new list. */

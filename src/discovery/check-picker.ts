@@ -27,13 +27,16 @@ export interface PickerTraits {
    */
   readonly picksById?: boolean;
   /**
-   * The picker is a strategy for runs, and is called as a scheduler calls it: with `WorkerCandidate`s of which at least
-   * one is enabled, and never with `done` or `pickAll`. Default false.
+   * The picker chooses workers for runs. It is tested the way a scheduler uses it: the list contains
+   * `WorkerCandidate`s, at least one of them is enabled, and `done` and `pickAll` are never called. Default false.
    */
   readonly forWorkers?: boolean;
 }
 
-/** For `forWorkers`: each pick counts as a lease of its worker during this many further picks. */
+/**
+ * With `forWorkers`, the test simulates load: each of the last `leasesMax` picks counts as a lease on the picked
+ * worker.
+ */
 const leasesMax = 64;
 
 /** A fake clock that the checks advance manually. Its timers never fire, because pickers don't need any. */

@@ -9,14 +9,16 @@ export const nameServerService = 'taskd.nameserver';
 export const brokerService = 'taskd.broker';
 export const schedulerService = 'taskd.scheduler';
 export const artifactsService = 'taskd.artifacts';
-/** On Kafka, this key of a server's metadata has the id of its cluster. Each scheduler also registers as a broker. */
+/**
+ * Metadata key for the cluster id of a server that runs on Kafka. On Kafka, each scheduler also registers as a broker.
+ */
 export const kafkaKey = 'kafka';
-/** With several brokers, this key of each one's metadata has the addresses of all, separated by commas. */
+/** Metadata key under which a replicated broker lists the addresses of all brokers, separated by commas. */
 export const brokersKey = 'brokers';
 
 /**
- * The addresses in `--brokers`, as the registered brokers name them. During a rolling change of the list, these are the
- * addresses of both lists. Empty for a single broker, and on Kafka.
+ * Returns the `--brokers` addresses from the metadata of the registered brokers. During a rolling change of that
+ * option, returns the union of the old and new lists. Empty for a single broker, and on Kafka.
  */
 export function listedBrokers(registered: readonly Pick<Instance, 'metadata'>[]): Address[] {
   const texts = new Set(registered.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));

@@ -2,7 +2,10 @@
 import type { Candidate } from './picker.js';
 import type { PickerDeps } from './pickers/picker-names.js';
 
-/** A worker, as a strategy sees it. It is disabled while it has no room for the run, and never suspect. */
+/**
+ * A worker, as passed to a strategy. `isDisabled` is true while it has no room for the run. `isSuspect` is always
+ * false.
+ */
 export interface WorkerCandidate extends Candidate {
   readonly tags: readonly string[];
   /** Number of runs that the worker has now. */
@@ -12,8 +15,8 @@ export interface WorkerCandidate extends Candidate {
 /** A strategy that chooses the worker for a run. */
 export interface WorkerPicker {
   /**
-   * Returns a worker that isn't disabled; the list has at least one. If this throws or returns no such worker, the run
-   * waits. It runs in the scheduler's event loop, so it must be quick.
+   * Must return a worker that isn't disabled. The list always contains at least one. If `pick` throws or returns
+   * anything else, the run waits. `pick` is called in the scheduler's event loop, so it must be fast.
    */
   pick(key: string | undefined, workers: readonly WorkerCandidate[]): WorkerCandidate | undefined;
 }

@@ -46,7 +46,7 @@ export interface Registration {
   close(): Promise<void>;
 }
 
-/** Accepted field names. Those of `Instance` are included so that a discovered instance can be passed to `register`. */
+/** Accepted field names. The fields of `Instance` are included, so that a discovered instance can be registered. */
 const fieldNames: OptionNames<NewInstance & Instance> = {
   namespace: true,
   group: true,
@@ -445,7 +445,7 @@ function endedError(instanceId: string): TaskdError {
   return new TaskdError(ErrorCode.CANCELLED, `${instanceId} is no longer registered: register it again`);
 }
 
-/** A rejected promise that may be ignored. */
+/** Returns a rejected promise that causes no unhandled rejection if the caller ignores it. */
 function refusedUpdate(error: TaskdError): Promise<never> {
   const refused = Promise.reject(error);
   refused.catch(() => {});

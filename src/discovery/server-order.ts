@@ -4,7 +4,7 @@ import type { Random } from '../runtime/random.js';
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
 /**
- * A session that ends within this time counts as short. From the second short session in a row, each one doubles the
+ * A session that ends within this time counts as short. Each consecutive short session after the first doubles the
  * upper bound of the backoff.
  */
 const shortSessionMs = 10_000;

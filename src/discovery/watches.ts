@@ -64,7 +64,7 @@ export class Watches {
   #isCacheInUse = false;
 
   /**
-   * `session` returns this process's session with a name server. That session causes the calls of `up`.
+   * `session` returns this process's session with a name server. Its events arrive here through `up` and `down`.
    *
    * `makeRoom` is called when a name server refuses a watch because there are too many watches. The callback closes
    * another watch, or returns false if it can't close any.

@@ -1,6 +1,8 @@
 /**
- * Follows log files through their rotations, by polling. Each line is emitted once, and the lines of a followed name
- * keep their order across its rotated files. Don't call `scan` or `read` while another such call is in progress.
+ * Follows log files across rotations, by polling. Each line is emitted once. The lines of one log stay in order, even
+ * if they span several rotated files. Calls of `scan` and `read` must not overlap.
+ *
+ * A *group* is a log together with its rotated files (listing.ts). A *source* is the content of one file (source.ts).
  */
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
@@ -10,19 +12,23 @@ import { type Beginning, Scanner } from './scanner.js';
 import type { SavedSource, Source } from './source.js';
 import { Sources } from './sources.js';
 
-/** Scans begin at least this far apart, and use at most a tenth of the time. */
+/**
+ * Bounds for the pause between scans. Within these bounds, the pause is chosen so that scanning takes 10 % of the time.
+ */
 const scanMsMin = 250;
 const scanMsMax = 5_000;
-/** A record of several lines is complete if the file has not changed for this long. */
+/** A multi-line record counts as complete once the file has not changed for this long. */
 const recordMs = 1_000;
-/** A last line without a line break is emitted after this long, in a rotated file and under the followed name. */
+/** How long to wait before emitting an unterminated last line: in a rotated file, and in the live file. */
 const rotatedLineMs = 5_000;
 const liveLineMs = 3_600_000;
 /** Close a rotated or deleted file that has not changed for this long. */
 const quietMs = 30_000;
-/** Open files that changed within this time are checked at each `read`. Others are checked by scans. */
+/** Every `read` checks the open files that have changed within this time. Other files are checked only by scans. */
 const busyMs = 5_000;
-/** Deleted files keep their disk space while they are open. Beyond this many unread bytes, the oldest is closed. */
+/**
+ * Limit for the unread bytes in deleted files, which use disk space while open. Above it, the oldest files are closed.
+ */
 const deletedBytesMax = 1024 ** 3;
 
 export interface FollowOptions {
@@ -30,7 +36,7 @@ export interface FollowOptions {
   /** See `splitLines`. */
   readonly recordStart?: RegExp | undefined;
   readonly beginning: Beginning;
-  /** Undefined if following begins now. */
+  /** The state saved before a restart. Undefined on the first start. */
   readonly saved?: Iterable<SavedSource> | undefined;
 }
 
@@ -46,7 +52,7 @@ export class Follower {
   readonly scanner: Scanner;
   readonly #clock: Clock;
   readonly #recordStart: RegExp | undefined;
-  /** Groups that may have something to read, in the order of their turns. */
+  /** Queue of the groups that may have something to read. */
   readonly #due = new Set<string>();
   #nextScanMs = Number.NEGATIVE_INFINITY;
 
@@ -61,7 +67,7 @@ export class Follower {
     return this.#clock.monotonicMs() >= this.#nextScanMs;
   }
 
-  /** Looks for new, renamed and changed files. Call this whenever `isScanDue`, even while nothing can be read. */
+  /** Looks for new, renamed and changed files. Call this whenever `isScanDue` is true, even while reading is paused. */
   async scan(): Promise<void> {
     const beganMs = this.#clock.monotonicMs();
     const isComplete = await this.scanner.scan();
@@ -72,7 +78,10 @@ export class Follower {
       if (isStale || isPolled || unread > 0) this.#due.add(saved.group);
   }
 
-  /** Emits new records, a part of each file in turn. With `isLast`, also emits those that may be incomplete. */
+  /**
+   * Emits new records, reading one chunk from each file in turn. With `isLast`, also emits records that may be
+   * incomplete.
+   */
   async read(sink: LineSink, isLast = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     for (const { saved, changedMs } of this.sources.open) if (nowMs - changedMs < busyMs) this.#due.add(saved.group);
@@ -97,7 +106,8 @@ export class Follower {
     const nowMs = this.#clock.monotonicMs();
     const own = (this.sources.groups.get(group) ?? []).filter(({ saved }) => !saved.isCopy && saved.state !== 'gone');
     own.sort((a, b) => Number(a.isLive) - Number(b.isLive));
-    // Take the sizes of newer files first. A writer ends the old file before it begins the new one.
+    // Check the sizes of newer files first. A writer finishes the old file before it starts the new one, so this order
+    // can't miss the old file's last lines.
     for (const source of [...own].reverse()) if (source.file !== undefined) source.seen(source.file.state(), nowMs);
     for (const [i, source] of own.entries()) {
       const { saved } = source;
@@ -113,7 +123,7 @@ export class Follower {
         this.#nextScanMs = Math.min(this.#nextScanMs, nowMs + (file === undefined ? scanMsMin : 0));
         return false;
       }
-      // Filling unused space is a change, even if the file's time stays the same.
+      // Writing into preallocated space counts as a change, even if the file's mtime stays the same.
       if (unused && saved.unused !== unused) source.changedMs = nowMs;
       if (saved.offset !== offset || saved.unused !== unused) this.sources.changed(source);
       if (source.isStale) return true;
@@ -135,14 +145,17 @@ export class Follower {
         if (source.file!.state().isDeleted) source.saved.inode = '';
         this.sources.giveUp(source, 'the file was deleted');
       } else if (source.unread > 0 && deletedBytes - source.unread > deletedBytesMax) {
-        // Its content may still be in a compressed copy.
+        // Close the file to free its disk space. A later scan may still find its content in a compressed copy.
         this.sources.detach(source, 'missing');
       }
     }
   }
 }
 
-/** `hasSuccessor`: the writer has begun a newer file. */
+/**
+ * Decides whether to emit a possibly incomplete last record. `hasSuccessor` means that the writer has started a newer
+ * file.
+ */
 function flushOf({ isLive, isListed, saved }: Source, unchangedMs: number, hasSuccessor: boolean): Flush {
   const isWritten = isLive || (isListed && saved.path === saved.name);
   if (hasSuccessor || unchangedMs >= (isWritten ? liveLineMs : rotatedLineMs)) return 'all';

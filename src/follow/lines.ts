@@ -2,11 +2,11 @@
 
 /** Longer lines are split. */
 export const lineBytesMax: number = 1024 * 1024;
-/** `splitLines` makes progress with this many bytes, whatever they are. */
+/** Given at least this many bytes, `splitLines` always emits a record. */
 export const splitBytes: number = lineBytesMax + 2;
-/** Records that one call emits at most. */
+/** Maximum number of records emitted per call. */
 const recordsMax = 10_000;
-/** `recordStart` sees this many bytes of a line. */
+/** `recordStart` is tested against at most this many bytes of each line. */
 const testedBytes = 1_024;
 const LF = 10;
 const CR = 13;
@@ -19,15 +19,15 @@ const CR = 13;
  */
 export type Flush = 'wait' | 'lines' | 'all';
 
-/** `isPartial`: no line break follows the record. `value` is a view of the bytes. */
+/** Receives one record. `value` is a view into the input, not a copy. `isPartial` means that no line break follows. */
 export type Emit = (value: Uint8Array, isPartial: boolean) => void;
 
 /**
- * Emits the records in `bytes`, without their last LF or CRLF. Returns how many bytes they have used. Each line is a
- * record. With `recordStart`, a line that doesn't match it belongs to the record before.
+ * Emits the records in `bytes`, without their trailing LF or CRLF. Returns the number of bytes consumed. By default,
+ * each line is a record. If `recordStart` is given, a line that doesn't match it continues the previous record.
  */
 export function splitLines(bytes: Buffer, recordStart: RegExp | undefined, flush: Flush, emit: Emit): number {
-  /** The lines from `used` to `line` are complete, and belong to one record. */
+  /** The bytes from `used` to `line` are the complete lines of the current record, which hasn't been emitted yet. */
   let used = 0;
   let line = 0;
   let count = 0;

@@ -1,6 +1,6 @@
 /**
- * Lists the files to follow, and their rotated files. A *group* is a followed name, such as app.log, with the files that
- * rotation makes of it: app.log.1, app.log-20300131, app.log.2.gz, app-2030-01-31.log, app.1.log.
+ * Lists the files to follow, and their rotated files. A *group* is a live log file, such as app.log, together with its
+ * rotated files: app.log.1, app.log-20300131, app.log.2.gz, app-2030-01-31.log, app.1.log.
  */
 
 import { type FileInfo, fileInfo, type Listed, linkTarget, listFolder } from '../runtime/node/log-files.js';
@@ -18,19 +18,22 @@ export interface Selection {
 }
 
 export interface Found extends FileInfo {
-  /** The path of the group's followed name. */
+  /** The path of the group's live file. */
   readonly group: string;
-  /** The path under which its lines are reported. */
+  /** The path under which this file's lines are reported. */
   readonly name: string;
   /** False for a rotated file. */
   readonly isLive: boolean;
-  /** True if the selection names this very file. */
+  /** True if the selection matches this file's own path. */
   readonly isSelected: boolean;
 }
 
 const suffix = /[._-](?:\d[\dT_.:-]*|old|bak|tmp)$/;
 const infix = /(?:[._-]\d{4}-?\d\d-?\d\d[\dT_.:-]*|\.\d+)(\.[a-z]+)$/i;
-/** With a suffix, such a name is a rotated file even while the log itself is absent. */
+/**
+ * Typical log extensions. Such a name plus a rotation suffix counts as a rotated file, even if the live file is
+ * missing.
+ */
 const logName = /\.(?:log|txt|out|json)$/;
 const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
 
@@ -38,9 +41,9 @@ export const isGzip = (path: string): boolean => path.endsWith('.gz');
 export const nameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 const inFolder = (folder: string, name: string): string => (folder === '/' ? `/${name}` : `${folder}/${name}`);
 
-/** The files of one folder that can be read. */
+/** The readable files in one folder. */
 class Listing {
-  /** Each name, and the same without .gz. */
+  /** Maps each file name to that name without .gz. */
   readonly names = new Map<string, string>();
   readonly links = new Set<string>();
   #byBase: Map<string, string[]> | undefined;
@@ -49,7 +52,7 @@ class Listing {
     const all = new Set(entries.map(({ name }) => name));
     for (const { name, kind } of entries) {
       const plain = isGzip(name) ? name.slice(0, -3) : name;
-      // While both exist, the compressed file may be incomplete.
+      // Skip a .gz file while the uncompressed file still exists, because compression may not have finished.
       if (kind === 'folder' || unreadable.test(name) || (plain !== name && all.has(plain))) continue;
       if (selection.isExcluded?.(inFolder(folder, name)) === true) continue;
       this.names.set(name, plain);
@@ -57,7 +60,7 @@ class Listing {
     }
   }
 
-  /** Returns the names that rotation may have made of the name `log`. */
+  /** Returns the names in this folder that look like rotated files of `log`. */
   rotatedFrom(log: string): readonly string[] {
     if (this.#byBase === undefined) {
       this.#byBase = new Map();
@@ -71,7 +74,9 @@ class Listing {
   }
 }
 
-/** `followed` has the groups that are already followed. */
+/**
+ * Lists the selected files and their rotated files. The keys of `followed` are the groups that are already followed.
+ */
 export function listFiles(
   selection: Selection,
   followed: ReadonlyMap<string, unknown>,
@@ -87,7 +92,8 @@ export function listFiles(
       return undefined;
     }
   };
-  // Without its log, old/app.log.1 was probably moved from the folder of another app.log.
+  // The file names of the followed logs. If there is no old/app.log, then old/app.log.1 was probably rotated from a
+  // followed app.log in another folder. So it should not start a new group.
   const followedNames = new Set(Array.from(followed.keys(), nameOf));
   const listings = new Map<string, Listing>();
   const listingOf = (folder: string): Listing => {
@@ -98,7 +104,7 @@ export function listFiles(
     const info = guarded(path, fileInfo);
     if (info === undefined && path.includes('\ufffd')) failed(path, 'its name is not UTF-8: rename it');
     if (info === undefined) return;
-    // A pattern may also name a file in the folder for old files. It still belongs to the log that it was rotated from.
+    // A pattern may also match a file in `oldFolder`. Keep that file in the group of the log that it was rotated from.
     const other = found.get(path);
     if (other !== undefined && parentOf(group) === parentOf(path)) found.set(path, { ...other, isSelected });
     else
@@ -110,7 +116,7 @@ export function listFiles(
         isSelected: isSelected || other?.isSelected === true,
       });
   };
-  /** Adds the rotated files of `log` that are in `folder`, and those in its folder for old files. */
+  /** Adds the rotated files of `log` that are in `folder` or in `selection.oldFolder`. */
   const addRotated = (group: string, log: string, folder?: string): void => {
     const { oldFolder } = selection;
     const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(parentOf(log), oldFolder);
@@ -138,23 +144,23 @@ export function listFiles(
       if (base === undefined) continue;
       const group = inFolder(folder, base);
       const target = path === group && listing.links.has(name) ? linkTarget(path) : undefined;
-      // The target is followed under its own name.
+      // Skip a symlink whose target is selected too. The target is followed under its own name.
       if (target !== undefined && selection.matches(target)) continue;
       if (target !== undefined) addRotated(group, target, parentOf(target));
-      // worker.1.log may be a log of its own beside worker.log.
+      // Report a selected worker.1.log under its own name: it may be a separate log, not a rotated file of worker.log.
       add(path, group, isOwn && bySuffix === undefined ? inFolder(folder, plain) : group, isSelected);
       groups.add(group);
     }
     for (const group of groups) addRotated(group, group);
   }
   for (const group of selection.oldFolder === undefined ? [] : followed.keys()) {
-    // The log itself is absent at the moment.
+    // Look in `oldFolder` for rotated files even while the live file is missing.
     if (!listingOf(parentOf(group)).names.has(nameOf(group)) && selection.matches(group)) addRotated(group, group);
   }
   return [...found.values()];
 }
 
-/** Returns the rotated files of `log` in its folder that are compressed in a format that isn't read. */
+/** Returns the rotated files next to `log` that use an unsupported compression format. */
 export function unreadableFiles(log: string): FileInfo[] {
   const folder = parentOf(log);
   return listFolder(folder)
@@ -175,7 +181,7 @@ function basesOf(name: string): string[] {
   return [...match[0].matchAll(/[._-]/g)].map(({ index }) => name.slice(0, match.index + index));
 }
 
-/** Looks for a file that was renamed to any other name in one of `folders`. */
+/** Searches `folders` for the file with this device and inode. This finds a renamed file, whatever its new name is. */
 export function findInode(folders: readonly string[], device: string, inode: string): FileInfo | undefined {
   for (const folder of new Set(folders)) {
     for (const { name, kind } of listFolder(folder)) {

@@ -1,12 +1,13 @@
 /**
- * Finds out which source each file holds. A *scan* has these steps:
+ * Matches files to sources. A *source* is the content of one log file, which may be renamed or copied (source.ts). A
+ * *group* is a live log file together with its rotated files (listing.ts). A *scan* has these steps:
  *
- * 1. List the files. A file with the device, inode and content of a source still holds that source.
- * 2. A source whose file is truncated or missing continues in a rotated file with the same content.
- * 3. Another rotated file is a copy if its content is the beginning of a source. Otherwise it holds a new source, and so
- *    does every other file with the followed name.
- * 4. List the files again. If a group has changed meanwhile, a rotation is in progress: add none of its new sources, and
- *    leave the group to the next scan.
+ * 1. List the files. If a file's device, inode and content match a known source, the file still holds that source.
+ * 2. If a source's file is truncated or missing, look for a rotated file with the same content, and continue there.
+ * 3. Classify the remaining files. A rotated file whose content is a prefix of a source is a copy. Any other file,
+ *    rotated or live, holds a new source.
+ * 4. List the files again. If a group has changed since step 1, a rotation is in progress. Discard that group's new
+ *    sources, and retry in the next scan.
  */
 
 import type { Clock } from '../runtime/clock.js';
@@ -16,21 +17,21 @@ import { type Found, findInode, isGzip, listFiles, nameOf, type Selection, unrea
 import { Source } from './source.js';
 import type { Sources } from './sources.js';
 
-/** How long to look for the copy of a source. Newer sources of its group wait meanwhile. */
+/** How long to look for a copy of a truncated or missing file. Meanwhile, newer sources of the group aren't read. */
 const soughtMs = 1_000;
-/** A gzip file that ends early and has not grown for this long is damaged. */
+/** A truncated gzip file counts as damaged once it has not grown for this long. */
 const incompleteMs = 10_000;
 const goneMsMax = 24 * 3_600_000;
 const groupGoneMax = 16;
 
-/** When following first began, and whether the content that existed then is skipped. */
+/** When the follower was first started, and whether to skip the content that existed at that time. */
 export interface Beginning {
-  /** Moves back with the clock, so that a clock that was ahead hides no rotated files. */
+  /** Lowered if the clock is set back. Otherwise newly rotated files would look too old, and be ignored. */
   sinceMs: number;
   readonly skipsOld: boolean;
 }
 
-/** The result of the steps 2 and 3 for one group. */
+/** The result of steps 2 and 3 for one group. */
 interface Proposal {
   readonly added: Source[];
   isSettled: boolean;
@@ -39,7 +40,7 @@ interface Proposal {
 interface Opened {
   readonly found: Found;
   readonly file: LogFile;
-  /** The source that stands for this file, if it is known to be a copy. */
+  /** If this file is already known to be a copy: the source that tracks it. */
   readonly copy: Source | undefined;
 }
 
@@ -47,16 +48,19 @@ const idOf = ({ device, inode }: Pick<FileInfo, 'device' | 'inode'>): string => 
 const isOtherBirth = (a: number, b: number): boolean => a !== 0 && b !== 0 && a !== b;
 
 export class Scanner {
-  /** Number of files that the selection named in the last scan. */
+  /** Number of files that matched the selection in the last scan. */
   selected = 0;
   readonly #clock: Clock;
   readonly #sources: Sources;
   readonly #selection: Selection;
   readonly #beginning: Beginning;
-  /** By group, until it is first accepted: the files of the first scan, if their content is skipped. */
+  /**
+   * With `skipsOld`: the files that the first scan found, by group. Their existing content is skipped. A group's entry
+   * is removed once its sources are accepted.
+   */
   #skipped: Map<string, readonly Found[]> | undefined;
 
-  /** `isFirst`: following begins now, and not after a restart. */
+  /** `isFirst` is true on the first start, and false after a restart. */
   constructor(clock: Clock, sources: Sources, selection: Selection, beginning: Beginning, isFirst: boolean) {
     this.#clock = clock;
     this.#sources = sources;
@@ -65,7 +69,7 @@ export class Scanner {
     this.#skipped = isFirst && beginning.skipsOld ? undefined : new Map();
   }
 
-  /** Returns false if a group was left to the next scan. */
+  /** Returns false if a group must be retried in the next scan. */
   async scan(): Promise<boolean> {
     this.#beginning.sinceMs = Math.min(this.#beginning.sinceMs, this.#clock.wallMs());
     const listed = this.#list();
@@ -106,24 +110,26 @@ export class Scanner {
   /** Step 1. Returns the files that hold no known source, and may hold a new one. */
   async #recognise(listed: readonly Found[]): Promise<Found[]> {
     const byId = new Map<string, Found>();
-    // A file may have several names. Take the first followed one, or else the first. So all files of a log that is
-    // reached by two paths land in one group.
+    // A file may be listed under several paths. Use the first live path, or else the first path. This keeps all files
+    // of a log in one group, even if two paths lead to that log.
     for (const found of listed) {
       const other = byId.get(idOf(found));
       if (other === undefined || (found.isLive && !other.isLive)) byId.set(idOf(found), found);
     }
     const sources = this.#sources.all();
-    // An inode that was used again belongs to the source that has it now.
+    // Inodes can be reused, so two sources may have the same inode. Match the sources in the state `found` first.
     for (const source of [...sources.filter(isFound), ...sources.filter((each) => !isFound(each))]) {
       const found = byId.get(idOf(source.saved));
       try {
         const isMoved = found !== undefined && found.group !== source.saved.group;
-        // Another path leads to the same log now. Move it even if it was truncated, because its copy is listed there.
+        // The same log is now listed under another path, so move the source to that group. Do so even if the file was
+        // truncated, because its copy will be listed in the new group.
         const isAlias = isMoved && nameOf(found.group) === nameOf(source.saved.group);
         if (isAlias && !isOtherBirth(found.bornMs, source.saved.bornMs)) this.#sources.move(source, found.group);
         const info = found ?? (isFound(source) ? this.#lookFor(source) : undefined);
         if (info === undefined || !(await this.#isStillIn(source, info))) continue;
-        // A file that was renamed to another followed name stays ahead of its successor until it has been read.
+        // The file was renamed to another followed name. Keep it in its old group until it is fully read, so that its
+        // lines come before those of the file that replaced it.
         if (isMoved && !isAlias && source.unread === 0) {
           this.#sources.move(source, found.group);
           source.saved.name = found.name;
@@ -140,7 +146,9 @@ export class Scanner {
     });
   }
 
-  /** For a source whose file was not listed. Returns the file if it has some other name. */
+  /**
+   * Looks for a source's file that is missing from the listing. Returns the file if it still exists, under any name.
+   */
   #lookFor(source: Source): FileInfo | undefined {
     const { path, name, group, device, inode } = source.saved;
     source.isLive = false;
@@ -163,7 +171,10 @@ export class Scanner {
     return undefined;
   }
 
-  /** `info` has the source's inode. Checks that it also has its content, and notes its path and size. */
+  /**
+   * Checks that the file `info`, which has the source's inode, still has the source's content. If so, updates the
+   * source's path and size.
+   */
   async #isStillIn(source: Source, info: FileInfo): Promise<boolean> {
     const sources = this.#sources;
     const { saved } = source;
@@ -173,7 +184,7 @@ export class Scanner {
     source.isListed = true;
     if (wasFound && !isOther && !isChanged && info.path === saved.path) return true;
     if (saved.isCopy && wasFound && isChanged && !isOther && info.path === saved.path) {
-      // The copy was not complete, or it is not a copy after all.
+      // This copy has changed, so it was incomplete or isn't a copy at all. Forget it, so that it is classified again.
       sources.forget(source);
       return false;
     }
@@ -200,14 +211,17 @@ export class Scanner {
     Object.assign(source.saved, { state: 'found', goneMs: 0, path, device, inode, bornMs });
     source.isListed = true;
     source.seen(file.state(), this.#clock.monotonicMs());
-    // The listed size is from before the content was compared, so it is a size of this content.
+    // Use the size from the listing. It was measured before the content was compared, so it can't belong to newer
+    // content.
     source.saved.size = isGzip(path) ? source.size : size;
     source.isStale ||= source.unread > 0 || (source.saved.unused ?? 0) > 0;
     this.#sources.keep(source, file);
     this.#sources.changed(source);
   }
 
-  /** Steps 2 and 3 for one group. `listed` has all its files, and `unknown` those that hold no known source. */
+  /**
+   * Steps 2 and 3 for one group. `listed` is all files of the group. `unknown` is the files that hold no known source.
+   */
   async #propose(group: string, unknown: readonly Found[], listed: readonly Found[]): Promise<Proposal> {
     const proposal: Proposal = { added: [], isSettled: true };
     const own = this.#sources.groups.get(group) ?? [];
@@ -219,7 +233,7 @@ export class Scanner {
         const file = copy !== undefined || unknown.includes(found) ? await this.#open(found, proposal) : undefined;
         if (file !== undefined) opened.push({ found, file, copy });
       }
-      // The followed name comes first, and then each file before its shorter copies.
+      // Put the live file first. Sort the rest by descending size, so that an original comes before its shorter copies.
       opened.sort(
         (a, b) => Number(b.found.isLive) - Number(a.found.isLive) || b.file.state().size - a.file.state().size,
       );
@@ -227,7 +241,7 @@ export class Scanner {
       for (const each of opened.filter(({ copy }) => copy === undefined)) {
         if (await this.#add(group, each, proposal)) opened.splice(opened.indexOf(each), 1);
       }
-      // A truncation since step 1 would have made the copy look new.
+      // Check that no live file was truncated since step 1. If one was, step 3 has mistaken its copy for a new source.
       for (const source of [...own, ...proposal.added].filter(({ isLive }) => isLive)) {
         const file = await this.#sources.fileOf(source);
         if (file === undefined || (await source.compare(file)) !== 'same') proposal.isSettled = false;
@@ -253,17 +267,19 @@ export class Scanner {
     return undefined;
   }
 
-  /** Step 2. Removes the files that it uses from `opened`. */
+  /** Step 2. Removes each file from `opened` that it assigns to a source. */
   async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
     const withoutFile = own.filter((source) => !isFound(source)).reverse();
     withoutFile.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
-    // A copy is shorter if lines were read between the copying and the truncation.
+    // Prefer a complete copy. A copy ends before our read position if we read lines that were written after the copy
+    // was made, but before the truncation.
     for (const wanted of ['same', 'shorter']) {
       for (const source of withoutFile) {
         const { saved } = source;
         for (const each of isFound(source) || (wanted === 'shorter' && saved.state !== 'truncated') ? [] : opened) {
           const { found, file, copy } = each;
-          // Only the number of the device may differ under the followed name. It can change with a mount.
+          // A live file matches only if it has the same inode and creation time. Ignore the device number, which can
+          // change after a remount.
           if (found.isLive && (found.inode !== saved.inode || isOtherBirth(found.bornMs, saved.bornMs))) continue;
           if ((copy !== undefined && saved.isCopy) || (await source.compare(file)) !== wanted) continue;
           const { size } = file.state();
@@ -318,11 +334,11 @@ export class Scanner {
     }
   }
 
-  /** Names the files that may have the rest of a source, but can't be read. */
+  /** Warns about rotated files that may hold the source's unread lines, but use an unsupported compression format. */
   #warnOfUnreadable({ saved }: Source): void {
     try {
       for (const { path, modifiedMs } of unreadableFiles(saved.group)) {
-        // Some compressors round the file's time.
+        // Skip files older than the source's last change. The margin is for compressors that round the mtime.
         if (modifiedMs < saved.modifiedMs + 0.5 || this.#selection.isExcluded?.(path)) continue;
         this.#sources.warn(path, 'it may have unread lines, but only gzip is read: compress rotated files with gzip');
       }

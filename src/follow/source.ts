@@ -1,14 +1,14 @@
 /**
- * A *source* is the content that a program has written to one log file, from its creation to its rotation. The source
- * keeps its identity when it is renamed, copied or compressed. It is recognised by its first bytes, and by a checksum of
- * the bytes before the position up to which it was read.
+ * A *source* is the content that a program has written to one log file, from the file's creation to its rotation. A
+ * source keeps its identity when its file is renamed, copied or compressed. It is recognised by its *head* (the first
+ * bytes) and its *tail* (a checksum of the bytes just before the read position).
  */
 import { crc32 } from '../base/crc32.js';
 import { type FileInfo, type LogFile, realPath } from '../runtime/node/log-files.js';
 import { type Emit, type Flush, splitBytes, splitLines } from './lines.js';
 import { isGzip } from './listing.js';
 
-/** The length of the head and of the tail. */
+/** Number of bytes that the head and the tail each cover. */
 const markBytes = 256;
 const nuls = Buffer.alloc(4_096);
 const byteOrderMark = Buffer.from('\ufeff');
@@ -28,11 +28,11 @@ export interface SavedSource {
   /** See `Found.name`. */
   name: string;
   state: SourceState;
-  /** For `gone`: since when, on the wall clock. */
+  /** When the state became `gone`, on the wall clock. */
   goneMs: number;
   /** The file is a copy of another source, so it is never read. */
   isCopy: boolean;
-  /** As in `FileInfo`. `inode` is empty if that file has other content now. */
+  /** As in `FileInfo`. `inode` is empty if the file now holds different content. */
   path: string;
   device: string;
   inode: string;
@@ -42,12 +42,12 @@ export interface SavedSource {
   realPath: string;
   /** The size that this content is known to have reached. */
   size: number;
-  /** The number of NULs at the end of `size`. The writer has reserved this space, and may fill it later. */
+  /** Number of trailing NULs included in `size`. The writer has preallocated this space, and may fill it later. */
   unused?: number;
-  /** The position of the first byte that is not NUL, and the bytes from there on, in Latin-1. */
+  /** `start` is the position of the first non-NUL byte. `head` holds the first bytes from that position, as Latin-1. */
   start: number;
   head: string;
-  /** The position up to which the content was read, and the CRC-32 of the bytes before it. */
+  /** `offset` is the read position. `tail` is the CRC-32 of up to `markBytes` bytes just before that position. */
   offset: number;
   tail: number;
 }
@@ -56,17 +56,17 @@ export class Source {
   readonly saved: SavedSource;
   /** Undefined while the file is closed. */
   file: LogFile | undefined;
-  /** The size of the file when it was last seen. It may have other content by now. */
+  /** The file's size at the last check. The file may have been overwritten since. */
   size: number;
-  /** The file has the followed name. */
+  /** True if this is the live file of its group, and false for a rotated file. */
   isLive = false;
-  /** The file has a path that is known. Otherwise only `file` reaches it. */
+  /** True if the file's path is known. Otherwise it can be read only through the open handle `file`. */
   isListed = true;
   /** The file may have changed since it was last read. */
   isStale: boolean;
   /** When the file or the state last changed, on the monotonic clock. */
   changedMs: number;
-  /** How far the unread bytes have been flushed since the last change. */
+  /** The flush mode of the last read. */
   flushed: Flush = 'wait';
 
   constructor(saved: SavedSource, nowMs: number) {
@@ -95,7 +95,7 @@ export class Source {
     return this.saved.isCopy ? 0 : Math.max(0, this.size - (this.saved.unused ?? 0) - this.saved.offset);
   }
 
-  /** True if the file may get lines without a change of its size or time, as when its writer maps it into memory. */
+  /** True if the file may gain lines without a change in size or mtime, for example because it is memory-mapped. */
   get isPolled(): boolean {
     return (this.saved.unused ?? 0) > 0 && (this.isLive || this.file !== undefined);
   }
@@ -104,7 +104,7 @@ export class Source {
     return this.saved.state === 'truncated' || this.saved.state === 'missing';
   }
 
-  /** Notes the size and the time of the file. Returns true if they have changed. */
+  /** Records the file's size and mtime. Returns true if either has changed. */
   seen({ size, modifiedMs }: Pick<FileInfo, 'size' | 'modifiedMs'>, nowMs: number): boolean {
     const { saved } = this;
     if (size === this.size && modifiedMs === saved.modifiedMs) return false;
@@ -116,7 +116,10 @@ export class Source {
     return true;
   }
 
-  /** Compares `file` with what is known of the content. `shorter`: it has the head, but ends before `offset`. */
+  /**
+   * Compares `file` with this source's head and tail. `shorter` means that the head matches, but the file ends before
+   * `offset`.
+   */
   async compare(file: LogFile): Promise<'same' | 'shorter' | 'other'> {
     const { start, head, offset, tail } = this.saved;
     const first = (await file.read(start, head.length)).toString('latin1');
@@ -127,7 +130,10 @@ export class Source {
     return crc32(last) === tail ? 'same' : 'other';
   }
 
-  /** True if the whole of `copy` seems to be the beginning of `own`, which is the file of this source. */
+  /**
+   * True if `copy` appears to be a prefix of `own`, this source's file. Compares only the first and last bytes of
+   * `copy`.
+   */
   async hasCopy(own: LogFile, copy: LogFile): Promise<boolean> {
     const { size } = copy.state();
     const length = Math.min(markBytes, size);
@@ -146,15 +152,15 @@ export class Source {
     saved.offset = offset;
   }
 
-  /** Continues with the line that contains the position `size`. */
+  /** Skips to the start of the line that contains the position `size`. */
   async skipLines(file: LogFile, size: number): Promise<void> {
     const from = Math.max(this.saved.start, size - splitBytes);
     await this.skipTo(file, from + (await file.read(from, Math.max(0, size - from))).lastIndexOf(10) + 1);
   }
 
   /**
-   * Emits the next records up to `size`, where `flush` applies. Returns false, and emits nothing, if
-   * the file no longer has this content.
+   * Emits the next chunk of records. `flush` applies only if the chunk reaches the end of the content. Returns false,
+   * and emits nothing, if the file no longer holds this source.
    */
   async read(file: LogFile, recordStart: RegExp | undefined, flush: Flush, emit: Emit): Promise<boolean> {
     const { saved, size } = this;
@@ -170,7 +176,8 @@ export class Source {
       saved.head = withoutEndNuls(head).toString('latin1');
     }
     const from = offset === 0 && byteOrderMark.equals(bytes.subarray(0, 3)) ? 3 : before;
-    // Before the last flush, read all the rest. Lines may follow a long run of NULs that a crash has left.
+    // Normally, a NUL at the end of both the chunk and the file is taken to mean preallocated space. Before the final
+    // flush, check all bytes in between: a crash can leave a long run of NULs with more lines after it.
     const isThorough = flush === 'all' && (this.isStale || this.flushed !== 'all');
     const hasUnused =
       wanted > 0 && bytes.at(-1) === 0 && (await areNuls(file, isThorough ? offset + wanted : size - 1, size));
@@ -182,7 +189,7 @@ export class Source {
     else if (saved.unused !== undefined) saved.unused = 0;
     saved.offset += end - before;
     saved.tail = crc32(bytes.subarray(end - Math.min(markBytes, saved.offset - start), end));
-    // After progress, bytes may be left because of the limits of one call. The next call finds out.
+    // One call reads a limited amount. So if this call made progress and bytes remain, ask for another call.
     this.isStale = saved.offset < size && end > before;
     this.flushed = flush;
     return true;

@@ -1,4 +1,7 @@
-/** All sources of a follower, by group. Limits their open files, and collects what has changed for saving. */
+/**
+ * Holds a follower's sources (see source.ts), by group. Limits the number of open files, and tracks which sources must
+ * be saved.
+ */
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
 import {
@@ -16,7 +19,7 @@ const openMax = 512;
 const summariesMax = 256;
 const warningsMax = 10_000;
 
-/** Bytes that a file had, and that can no longer be read. */
+/** Bytes that were written to a file, but can no longer be read. */
 export interface Loss {
   readonly name: string;
   readonly bytes: number;
@@ -30,9 +33,11 @@ export class Sources {
   readonly groups: Map<string, Source[]> = new Map<string, Source[]>();
   /** Sources with an open file, the least recently used first. */
   readonly open: Set<Source> = new Set<Source>();
-  /** By number: the sources that have changed. Undefined for a forgotten one. The owner clears this. */
+  /**
+   * The changed sources, by number. The value is undefined for a removed source. The caller saves and clears this map.
+   */
   readonly changes: Map<number, SavedSource | undefined> = new Map<number, SavedSource | undefined>();
-  /** The owner reports and clears these. */
+  /** The caller reports and clears this list. */
   readonly losses: Loss[] = [];
   truncations = 0;
   readonly #clock: Clock;
@@ -79,7 +84,7 @@ export class Sources {
     this.changed(source);
   }
 
-  /** Call this if the source's file has other content now, or can't be found. */
+  /** Call this if the source's file now holds different content, or can't be found. */
   detach(source: Source, state: 'truncated' | 'missing'): void {
     const { saved } = source;
     if (state === 'truncated') saved.inode = '';
@@ -103,7 +108,7 @@ export class Sources {
     if (bytes > 0) this.losses.push({ name: saved.name, bytes, why });
   }
 
-  /** Returns the open file of a source. Returns undefined if it is no longer at its path. */
+  /** Returns a source's file, and opens it if necessary. Returns undefined if the file is no longer at its path. */
   async fileOf(source: Source): Promise<LogFile | undefined> {
     const file = source.file ?? (await this.openFile(source.saved));
     if (file === undefined || file === 'incomplete') return undefined;
@@ -111,7 +116,10 @@ export class Sources {
     return file;
   }
 
-  /** Gives a source an open file. Closes another one if there are too many, preferably one without unread bytes. */
+  /**
+   * Attaches an open file to a source. If too many files are open, closes another one, preferably one that is fully
+   * read.
+   */
   keep(source: Source, file: LogFile): void {
     source.file = file;
     this.open.delete(source);
@@ -135,13 +143,13 @@ export class Sources {
     const key = `${place.inode} ${place.modifiedMs}`;
     const summary = this.#summaries.get(key) ?? (await summarizeGzip(place));
     if (summary === undefined) return undefined;
-    // A file can be completed without getting another time.
+    // Don't cache 'incomplete' for a file that was just modified. It may be completed without a change of its mtime.
     if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
     if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
     return summary === 'incomplete' ? summary : openGzip(place, summary);
   }
 
-  /** Logs each problem of a path once. */
+  /** Logs a problem, once per path and message. */
   warn(path: string, problem: unknown): void {
     const text = problem instanceof Error ? `it can't be read (${problem.message})` : String(problem);
     if (this.#warned.has(path + text)) return;

@@ -1,8 +1,8 @@
 /**
  * Stores taskd's batches in Kafka's record batches (format 2). Pure.
  *
- * Each of taskd's records is the value of one Kafka record, so offsets match one to one. A Kafka batch can hold several
- * of taskd's batches. The first record of each has a key, and the others have none:
+ * Each taskd record is the value of one Kafka record, so offsets match one to one. A Kafka batch can hold several taskd
+ * batches. Only the first record of each taskd batch has a Kafka key, with this layout:
  *
  * ```
  * u8  "T"
@@ -41,7 +41,7 @@ const At = {
   COUNT: 57,
   RECORDS: 61,
 } as const;
-/** Attributes that taskd's batches never have: transaction and control. */
+/** The attribute bits for transactional and control batches. taskd never sets them. */
 const foreignAttributes = 0x30;
 const compressionMask = 0x7;
 const sequenceModulus = 2 ** 31;
@@ -53,16 +53,16 @@ export interface NewBatch {
   readonly appendTimestampMs?: number;
 }
 
-/** The numbers by which Kafka recognises a repeated batch. */
+/** The numbers by which Kafka detects a duplicate batch. */
 export interface Sequence {
   readonly producerId: number;
   readonly epoch: number;
   readonly first: number;
 }
 
-/** Returns one Kafka batch. None of `batches` may be empty. */
+/** Encodes `batches` as one Kafka batch. None of them may be empty. */
 export function encodeBatches(batches: readonly NewBatch[], sequence: Sequence | undefined, wallMs: number): Buffer {
-  // Beside its key and value, a record has at most 4 + 1 + 1 + 4 + 1 + 4 + 1 bytes.
+  // Kafka's overhead per record, excluding key and value, is at most 4 + 1 + 1 + 4 + 1 + 4 + 1 = 16 bytes.
   let size = At.RECORDS;
   for (const { records } of batches) for (const record of records) size += 16 + recordLength(record);
   const bytes = Buffer.allocUnsafe(size + 11 * batches.length);
@@ -119,7 +119,7 @@ export interface Decoded {
 
 /**
  * Decodes the records of a fetch, and adds `base` to their offsets. Ignores an incomplete batch at the end. The result
- * doesn't refer to `bytes`. Throws DATA_LOSS for a damaged batch, and UNSUPPORTED_VERSION for one of a newer format.
+ * shares no memory with `bytes`. Throws DATA_LOSS for a damaged batch, and UNSUPPORTED_VERSION for a newer format.
  */
 export function decodeBatches(bytes: Uint8Array, base: number): Decoded {
   const batches: CommittedBatch[] = [];
@@ -144,7 +144,10 @@ export function decodeBatches(bytes: Uint8Array, base: number): Decoded {
   return { batches, end };
 }
 
-/** taskd doesn't compress, but Kafka does while a topic's `compression.type` is wrong. */
+/**
+ * Decompresses a batch if necessary. taskd never compresses, but Kafka does if the topic's `compression.type` is
+ * misconfigured.
+ */
 function expanded(batch: Uint8Array): Uint8Array {
   const codec = (readU16(batch, At.ATTRIBUTES) & compressionMask) as keyof typeof compressionsAlgorithmsByBitmask;
   if (codec === 0) return batch;
@@ -168,7 +171,7 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
     }
     throw damaged();
   };
-  /** Undefined within fillers. */
+  /** The records of the current taskd batch. Undefined in a batch of fillers, which are skipped. */
   let records: StoredRecord[] | undefined;
   const add = (record: StoredRecord): void => void records?.push(record);
   for (let i = 0, count = readU32(bytes, At.COUNT); i < count; i++) {
@@ -183,7 +186,8 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
     if (isFirst) {
       if (bytes[at + 1] !== format) throw newerFormat(bytes[at + 1]!);
       const batchClass = bytes[at + 2] as BatchClass | typeof fillerClass;
-      // With LogAppendTime, Kafka puts its own time into the header, and leaves the times of the records as they are.
+      // With LogAppendTime, Kafka stores the append time in the batch header, and doesn't change the records'
+      // timestamps.
       const appendTimestampMs = readU64(bytes, keyBytes === 3 ? At.MAX_TIMESTAMP : at + 3) ?? 0;
       if (batchClass === fillerClass) records = undefined;
       else into.push({ baseOffset: baseOffset + i, appendTimestampMs, batchClass, records: (records = []) });

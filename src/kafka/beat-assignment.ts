@@ -1,4 +1,7 @@
-/** Assigns shards through the topic `PREFIX.schedulers`. The rules are in shard-plan.ts. */
+/**
+ * Assigns shards to schedulers. Each scheduler writes heartbeats (*beats*) to the topic `PREFIX.schedulers`, and reads
+ * all beats back. The beats carry the *plan*, which says who owns each shard. The rules are in shard-plan.ts.
+ */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import type { StoredRecord } from '../batch/record.js';
@@ -9,23 +12,25 @@ import { ShardLoads } from '../scheduler/shard-loads.js';
 import { jsonOf, jsonRecord } from './cluster-record.js';
 import { type Beat, beatMs, type Plan, ShardPlanner } from './shard-plan.js';
 
-/** `isMine` returns undefined after this long without a beat that has come back. */
+/** `isMine` returns undefined if the last own beat that was read back is older than this. */
 const unknownMs = 5_000;
 /**
- * A scheduler that can't read a shard for this long leaves the plan, because it may be the only one that can't reach that
- * Kafka broker. If all schedulers leave, each keeps what it owns.
+ * A scheduler that can't read a shard for this long leaves the plan, because other schedulers may still be able to
+ * reach that Kafka broker. If all schedulers leave, each keeps its shards.
  */
 const troubleMsMax = 15_000;
 /** `runningSchedulers` listens for this long. */
 const listenMs = 3 * beatMs;
 
-/** `sentMs` is the sender's monotonic time. It means something only to the process with this `nonce`. */
+/**
+ * `nonce` identifies the sending process. `sentMs` is that process's monotonic time, so other processes can't use it.
+ */
 type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number };
 
 const beatOf = (record: StoredRecord): StampedBeat | undefined => jsonOf(record) as StampedBeat | undefined;
 const elapse = (clock: Clock, ms: number): Promise<void> => new Promise((resolve) => clock.timer(ms, resolve));
 
-/** Resolves with the node ids of the schedulers that write beats now. */
+/** Resolves with the node ids of the schedulers that are currently writing beats. */
 export async function runningSchedulers(log: TaskLog, clock: Clock): Promise<string[]> {
   const from = await log.offsetAt(Number.MAX_SAFE_INTEGER);
   const endMs = clock.monotonicMs() + listenMs;
@@ -63,9 +68,9 @@ export class BeatAssignment implements ShardAssignment {
   readonly #loads: ShardLoads;
   #subscription: LogSubscription | undefined;
   #changed: () => void = () => {};
-  /** When the last own beat that has come back was sent. The plan was still in force then. */
+  /** Send time of this scheduler's last beat that was read back. The plan is known to be current as of that time. */
   #confirmedMs = Number.NEGATIVE_INFINITY;
-  /** True from a new plan until the next own beat. */
+  /** True after a new plan was read, until this scheduler reads back its next beat. */
   #isNew = false;
   #isStopped = false;
 
@@ -95,7 +100,7 @@ export class BeatAssignment implements ShardAssignment {
     return isKnown ? this.planner.ownerOf(shard) === this.#member && this.#confirmedMs >= sinceMs : undefined;
   }
 
-  /** Assigns a shard to a scheduler, until the next balancing. */
+  /** Assigns a shard to a scheduler, until the next rebalance. */
   async move(shard: number, member: string): Promise<void> {
     const plan = shard < this.#shards.length ? this.planner.moved(shard, member) : undefined;
     if (plan === undefined)
@@ -112,7 +117,7 @@ export class BeatAssignment implements ShardAssignment {
   async #run(): Promise<void> {
     while (!this.#isStopped) {
       const due = elapse(this.#clock, beatMs);
-      // The log reports its own failures, and the next round tries again.
+      // Ignore errors: the log has already reported them, and the next iteration tries again.
       await this.#beat().catch(() => {});
       await due;
     }

@@ -13,7 +13,7 @@ export interface KafkaPartition {
   /** Kafka's id of the topic. A topic that is deleted and created again gets a new one. */
   readonly uuid: string;
   readonly index: number;
-  /** taskd's offsets are Kafka's offsets plus this number. It is above 0 if the log was copied from a trimmed one. */
+  /** taskd's offsets are Kafka's offsets plus this number. It is above 0 if the log is a copy of a trimmed log. */
   readonly base: number;
   /** The id of a broker, or -1. */
   leader: number;
@@ -24,18 +24,23 @@ export interface KafkaPartition {
   inSyncMin: number;
 }
 
-/** A paused leader causes no error, so the leaders are also looked up at this interval. */
+/**
+ * Interval for polling the partition leaders. Refreshing on errors isn't enough, because a hung leader returns no
+ * error.
+ */
 const refreshMs = 500;
 const metadataMs = 3_000;
-/** Requests to a former leader are given up once they have waited this long. It is above the time of a long poll. */
+/**
+ * After a leader change, fail requests to the old leader that have waited this long. Must exceed the long-poll time.
+ */
 const formerLeaderMs = 400;
 /** An outage is over after this long without a failure. */
 const outageMs = 15_000;
-/** Errors that occur for a moment when a leader changes, a broker starts or a topic is created. */
+/** Transient errors that are expected when a leader changes, a broker starts or a topic is created. */
 const routine =
   /^(?:NOT_LEADER_OR_FOLLOWER|\w+_LEADER_EPOCH|OFFSET_NOT_AVAILABLE|COORDINATOR_LOAD_IN_PROGRESS|CREATING|UNKNOWN_TOPIC_OR_PARTITION)$/;
 
-/** Such an error is logged if it lasts this long. */
+/** A `routine` error is logged only if it persists for this long. */
 const routineMs = 10_000;
 
 export class KafkaBrokers {
@@ -43,14 +48,14 @@ export class KafkaBrokers {
   readonly #bootstrap: readonly Address[];
   readonly #access: KafkaAccess;
   readonly #addresses = new Map<number, Address>();
-  /** The brokers that the last answer has listed. */
+  /** The brokers listed in the last metadata response. */
   #running: readonly Address[] = [];
   /** By address and purpose. */
   readonly #connections = new Map<string, Map<string, KafkaConnection>>();
   readonly #partitions = new Map<string, readonly KafkaPartition[]>();
   readonly #logged = new LoggedReasons();
   #failedMs = Number.NEGATIVE_INFINITY;
-  /** The present series of each routine error. */
+  /** For each routine error: when its current streak began, and when the error last occurred. */
   readonly #series = new Map<string, { readonly firstMs: number; lastMs: number }>();
   #askedMs = Number.NEGATIVE_INFINITY;
   #asks = 0;
@@ -68,8 +73,9 @@ export class KafkaBrokers {
   }
 
   /**
-   * Returns a connection to a broker. Kafka handles one request of a connection at a time, so requests that must not
-   * wait for each other need different `purpose`s. Throws NOT_READY if the broker is unknown.
+   * Returns a connection to a broker. There is one connection per `purpose`. Kafka handles a connection's requests one
+   * at a time, so use different purposes for requests that must not block each other. Throws NOT_READY if the broker is
+   * unknown.
    */
   to(broker: number, purpose: string): KafkaConnection {
     const address = this.#addresses.get(broker);
@@ -81,7 +87,7 @@ export class KafkaBrokers {
     );
   }
 
-  /** Asks one broker after the other, until one answers. */
+  /** Tries the brokers in turn until one answers. */
   async any<T>(timeoutMs: number, send: (connection: Connection) => Promise<T>): Promise<T> {
     const problems: TaskdError[] = [];
     const all = this.#candidates();
@@ -181,7 +187,10 @@ export class KafkaBrokers {
     });
   }
 
-  /** Asks the brokers in turn, because one that is cut off from the others gives old answers. */
+  /**
+   * Refreshes the metadata. Rotates through the brokers, because a broker that is cut off from the others returns stale
+   * data.
+   */
   #refresh(): void {
     const idle = this.#candidates()
       .map((address) => this.#connection(address, 'metadata'))
@@ -208,7 +217,8 @@ export class KafkaBrokers {
     for (const { partitionIndex, leaderId, leaderEpoch, replicaNodes } of partitions) {
       const partition = known[partitionIndex];
       if (partition === undefined) continue;
-      // Produce requests name the topic, so they must not reach a new topic with the same name.
+      // A different id means that the topic was recreated. Clear the leader: produce requests identify a topic by name,
+      // and would otherwise write to the new topic.
       if (topicId !== partition.uuid) partition.leader = -1;
       if (topicId !== partition.uuid || leaderEpoch < partition.epoch) continue;
       const former = partition.leader;

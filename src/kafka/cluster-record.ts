@@ -16,13 +16,13 @@ export interface OwnTopic {
   /** taskd's name of the topic, such as `taskd.jobs`, whatever the prefix is. */
   readonly name: string;
   readonly uuid: string;
-  /** The id that clients know. */
+  /** The topic id that taskd's clients use. */
   readonly topicId: number;
   /** For each partition, see `KafkaPartition.base`. */
   readonly bases: readonly number[];
 }
 
-/** The fields of an issued token that this file must know. */
+/** The fields of an issued token that this file uses. */
 export interface TokenEntry {
   readonly id: string;
   readonly revokedMs?: number | undefined;
@@ -31,11 +31,11 @@ export interface TokenEntry {
 
 export type ClusterChange =
   | { readonly kind: 'created' }
-  /** `folder` is the cluster id of the data folder at the other end of the move. */
+  /** A step of `taskd move`. `folder` is the cluster id of the data folder that is imported from or exported to. */
   | { readonly kind: 'importing' | 'imported' | 'exporting' | 'reopened' | 'exported'; readonly folder: string }
-  /** Takes effect only if the topic that the cluster has under this name is `replaces`. */
+  /** Compare-and-set: takes effect only if the current uuid of the topic with this name equals `replaces`. */
   | { readonly kind: 'topic'; readonly topic: OwnTopic; readonly replaces: string | undefined }
-  /** Takes effect only if the cluster's authority is `replaces`. Removes all tokens. */
+  /** Compare-and-set: takes effect only if the current authority equals `replaces`. Removes all tokens. */
   | { readonly kind: 'authority'; readonly hash: string; readonly replaces: string | undefined }
   | {
       readonly kind: 'tokens';
@@ -65,7 +65,7 @@ export function jsonOf({ value = new Uint8Array(0) }: StoredRecord): unknown {
 
 export class ClusterRecords {
   phase: Phase = 'new';
-  /** The data folder of the latest move. */
+  /** The cluster id of the data folder in the latest import or export. */
   folder: string | undefined;
   /** The hash of the certificate authority. */
   authority: string | undefined;
@@ -85,7 +85,8 @@ export class ClusterRecords {
       case 'reopened':
       case 'exported': {
         const [from, to] = transitions[change.kind];
-        // An unfinished export may begin again with another folder. Only the move that began last can end it.
+        // An unfinished export may be restarted with another folder. Only the latest import or export can be completed
+        // or aborted.
         const isRepeated = change.kind === 'exporting' && this.phase === 'exporting';
         const isBegin = change.kind === 'importing' || change.kind === 'exporting';
         if ((this.phase !== from && !isRepeated) || (!isBegin && change.folder !== this.folder)) return;

@@ -1,6 +1,6 @@
 /**
- * One connection to a Kafka broker. The library `@platformatic/kafka` provides the socket, TLS, SASL and the encoding of
- * requests. Its producer and consumer are not used: see log-appender.ts and log-reader.ts.
+ * One connection to a Kafka broker. The library `@platformatic/kafka` provides the socket, TLS, SASL and the encoding
+ * of requests. Its producer and consumer are not used: see log-appender.ts and log-reader.ts.
  */
 import {
   AuthenticationError,
@@ -28,7 +28,10 @@ export interface KafkaAccess {
 
 /** Pause before a failed request is repeated. */
 export const retryMs = 100;
-/** The library's own time limits and queue must never apply, because they leave the connection in an unknown state. */
+/**
+ * Set the library's timeouts and request limit so high that they never trigger. They would leave the connection in an
+ * unknown state.
+ */
 const libraryLimits = { connectTimeout: 3_600_000, requestTimeout: 3_600_000, maxInflights: 65_536 };
 
 /** A temporary failure. `hint` is Kafka's name for the error, if it has one. */
@@ -44,7 +47,7 @@ const remedies: Readonly<Record<string, string>> = {
   UNKNOWN_TOPIC_ID: 'was the topic deleted?',
 };
 
-/** Returns the error for a code in Kafka's answer about `what`. */
+/** Converts a Kafka error code to an error. `what` names the subject of the request, for the message. */
 export function refusal(code: number, what: string, detail?: string | null): TaskdError {
   const name = protocolErrorsCodesById[code] ?? `error ${code}`;
   const text = remedies[name] ?? (detail || protocolErrors[name]?.message);
@@ -64,7 +67,7 @@ export class KafkaConnection {
   /** Oldest first. */
   readonly #calls = new Set<Call>();
   #open: { readonly connection: Connection; readonly ready: Promise<void> } | undefined;
-  /** Why the last attempt to connect has failed. Calls get this error at once, until it is time for the next attempt. */
+  /** The error of the last failed attempt to connect. Until `untilMs`, calls fail immediately with this error. */
   #refusal: { readonly error: TaskdError; readonly untilMs: number } | undefined;
   #isClosed = false;
 

@@ -1,18 +1,18 @@
-/** Reads records from the leaders of partitions. All readers that wait for new records share one long poll per broker. */
+/** Reads records from partition leaders. All readers that wait for new records share one long poll per broker. */
 import { createAPI, fetchV13, type Reader } from '@platformatic/kafka';
 import type { TaskdError } from '../base/errors.js';
 import { type Decoded, decodeBatches } from './batches.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, unavailable } from './connection.js';
 
-/** A reader that begins to wait during a long poll joins the next one, so a poll must be short. */
+/** Keep long polls short, because a reader that arrives during a poll must wait for the next poll. */
 const pollMs = 200;
 const answerMs = 10_000;
-/** Kafka exceeds these limits for the first batch of an answer, so a larger batch doesn't block a reader. */
+/** Soft limits. Kafka always returns the first batch of a response, so a larger batch doesn't block a reader. */
 const partitionBytesMax = 1024 * 1024;
 const answerBytesMax = 8 * 1024 * 1024;
 
-/** The batches can begin before the offset that was asked for. */
+/** The result of a fetch. The first batch may begin before the requested offset. */
 export interface Fetched extends Decoded {
   readonly highWatermark: number;
   /** The leader's epoch. */
@@ -36,7 +36,9 @@ interface PartitionAnswer {
   readonly records: Uint8Array | null;
 }
 
-/** Unlike the library's parser, leaves the records as bytes. The keys are `uuid index`. */
+/**
+ * Parses a fetch response. Unlike the library's parser, leaves the records as bytes. The map's keys are `uuid index`.
+ */
 function parseAnswer(_id: number, _key: number, _version: number, reader: Reader): Map<string, PartitionAnswer> {
   const answers = new Map<string, PartitionAnswer>();
   reader.skip(4 + 2 + 4); // throttle time, and the error and id of a fetch session
@@ -71,7 +73,9 @@ export class Fetches {
     this.#brokers = brokers;
   }
 
-  /** Reads from `offset` on, without waiting for new records. The result has at least one batch, if there is one. */
+  /**
+   * Reads from `offset` on, without waiting for new records. Returns at least one batch, unless `offset` is at the end.
+   */
   async now(partition: KafkaPartition, offset: number, bytesMax: number = partitionBytesMax): Promise<Fetched> {
     return (await this.#request(partition.leader, 'reads', 0, bytesMax, [{ partition, offset }]))(partition);
   }
@@ -90,8 +94,8 @@ export class Fetches {
   async #poll(leader: number): Promise<void> {
     const waiters = this.#waiters.get(leader)!;
     for (;;) {
-      // Let the readers of the last answer wait again, so that the next poll includes them. They then come last, so no
-      // partition is starved when the answers are full.
+      // Yield, so that the readers that were just served can call `next` again and join this poll. They go to the back
+      // of the queue, so no partition is starved when responses hit the size limit.
       await new Promise<void>((resolve) => this.#brokers.runtime.clock.defer(resolve));
       const positions = new Map<KafkaPartition, Position>();
       for (const waiter of waiters) {
@@ -154,7 +158,7 @@ export class Fetches {
     return (partition) => {
       const { topic, uuid, index, base } = partition;
       const answer = answers.get(`${uuid} ${index}`);
-      // Kafka answers without partitions if a quota is used up.
+      // Kafka omits the partitions from its response if a quota is exceeded.
       if (answer === undefined) throw unavailable("Kafka has throttled a fetch: raise the quota of taskd's Kafka user");
       if (answer.errorCode !== 0) throw refusal(answer.errorCode, `the topic ${topic}`);
       const decoded = answer.records === null ? { batches: [], end: 0 } : decodeBatches(answer.records, base);

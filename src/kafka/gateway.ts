@@ -1,9 +1,9 @@
 /**
- * On Kafka, each scheduler answers those calls of a broker that clients and workers need for jobs. So they work as they
- * do with taskd's own log, and need no access to Kafka. All other calls of a broker are refused.
+ * On Kafka, each scheduler stands in for a taskd broker. It serves the broker calls that clients and workers need for
+ * jobs, and refuses all other broker calls. So clients and workers run unchanged, and need no access to Kafka.
  *
- * A client's producer id is one of Kafka's, and its sequence numbers pass through unchanged. So Kafka stores a repeated
- * batch only once, even if the client repeats it at another scheduler.
+ * A client's producer id wraps a Kafka producer id, and its sequence numbers pass through unchanged. So Kafka
+ * deduplicates a retried batch, even if the client sends the retry to another scheduler.
  */
 import { crc32 } from '../base/crc32.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -26,9 +26,12 @@ import { unavailable } from './connection.js';
 import type { KafkaClient } from './kafka-client.js';
 import type { KafkaTopic } from './kafka-cluster.js';
 
-/** Kafka handles one request of a connection at a time, so the clients' batches are spread over several. */
+/** Number of connections for clients' batches. Kafka handles only one request at a time per connection. */
 const clientConnections = 4;
-/** A client's producer id is 2^47, 12 bits that identify the cluster, and Kafka's id in the lowest 35 bits. */
+/**
+ * A client's producer id has three parts: bit 47 is set, the next 12 bits identify the cluster, and the lowest 35 bits
+ * are Kafka's producer id.
+ */
 const kafkaIds = 2 ** 35;
 
 /** Clients find the schedulers' group through the topic `__groups`. No such topic exists in Kafka. */
@@ -127,13 +130,18 @@ export class Gateway {
     return { replaced: (await Promise.all(checks)).includes(true), startId };
   }
 
-  /** Kafka can lose records only when a leader changes. So this number stands for a broker's start id. */
+  /**
+   * Substitute for a taskd broker's start id, which changes whenever records may have been lost. Kafka can lose records
+   * only when a leader changes, so this is a sum of the leader epochs.
+   */
   get #startId(): number {
     const { apps, jobs } = this.#parts;
     return [...apps.logs, ...jobs.logs].reduce((sum, { partition }) => sum + partition.epoch + 1, jobs.topicId);
   }
 
-  /** All errors become NOT_READY, because the client can't correct them. */
+  /**
+   * Sends a request to Kafka, with retries. Converts all errors to NOT_READY, because the client can't fix their cause.
+   */
   #ask<T>(request: () => Promise<T>): Promise<T> {
     return this.#parts.client.brokers.persist(answerMs, request).catch((error: Error) => {
       throw unavailable(error.message);
@@ -179,7 +187,9 @@ export class Gateway {
     };
   }
 
-  /** Shows the plan as a consumer group. A member's id is its node id and a colon. */
+  /**
+   * Describes the shard assignment as if it were a consumer group. A member's id is its node id followed by a colon.
+   */
   #describeGroup({ group }: taskd.DescribeGroupRequest): taskd.IDescribeGroupResponse {
     const { members, owners } = this.#assignment(group).planner.plan!;
     const { topicId, name: topic } = this.#parts.jobs;
@@ -210,7 +220,10 @@ function settle<A>(call: ServerCall<A>, answer: A | Promise<A>): void {
   );
 }
 
-/** Clients with a token must use the scheduler's own calls, which check the rights for each app. */
+/**
+ * Returns `request`, but throws FORBIDDEN if the peer is a client with a token. Such clients must use the scheduler's
+ * own calls, which check the rights for each app.
+ */
 function forServers<Q>({ principal }: Peer, request: Q): Q {
   if (principal?.isServer === false) throw principal.forbidden("direct access to the shards' logs", 'node');
   return request;

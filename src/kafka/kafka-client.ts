@@ -9,11 +9,16 @@ import { Fetches } from './fetches.js';
 import { KafkaOffsets } from './offsets.js';
 import { ProduceQueues } from './produce-queues.js';
 
-/** All readers check the end of their logs at the same time, so that they share requests. */
+/**
+ * Interval at which readers check the end of their logs. One timer triggers all readers, so that they share requests.
+ */
 const checkMs = 500;
 const trimMs = 10_000;
 
-/** What all logs of a process share. Its offsets are taskd's: see `KafkaPartition.base`. */
+/**
+ * The Kafka connections and request queues that all logs of a process share. All offsets here are taskd offsets: see
+ * `KafkaPartition.base`.
+ */
 export class KafkaClient {
   readonly runtime: Runtime;
   readonly brokers: KafkaBrokers;

@@ -1,6 +1,6 @@
 /**
- * The topics of one taskd cluster in Kafka. Opening a topic creates it if necessary, checks its settings, and records in
- * `PREFIX.cluster` that it belongs to this cluster. Several servers may do that at the same time.
+ * The topics of one taskd cluster in Kafka. Opening a topic creates it if necessary, checks its settings, and registers
+ * it in `PREFIX.cluster` as belonging to this cluster. Several servers may open a topic at the same time.
  */
 import { apiVersionsV3, createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformatic/kafka';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -38,13 +38,19 @@ export interface KafkaTopic {
 export const beatsTopicName = 'taskd.schedulers';
 const clusterTopicName = 'taskd.cluster';
 const adminMs = 10_000;
-/** A server acknowledges a batch only if it has checked within this time that its cluster is not being moved. */
+/**
+ * A server acknowledges a batch only if it has recently checked that the cluster is not being moved out of Kafka. This
+ * is the maximum age of that check.
+ */
 export const freshMs = 2_000;
 const recheckMs = 60_000;
-/** Kafka 3.7 has introduced this version of Fetch. From then on, it commits nothing below `min.insync.replicas`. */
+/**
+ * The Fetch version introduced by Kafka 3.7. That release is required, because it commits no records while fewer than
+ * `min.insync.replicas` replicas are in sync.
+ */
 const fetchVersionMin = 16;
 
-/** Returns the topics that a scheduler needs, by taskd's names. The parameters only apply to new topics. */
+/** Returns the topics that a scheduler needs, keyed by their taskd names. The parameters apply only to new topics. */
 export function schedulerTopics(shards: number, historyMs: number): ReadonlyMap<string, TopicRule> {
   return new Map<string, TopicRule>([
     [appsTopicName, { partitions: 1 }],
@@ -84,12 +90,15 @@ export class KafkaCluster {
     this.client = new KafkaClient(runtime, settings.servers, settings);
   }
 
-  /** For messages. */
+  /** The cluster's Kafka URL, for error messages. */
   get name(): string {
     return `kafka://${this.#settings.servers.map(formatAddress).join(',')}/${this.#settings.prefix}`;
   }
 
-  /** Reads `PREFIX.cluster`, and follows it from then on. Rejects with NOT_FOUND if it is missing and `mayCreate` is false. */
+  /**
+   * Reads `PREFIX.cluster`, and keeps reading new records. Rejects with NOT_FOUND if that topic is missing and
+   * `mayCreate` is false.
+   */
   async connect(mayCreate: boolean): Promise<void> {
     await this.#persist(() => this.#checkVersion());
     const rule = { partitions: 1 };
@@ -122,7 +131,10 @@ export class KafkaCluster {
     this.#planRecheck();
   }
 
-  /** Makes this a cluster for servers. Rejects with CONFLICT if its data is being moved here, or was moved away. */
+  /**
+   * Checks that servers may use this cluster, and marks a new cluster as open. Rejects with CONFLICT during an import
+   * or export, and after an export.
+   */
   async assertOpen(): Promise<void> {
     if (this.records.phase === 'new') await this.write({ kind: 'created' });
     const { phase } = this.records;
@@ -145,7 +157,8 @@ export class KafkaCluster {
       runtime.logger.error({ kafka: this.name }, `${text}, so this server exits`);
       runtime.process.exit(1);
     };
-    // This process may have been paused during a whole move.
+    // Before acknowledging batches, reread the cluster's log if the last check is too old. The cluster may have been
+    // moved out of Kafka while this process was paused.
     queues.beforeAnswers = () => (runtime.clock.monotonicMs() - this.#checkedMs < freshMs ? undefined : this.refresh());
   }
 
@@ -169,7 +182,9 @@ export class KafkaCluster {
     await this.#log!.write([jsonRecord(change)], BatchClass.OWNER);
   }
 
-  /** `copied` describes a new topic that will be a copy of another. */
+  /**
+   * Opens a topic. If the topic will be a copy of another log, `copied` gives the topic id and base offsets to keep.
+   */
   async open(name: string, rule: TopicRule, copied?: Pick<OwnTopic, 'topicId' | 'bases'>): Promise<KafkaTopic> {
     const kafkaName = this.#kafkaName(name);
     const before = this.records.topics.get(name);
@@ -191,7 +206,8 @@ export class KafkaCluster {
       );
       const ends = await this.#persist(() => Promise.all(all.map((each) => offsets.end(each))));
       const topicId = copied?.topicId ?? 2 ** 16 + runtime.random.below(2 ** 30);
-      // A server records a topic before it writes to it.
+      // Servers register a topic in `PREFIX.cluster` before they write to it. So if a non-empty topic is ours, a
+      // refresh finds its entry. Only an empty topic is registered here.
       if (ends.some((end) => end > 0)) await this.refresh();
       else await this.write({ kind: 'topic', topic: { name, uuid, topicId, bases }, replaces: before?.uuid });
     }
@@ -263,7 +279,7 @@ export class KafkaCluster {
     throw new TaskdError(ErrorCode.INVALID, explainUnsafe(topic, formatAddress(this.#settings.servers[0]!), unsafe));
   }
 
-  /** Always rejects, so that the caller looks for the topic again. */
+  /** Asks Kafka to create a topic. Rejects even on success, so that the caller retries and looks the topic up again. */
   async #create(topic: string, rule: TopicRule, running: number): Promise<never> {
     const { replicas } = this.#settings;
     if (running < replicas) {
@@ -297,7 +313,7 @@ export class KafkaCluster {
     );
   }
 
-  /** Reports settings that were changed while this process runs. */
+  /** Periodically rechecks the topics' settings, and logs an error if they have become unsafe. */
   #planRecheck(): void {
     const { clock, logger } = this.client.runtime;
     this.#timer = clock.timer(recheckMs, () => {
@@ -312,7 +328,7 @@ export class KafkaCluster {
   }
 }
 
-/** Ends the retries if the error needs an operator. */
+/** Converts an error that only an operator can fix to INVALID, which is not retried. */
 function lasting(error: TaskdError): TaskdError {
   const needsOperator = /AUTHORIZATION|POLICY|INVALID_(?:CONFIG|TOPIC|PARTITIONS)/.test(error.hint);
   return needsOperator ? new TaskdError(ErrorCode.INVALID, error.message) : error;

@@ -1,8 +1,8 @@
 /**
  * Everything that a scheduler needs from Kafka.
  *
- * The history is the topic `PREFIX.history`. Each scheduler indexes it in its data folder, to answer searches. That index
- * is only a cache: if it is missing, the scheduler builds it again.
+ * The history is the topic `PREFIX.history`. Each scheduler indexes it in its data folder, to answer searches. That
+ * index is only a cache: if it is missing, the scheduler rebuilds it.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { historyTopicName } from '../base/history-limits.js';
@@ -128,7 +128,10 @@ async function checkOthers(
   }
 }
 
-/** `HistoryStore` takes trouble for lasting damage, and would then serve an incomplete history. On Kafka it passes. */
+/**
+ * Suppresses the `trouble` callback. `HistoryStore` treats it as permanent damage and would serve an incomplete
+ * history, but Kafka read errors are transient.
+ */
 function withoutTrouble(log: TaskLog): Pick<TaskLog, 'read'> {
   return { read: (offset, reader) => log.read(offset, { ...reader, trouble: () => {} }) };
 }

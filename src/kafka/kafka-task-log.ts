@@ -40,7 +40,7 @@ export class KafkaTaskLog implements TaskLog {
     return sinceMs === undefined ? 0 : this.#client.runtime.clock.monotonicMs() - sinceMs;
   }
 
-  /** Appends a batch of another log, with its append time. */
+  /** Appends a batch that is copied from another log, and keeps its original append time. */
   appendCopy(batch: Required<NewBatch>): Promise<readonly number[]> {
     return this.#appender.append(batch, () => undefined);
   }
@@ -53,7 +53,10 @@ export class KafkaTaskLog implements TaskLog {
     return subscription;
   }
 
-  /** Kafka knows only the time at which a copy was made. So the result can be too low for copied batches. */
+  /**
+   * The result can be too low for copied batches, because Kafka indexes them by the time of copying, not by their
+   * original append time.
+   */
   offsetAt(timeMs: number): Promise<number> {
     const { brokers, offsets } = this.#client;
     return brokers.persist(answerMs, () =>

@@ -1,9 +1,10 @@
 /**
- * Appends records to one partition, in order and each once.
+ * Appends records to one partition, in order and exactly once.
  *
- * One Kafka batch is in flight at a time, and appends that arrive meanwhile share the next one. A failed batch is sent
- * again with the same bytes, so Kafka recognises it and returns its first offset. If the appender gives up on a batch,
- * it begins a new epoch. Kafka then expects sequence 0, and refuses the old batch if it arrives late.
+ * One Kafka batch is in flight at a time. Appends that arrive meanwhile are combined into the next batch. A failed
+ * batch is resent with the same bytes, so Kafka detects a duplicate and returns the original offset. If the appender
+ * gives up on a batch, it increments the producer epoch. Kafka then expects sequence 0, and refuses the old batch if it
+ * arrives late.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { batchRecordsMax, deliveryTimeoutMs } from '../base/limits.js';
@@ -23,7 +24,7 @@ interface Append {
   readonly expiresMs: number;
   /** Called before each attempt. Rejects if the records must not be appended now. */
   readonly verify: () => Promise<unknown> | undefined;
-  /** The offsets of the records that are stored. */
+  /** The offsets of the records stored so far. */
   readonly offsets: number[];
   readonly resolve: (offsets: readonly number[]) => void;
   readonly reject: (error: TaskdError) => void;
@@ -47,7 +48,7 @@ export class LogAppender {
     this.#purpose = purpose;
   }
 
-  /** See `TaskLog.append`. A batch with its own append time is a copy, and is never divided. */
+  /** See `TaskLog.append`. A batch that has `appendTimestampMs` is copied from another log, and is never split. */
   append(batch: NewBatch, verify: Append['verify']): Promise<readonly number[]> {
     if (batch.records.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
@@ -96,7 +97,10 @@ export class LogAppender {
     if (++this.#epoch > epochMax) this.#producerId = undefined;
   }
 
-  /** Returns one batch for each of the first appends. The last one may have only a part of its append. */
+  /**
+   * Returns the batches for the next request, one per append from the head of the queue. A large append is split over
+   * several requests.
+   */
   #nextBatches(): NewBatch[] {
     const batches: NewBatch[] = [];
     let room = batchBytesWanted;

@@ -1,8 +1,8 @@
 /**
- * One reader of a partition. It fetches until it has reached the end, and then waits in the shared long poll. Checks of
- * the end run beside that (see offsets.ts).
+ * One reader of a partition. It fetches until it has reached the end of the log, and then waits in the shared long
+ * poll. In parallel, it asks Kafka for the end offset, so that it can report `caughtUp` (see offsets.ts).
  *
- * After a failure or a change of leader, the reader first verifies that Kafka still has the last batch that it has read.
+ * After a failure or a leader change, the reader first verifies that Kafka still has the last batch that was read.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import type { CommittedBatch, LogReader, LogSubscription } from '../coordinator/task-log.js';
@@ -10,11 +10,11 @@ import type { KafkaPartition } from './brokers.js';
 import type { Fetched } from './fetches.js';
 import type { KafkaClient } from './kafka-client.js';
 
-/** Minimum time between two checks of the end. Without it, a busy shard would check all the time. */
+/** Minimum time between two checks of the end offset. Without it, a busy shard would check continuously. */
 const checkGapMs = 10;
 
 export class KafkaLogReader implements LogSubscription {
-  /** When the present series of failures began. */
+  /** When the current streak of failures began. */
   troubleSinceMs: number | undefined;
   readonly #client: KafkaClient;
   readonly #partition: KafkaPartition;
@@ -24,9 +24,9 @@ export class KafkaLogReader implements LogSubscription {
   #hasReachedEnd = false;
   /** The last batch that was read. */
   #mark: { readonly offset: number; readonly appendMs: number } | undefined;
-  /** The epoch in which Kafka is known to have `#mark`. -1 after a failure. */
+  /** The leader epoch in which Kafka was last confirmed to have the batch `#mark`. -1 after a failure. */
   #verifiedEpoch = -1;
-  /** A check whose end has not been read yet. */
+  /** The result of the last check of the end offset. Kept until the reader reaches `end` and reports `caughtUp`. */
   #check: { readonly end: number; readonly beganMs: number } | undefined;
   #isChecking = false;
   #isPoked = false;
@@ -83,7 +83,7 @@ export class KafkaLogReader implements LogSubscription {
         fetched = await (this.#hasReachedEnd
           ? fetches.next(partition, this.#offset, isClosed)
           : fetches.now(partition, this.#offset));
-        // The leader may have changed while this reader was waiting.
+        // If the leader has changed during the fetch, discard the result and verify the log first.
         if (fetched.epoch !== this.#verifiedEpoch && this.#mark !== undefined) continue;
       } catch (error) {
         await this.#failed(error);
@@ -170,7 +170,7 @@ export class KafkaLogReader implements LogSubscription {
   #lose(logStart: number, reason: string): void {
     this.close();
     const { topic, index: partition } = this.#partition;
-    // A reader that is behind a trim knows what to do.
+    // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
     const level = this.#offset < logStart ? 'debug' : 'error';
     this.#client.runtime.logger[level]({ topic, partition, logStart, reason }, 'a log cannot be read any further');
     this.#reader.lost(logStart, new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, reason));

@@ -1,13 +1,14 @@
 /**
  * Asks Kafka for the start and the end of partitions.
  *
- * The leader's word about the end is not enough. A leader that was paused or cut off doesn't know that it has a
- * successor, and reports an old end. An owner that believed it would miss the Acquire of the next owner.
+ * Asking only the leader for the end offset is not safe. A leader that was paused or cut off doesn't know that it has
+ * been replaced, and reports a stale offset. A shard's owner that trusted this offset would miss the `Acquire` record
+ * with which another scheduler took over the shard.
  *
  * So followers must confirm the leader's epoch. A record of a later epoch is committed only if `min.insync.replicas`
- * replicas know that epoch. If more than the remaining replicas are still in the leader's epoch, there is no such
- * record. With three replicas and a minimum of two, the leader and one follower are enough. The check writes nothing, so
- * idle logs don't grow.
+ * replicas know that epoch. No such record can exist if more than (replicas − `min.insync.replicas`) replicas are still
+ * in the leader's epoch. With three replicas and a minimum of two, the leader and one follower are enough. The check
+ * writes nothing, so idle logs don't grow.
  */
 import { listOffsetsV7 } from '@platformatic/kafka';
 import type { TaskdError } from '../base/errors.js';
@@ -18,13 +19,16 @@ const answerMs = 5_000;
 /** Special times in a ListOffsets request. */
 const latest = -1;
 const earliest = -2;
-/** Replica ids in a ListOffsets request. Only the leader answers a consumer. Every replica answers an observer. */
+/** Special replica ids in a ListOffsets request. Only the leader answers `consumer`. Any replica answers `observer`. */
 const consumer = -1;
 const observer = -2;
 
 type Outcome = number | TaskdError;
 
-/** The questions to one broker. One request is in flight at a time, and questions that arise meanwhile share the next. */
+/**
+ * Pending end-offset queries for one broker. One request is in flight at a time. Queries that arrive meanwhile are
+ * combined into the next request.
+ */
 interface Questions {
   waiting: Map<KafkaPartition, ((outcome: Outcome) => void)[]>;
   isAsking: boolean;
@@ -74,7 +78,10 @@ export class KafkaOffsets {
     return this.#one(partition, earliest);
   }
 
-  /** Resolves with the first offset that Kafka has appended at `timeMs` or later, or with the end. */
+  /**
+   * Resolves with the offset of the first record appended at `timeMs` or later, or with the end offset if there is
+   * none.
+   */
   async at(partition: KafkaPartition, timeMs: number): Promise<number> {
     // Take the end first. Otherwise a record that arrives between the two requests would be skipped.
     const end = await this.end(partition);
@@ -106,7 +113,9 @@ export class KafkaOffsets {
     });
   }
 
-  /** Never rejects. A broker that is in another epoch answers with an error. */
+  /**
+   * Never rejects: errors are returned per partition. A broker returns an error if its leader epoch differs from ours.
+   */
   async #request(
     broker: number,
     purpose: string,

@@ -1,4 +1,4 @@
-/** Sends batches to the leaders of their partitions, with `acks=all`. Each batch is sent once: callers do the retries. */
+/** Sends batches to their partition leaders, with `acks=all`. Never retries: that is up to the callers. */
 import { createAPI, initProducerIdV4, produceV9, Writer } from '@platformatic/kafka';
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { produceBytesMax } from '../base/limits.js';
@@ -23,7 +23,10 @@ interface Queued {
   readonly reject: (error: TaskdError) => void;
 }
 
-/** What Kafka's errors prove about a batch. After any other error, the batch may be stored. */
+/**
+ * Kafka errors that prove that the batch was not stored, with their taskd codes. After any other error, the batch may
+ * have been stored.
+ */
 const notStored: Readonly<Record<string, ErrorCode>> = {
   OUT_OF_ORDER_SEQUENCE_NUMBER: ErrorCode.OUT_OF_ORDER_SEQUENCE,
   UNKNOWN_PRODUCER_ID: ErrorCode.UNKNOWN_PRODUCER,
@@ -56,7 +59,7 @@ const produce = createAPI<[readonly Queued[]], produceV9.ProduceResponse>(
 );
 
 export class ProduceQueues {
-  /** Called before batches are acknowledged. If it returns a promise, they wait for that. */
+  /** Called before batches are acknowledged. If it returns a promise, the acknowledgements wait for that promise. */
   beforeAnswers: () => Promise<void> | undefined = () => undefined;
   readonly #brokers: KafkaBrokers;
   /** By leader and purpose. A queue exists while it has a request in flight, or is about to send one. */
@@ -76,8 +79,8 @@ export class ProduceQueues {
   }
 
   /**
-   * Sends a batch after all earlier ones with the same partition and `purpose`. Rejects with OUTCOME_UNKNOWN if the batch
-   * may be stored, now or later. Any other error means that this attempt has stored nothing.
+   * Sends a batch after all earlier ones with the same partition and `purpose`. Rejects with OUTCOME_UNKNOWN if the
+   * batch may be stored, now or later. Any other error means that this attempt has stored nothing.
    */
   send(purpose: string, partition: KafkaPartition, bytes: Buffer): Promise<Produced> {
     return new Promise((resolve, reject) => {
@@ -106,7 +109,8 @@ export class ProduceQueues {
         await this.beforeAnswers();
         for (const batch of batches) settle(batch, responses);
       } catch (error) {
-        // A client must not take a refusal of taskd's Kafka user for a refusal of its own token.
+        // Keep only the message, not the error code. If Kafka rejects taskd's login, a client must not conclude that
+        // its own token was rejected.
         const { message } = error as TaskdError;
         for (const { reject } of batches)
           reject(failure(isSent ? ErrorCode.OUTCOME_UNKNOWN : ErrorCode.NOT_READY, message));
@@ -115,13 +119,13 @@ export class ProduceQueues {
           reject(failure(ErrorCode.NOT_READY, message));
         }
       }
-      // Let the callers add their next batches, so that they share a request.
+      // Yield, so that callers can queue their next batches for the same request.
       await new Promise<void>((resolve) => this.#brokers.runtime.clock.defer(resolve));
     }
     this.#queues.delete(key);
   }
 
-  /** Takes the batches for one request, which may have only one batch for each partition. */
+  /** Dequeues the batches for one request. A request can hold only one batch per partition. */
   #take(key: string): Queued[] {
     const taken = new Map<KafkaPartition, Queued>();
     let bytes = 0;

@@ -1,24 +1,25 @@
 /**
- * Distributes the shards among schedulers that share only a log. Pure.
+ * Distributes the shards among schedulers, which communicate only through a shared log. Pure.
  *
- * Each scheduler appends a *beat* several times a second, and reads the beats of all. It counts another scheduler as
- * gone when several of its own beats have come back without one from the other. So an outage of Kafka, or a pause of the
- * judging scheduler, removes nobody.
+ * Each scheduler appends a *beat* (heartbeat) several times a second, and reads all beats back. A scheduler measures a
+ * peer's silence by counting its own beats in the log, not by a clock. After several own beats without a beat from the
+ * peer, it considers the peer dead. So a Kafka outage, or a pause of the counting scheduler, removes no peer.
  *
- * A *plan* says which scheduler should own which shard. Any scheduler proposes one if the set of schedulers has changed.
- * The proposal with the highest offset is in force. Each beat repeats that plan, for schedulers that have just started.
+ * A *plan* says which scheduler should own which shard. Any scheduler proposes a plan when the set of schedulers
+ * changes. The proposal with the highest offset is in force. Each beat repeats that plan, so that newly started
+ * schedulers learn it.
  */
 import { LeastDispatchedAssignor } from '../broker/groups/assign/least-dispatched-assignor.js';
 
 export const beatMs = 250;
-/** A scheduler is gone after this many beats of this one without a beat of its own. */
+/** A peer counts as dead after this many own beats without a beat from that peer. */
 const silenceMax = 6;
-/** A longer time between two own beats means an outage. The others then get extra beats to recover from it too. */
+/** A longer gap between two own beats indicates an outage. Peers then get a grace period of `extraBeats` to recover. */
 const outageMs = 1_000;
 const extraBeats = 8;
-/** A new scheduler proposes nothing until so many of its beats have come back. */
+/** A new scheduler proposes no plan until it has read back this many of its own beats. */
 const listeningBeats = 3;
-/** Balance again when the loads have changed by this share, but at most once in so many beats. */
+/** Rebalance when the loads have changed by this fraction, but at most once per `balanceBeats` beats. */
 const changedShare = 0.25;
 const balanceBeats = 120;
 
@@ -27,7 +28,7 @@ export interface Plan {
   readonly members: readonly string[];
   /** For each shard, an index into `members`. */
   readonly owners: readonly number[];
-  /** The offset of the beat that has proposed this plan. Missing in that beat itself. */
+  /** The offset of the beat that proposed this plan. Omitted in that beat itself. */
   readonly offset?: number;
 }
 
@@ -42,14 +43,14 @@ export interface Beat {
 export class ShardPlanner {
   plan: Required<Plan> | undefined;
   readonly #self: string;
-  /** For each scheduler, the number of own beats since its last one. */
+  /** For each scheduler: how many own beats were read since that scheduler's last beat. */
   readonly #silence = new Map<string, number>();
-  /** The schedulers that have got extra beats since their last one. */
+  /** The schedulers that have received a grace period (`extraBeats`) since their last beat. */
   readonly #granted = new Set<string>();
   /** The schedulers whose beats were read since the last call of `next`. */
   readonly #heard = new Set<string>();
   readonly #loads: Float64Array;
-  /** The loads when the balance was last considered. */
+  /** The loads at the time of the last plan or rebalance check. */
   #plannedLoads: Float64Array;
   #plannedBeats = 0;
   #ownBeats = 0;
@@ -65,7 +66,7 @@ export class ShardPlanner {
     return this.plan?.members[this.plan.owners[shard]!];
   }
 
-  /** Applies a beat from the log. Returns true if another plan is now in force. */
+  /** Applies a beat from the log. Returns true if a new plan is now in force. */
   read({ member, plan, loads = [], isLeaving }: Beat, offset: number, nowMs: number): boolean {
     const planOffset = plan?.offset ?? offset;
     const isNew = plan !== undefined && planOffset > (this.plan?.offset ?? -1);
@@ -86,7 +87,8 @@ export class ShardPlanner {
   /** Returns the plan for this scheduler's next beat: a proposal, or the plan in force. */
   next(): Plan | undefined {
     if (this.#ownBeats < listeningBeats) return this.plan;
-    // Only a new beat adds a scheduler. Otherwise schedulers that notice a silence at different times would undo each other's plans.
+    // Add a scheduler to the plan only after reading a new beat from it. Otherwise a scheduler that hasn't yet noticed
+    // a peer's death would add that peer back.
     const present = [...(this.plan?.members ?? []), ...this.#heard].filter((member) => this.#silence.has(member));
     this.#heard.clear();
     const members = [...new Set([this.#self, ...present])].sort();
@@ -109,7 +111,8 @@ export class ShardPlanner {
     this.#ownBeatMs = nowMs;
     this.#ownBeats++;
     for (const [member, silence] of this.#silence) {
-      // Grant them only once per silence. Otherwise a slow Kafka would keep a dead scheduler in the plan forever.
+      // Grant only one grace period until the peer's next beat. Otherwise a slow Kafka would keep a dead scheduler in
+      // the plan forever.
       const isGranted = wasAway && !this.#granted.has(member);
       if (isGranted) this.#granted.add(member);
       const next = isGranted ? -extraBeats : silence + 1;

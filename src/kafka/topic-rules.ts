@@ -1,6 +1,6 @@
 /** The settings that taskd's topics must have in Kafka. Pure. */
 
-/** How long and how much a topic keeps. A missing limit means no limit. */
+/** Retention limits of a topic, by age and by size. An omitted field means no limit. */
 export interface Retention {
   readonly ms?: number;
   readonly bytes?: number;
@@ -8,7 +8,7 @@ export interface Retention {
 
 export interface TopicRule {
   readonly partitions: number;
-  /** Undefined: only taskd may delete records, because they are the state of the cluster. */
+  /** Undefined if the records are cluster state, which only taskd may delete. */
   readonly retention?: Retention;
 }
 
@@ -36,7 +36,7 @@ export interface UnsafeSetting {
   readonly name: string;
   readonly found: string;
   readonly wanted: string;
-  /** What the present value does. */
+  /** The harm that the current value causes, for the error message. */
   readonly harm: string;
 }
 

@@ -22,12 +22,12 @@ export interface DataFolder {
   readonly diskId: Uint8Array;
 }
 
-/** A file that says that the cluster's jobs are in Kafka. Any jobs in this folder are out of date. */
+/** Marker file: the cluster's jobs are in Kafka, and any jobs in this folder are out of date. */
 export const onKafkaName = 'on-kafka';
 /** The folder in which a scheduler on Kafka indexes the history. */
 export const kafkaHistoryName = 'kafka-history';
 
-/** A file that says that the folder belongs to one of several brokers. See broker/replicas/brokers-file.ts. */
+/** Marker file: the folder belongs to a replicated broker. See broker/replicas/brokers-file.ts. */
 export const brokersName = 'brokers';
 
 /**

@@ -12,7 +12,7 @@ export class Device {
 
   /** Called when a sync is requested. */
   onSync: () => void = () => {};
-  /** If this doesn't grow while syncs are running, the disk hangs. */
+  /** Number of finished syncs. If it stops growing while syncs are running, the disk is hung. */
   syncsEnded = 0;
 
   get syncsRunning(): number {

@@ -51,7 +51,7 @@ export class DiskSpace {
   onLow: (isLow: boolean) => void = () => {};
   /** Called once if the data folder has vanished. No measurement follows. */
   onGone: (cause: FileError) => void = () => {};
-  /** How many more files may be created while enough inodes stay free for the logs. Measured with the space. */
+  /** How many more files may be created without using the inodes reserved for the logs. Updated at each measurement. */
   spareInodes: number = Number.POSITIVE_INFINITY;
   readonly #runtime: Runtime;
   readonly #folder: string;

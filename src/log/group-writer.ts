@@ -253,7 +253,8 @@ export class GroupWriter {
         if (this.#flushIntervalMs > 0) this.#events.written(part.end);
       }
       if (this.#isSealed) return true;
-      // A flush or a new group may have arrived during the write, when there was no wait to wake.
+      // Don't wait if a flush or a new group arrived during the write. `#wake` wasn't set then, so the wake-up was
+      // missed.
       if (!group.hasMore && !this.#isFlushRequested && this.#groups.length === 1) await this.#nextAppend(dueMs);
       if (this.#failed) return false;
     }
