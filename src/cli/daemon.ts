@@ -145,7 +145,8 @@ export class Daemon {
         staticInstances,
         alarms,
       };
-      // Several brokers wait for each other, and the others need the line with which they join.
+      // Print the join string before starting the roles. A replicated broker waits for the other brokers at startup,
+      // and they need this string to join.
       const keeper = cluster instanceof ClusterKeeper ? cluster : undefined;
       if (keeper !== undefined && early !== undefined) {
         const own = early.addresses[early.id - 1]!;
@@ -173,12 +174,12 @@ export class Daemon {
     );
   }
 
-  /** Starts the stall alarm before a scheduler waits for Kafka, or for its certificate. */
+  /** Sets up alarms. Starts the stall alarm early, so that it also covers the wait for Kafka or for a certificate. */
   #startAlarms(runtime: Runtime): AlarmOptions | undefined {
     const outlet = this.#alarms;
     if (outlet === undefined) return undefined;
     const { roles } = this.#config;
-    // A broker in this process may need long to recover its logs, which is not a stall.
+    // No early stall alarm if this process has a broker: its log recovery may be slow, and is not a stall.
     if (!roles.includes('scheduler') || roles.includes('broker')) return { outlet };
     const stall = new StallAlarm(runtime, outlet);
     stall.server = this.#config.nodeId ?? `${runtime.process.hostName}-${this.#config.listen.port}`;
@@ -196,7 +197,7 @@ export class Daemon {
     return this.#api;
   }
 
-  /** Checks that the data folder suits the log. Waits for Kafka without a time limit. */
+  /** Checks that the data folder matches the configured log (broker or Kafka). Waits for Kafka without a time limit. */
   async #chooseLog(runtime: Runtime): Promise<void> {
     const { kafka, roles, dataFolder } = this.#config;
     if (roles.includes('broker')) await checkBrokerFolder(runtime.files, dataFolder);
@@ -226,7 +227,7 @@ export class Daemon {
    * - a `ClusterMember` if this server joins a cluster with --join;
    * - undefined if security is off.
    *
-   * `others` are the other brokers, if this server is one of several.
+   * `others` are the addresses of the other brokers, if this server is a replicated broker.
    */
   async #joinOrCreate(
     runtime: Runtime,

@@ -2,13 +2,16 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /** Up to this size, the heap may grow quickly. */
 const smallHeapBytes = 140 * 1024 * 1024;
-/** Loading a large shard makes the heap large within a second. */
+/** Check often, because loading a large shard can make the heap large within a second. */
 const checkMs = 200;
 
 /**
- * Lets a small heap grow to four times its live size between full garbage collections. V8 counts buffers towards this
- * growth. A server has a heap of about 30 MB and fills buffers quickly, so by default it would collect several times a
- * second under load. Larger heaps may grow by a fifth, to limit the extra memory: V8's default is up to four times.
+ * Tunes how far the heap may grow between full garbage collections.
+ *
+ * A small heap may grow to four times its live size. V8 counts buffers towards this growth, and a server with a heap of
+ * about 30 MB fills buffers quickly. By default, it would collect several times a second under load.
+ *
+ * A large heap may grow by only a fifth, to save memory. V8's default would allow up to four times the live size.
  */
 export function keepHeapHeadroom(): void {
   let percent = 0;

@@ -168,7 +168,7 @@ function entryOf(entry: ListEntry): JobFileEntry {
     processor,
     ...clientOptions(values, names),
     ...(payload === undefined ? {} : { arguments: payload }),
-    // `jobs get` prints the arguments and their digest. The arguments win, because they may have been edited.
+    // `jobs get` prints both the arguments and their digest. Prefer the arguments, which the user may have edited.
     ...(payload === undefined && rest.argumentsArtifact ? { argumentsArtifact: rest.argumentsArtifact } : {}),
     ...(paused === undefined ? {} : { paused }),
   };

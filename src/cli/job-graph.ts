@@ -1,4 +1,4 @@
-/** Loads the jobs that `after` connects, and draws them for Graphviz and Mermaid. */
+/** Loads the graph of job dependencies (`after`), and renders it for Graphviz and Mermaid. */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { Job } from '../client/job.js';
 import type { Run } from '../client/run.js';
@@ -8,7 +8,7 @@ import { referenceText } from './job-settings.js';
 import { printable } from './output.js';
 
 export interface GraphNode extends JobAddress {
-  /** The job's name, with its app if that is not the app of the graph. */
+  /** The job's name. Includes the app if the job belongs to a different app than the graph. */
   readonly label: string;
   readonly upstream: readonly JobAddress[];
   /** Undefined if the job doesn't exist, or if the token may not view its app. */
@@ -63,8 +63,8 @@ class JobDirectory {
 }
 
 /**
- * Returns a job with all jobs before and after it, upstream jobs first. Without `name`, does this for each job of the
- * app that is connected to another job.
+ * Returns the job `name` with all its upstream and downstream jobs, upstream jobs first. Without `name`, does this for
+ * every job of the app that is connected to another job.
  */
 export async function loadGraph(client: ControlClient, app: string, name?: string): Promise<GraphNode[]> {
   const jobs = await client.jobs.list(app);

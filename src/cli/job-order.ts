@@ -16,7 +16,7 @@ export function upstreamOf(app: string, after: readonly JobReference[] = []): Jo
   return after.map((each) => (typeof each === 'string' ? { app, name: each } : { app: each.app, name: each.job }));
 }
 
-/** Moves each job behind its upstream jobs, and otherwise keeps the order. Jobs in a circle are returned too. */
+/** Sorts topologically, upstream jobs first, and otherwise keeps the order. Jobs in a cycle are returned too. */
 export function upstreamFirst<T extends JobAddress & { readonly upstream: readonly JobAddress[] }>(
   jobs: readonly T[],
 ): T[] {

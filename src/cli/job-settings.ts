@@ -33,7 +33,7 @@ export interface Form {
   parseEntry?(text: string): unknown;
   /** Builds the value, or an entry of the list, from a mapping in a job file. */
   fromFields?(fields: Readonly<Record<string, string>>): unknown;
-  /** Parses the number that JSON output has under the name `option`. For a list: one of its numbers. */
+  /** Parses the numeric form that JSON output uses, such as `timeoutMs`. For a list, parses one entry. */
   parsePrinted?(text: string): number;
   /** Formats the value for people. Default: `String`. */
   show?(value: never, nowMs: number): string;
@@ -76,7 +76,7 @@ export function parseName(text: string): string {
   return parseText(text).normalize('NFC');
 }
 
-/** Splits a list at commas. Entries that contain a comma need the other form, a JSON array. */
+/** Splits a list at commas, or parses it as a JSON array. Entries that contain a comma need the JSON form. */
 function entriesOf(text: string, parse: (entry: string) => unknown, fromJson: (entry: unknown) => unknown): unknown[] {
   if (!text.trimStart().startsWith('[')) {
     const entries = text.split(/[,\uff0c]/).map((entry) => entry.trim());
@@ -109,7 +109,7 @@ function checkFields(fields: object, expected: readonly string[], example: strin
   throw new InvalidArgumentError(`give exactly ${expected.join(' and ')}, as in ${example}.`);
 }
 
-/** Separates app and job. A slash can't do this, because names of jobs often contain one. */
+/** Separates app and job. It is not a slash, because job names often contain slashes. */
 const appSeparator = '::';
 
 function parseReference(text: string): JobReference {
@@ -239,7 +239,9 @@ export function clientOptions(values: object, names: readonly string[]): Record<
   return options;
 }
 
-/** Formats the settings in `options`, which has the names of the client library. The result has the table's keys. */
+/**
+ * Formats settings for display. `options` uses the client library's names; the result uses the keys of `jobSettings`.
+ */
 export function shownSettings(options: object, nowMs: number): Record<string, string> {
   return Object.fromEntries(
     Object.entries(jobSettings).flatMap(([name, { show = String }]) => {

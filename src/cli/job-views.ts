@@ -18,7 +18,7 @@ export function changedJobColumns(nowMs: number, jobs: readonly Job[] = []): Col
   return [...firstColumns(jobs), ['NEXT', (job) => next(job, nextFire(job, nowMs) || '-')], ...lastColumns];
 }
 
-/** The title of the schedule stays CRON while no job has another kind, because scripts may look for it. */
+/** The schedule column is titled CRON unless a job has another kind of schedule. Scripts may rely on that title. */
 function firstColumns(jobs: readonly Job[]): Column<Job>[] {
   return [
     ['APP', (job) => job.app],
@@ -89,7 +89,7 @@ function basicJson(job: Job): Record<string, unknown> {
   };
 }
 
-/** The settings and counters of a job's policies. Those that have their defaults are absent. */
+/** The settings and counters of a job's policies. Fields with default values are omitted. */
 function policyJson(job: Job): Record<string, unknown> {
   const { startMs, endMs, ...settings } = policyOf(job);
   const { skips, skippedBy, waitsFor } = job;

@@ -20,9 +20,12 @@ import { ExitCode } from './exit-codes.js';
 import type { Stage } from './precedence.js';
 import type { Rivals } from './rivals.js';
 
-/** How often a broker or an artifact server looks at the watched list. This sends nothing unless a rival is listed. */
+/**
+ * How often a broker or an artifact server checks the watched server list for rivals. A check sends no request unless a
+ * rival is listed.
+ */
 const lookMs = 1_000;
-/** It has settled after this many looks in a row while a name server answers. */
+/** A server reaches the stage `settled` after this many consecutive checks while connected to a name server. */
 const settlingLooks = 30;
 
 type RivalChecks = Omit<Rivals, 'refuseNameServers'>;
@@ -57,7 +60,7 @@ export class Membership {
   }
 
   /**
-   * Registers a role that has rivals. Call `check` first. If no name server answers, resolves immediately and
+   * Registers a role that can have rivals. Call `check` first. If no name server answers, resolves immediately and
    * registers the instance later. Until then, clients can use this server if they already know its address.
    */
   async enter(instance: NewInstance): Promise<void> {
@@ -89,7 +92,7 @@ export class Membership {
     for (const timer of this.#looks.values()) timer.cancel();
   }
 
-  /** Service managers don't restart a server that exits with `ExitCode.DATA`. */
+  /** Exits the process. If its data is outdated, uses `ExitCode.DATA`, so that service managers don't restart it. */
   #exit(error: Error, hasData: boolean): void {
     if (this.#isStopped) return;
     this.stop();

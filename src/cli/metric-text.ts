@@ -1,6 +1,6 @@
 /**
- * Writes metric families in the text format of Prometheus. A scheduler with 2,000 apps has more than 50,000 rows, and
- * prom-client would block the event loop several times as long for them.
+ * Writes metric families in the Prometheus text format. A scheduler with 2,000 apps has more than 50,000 rows.
+ * Formatting them with prom-client would block the event loop several times longer.
  */
 import type { MetricFamily, MetricRow } from '../base/counters.js';
 

@@ -16,7 +16,7 @@ export function newName(what: string, typed: string): string {
   return name;
 }
 
-/** Like `newNameProblem`, but also finds the damage that shells and terminals do. */
+/** Like `newNameProblem`, but also detects stray quotes and invalid UTF-8, which shells and terminals can introduce. */
 function typedNameProblem(name: string): string {
   if (/^["'\u2018-\u201f].*["'\u2018-\u201f]$/.test(name)) return `is ${name}, with quotes around it: remove them`;
   return name.includes('\ufffd') ? 'has bytes that are not UTF-8: set the terminal to UTF-8' : newNameProblem(name);

@@ -7,7 +7,7 @@ export interface Sink {
   /** Commands pass bytes to print stored data unchanged. */
   out(text: string | Uint8Array): void;
   err(text: string): void;
-  /** Returns a promise while the reader of `out` is behind. It resolves when that has caught up. */
+  /** Backpressure: if the reader of `out` is behind, returns a promise that resolves when the reader has caught up. */
   room?(): Promise<unknown> | undefined;
 }
 

@@ -4,7 +4,7 @@ import picomatch from 'picomatch';
 import type { Selection } from '../follow/listing.js';
 import { listFolder } from '../runtime/node/log-files.js';
 
-/** Parentheses and bars are ordinary characters, as in shells. */
+/** Escapes `(`, `)` and `|`, so that they are ordinary characters, as in shell patterns. */
 const escaped = (pattern: string): string =>
   pattern.replace(/\\.|[()|]/g, (text) => (text.length === 1 ? `\\${text}` : text));
 
@@ -22,8 +22,9 @@ function compile(pattern: string, dot = false): (path: string) => boolean {
 }
 
 /**
- * Returns a test for absolute paths. A pattern without `/` is compared with the name of the file. Another pattern also
- * matches everything in a matching folder. If it is relative, it may begin in any folder.
+ * Returns a predicate for absolute paths. A pattern without `/` is matched against the file name. A pattern with `/` is
+ * matched against the path, and also matches everything inside a matching folder. A relative pattern can match at any
+ * depth.
  */
 export function pathTest(patterns: readonly string[]): (path: string) => boolean {
   const tests = patterns.flatMap((pattern) => {
@@ -52,7 +53,7 @@ export function selectionOf(patterns: readonly string[], isExcluded: (path: stri
     const parts = pattern.split('/');
     const first = parts.findIndex((part, i) => i === parts.length - 1 || /[*?[{]/.test(part.replace(/\\./g, '')));
     const rest = parts.slice(first);
-    // Braces may contain slashes.
+    // If braces contain a slash, the pattern can't be split into folder names, so search all subfolders.
     const steps = /\{[^}]*\//.test(rest.join('/'))
       ? ['**']
       : rest.filter((step, i) => step === '**' || i < rest.length - 1);

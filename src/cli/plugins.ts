@@ -72,7 +72,10 @@ async function defaultExport(file: string): Promise<unknown> {
   }
 }
 
-/** Calls the factory once, so that a broken one stops the start instead of making runs wait later. */
+/**
+ * Registers a picker. Calls the factory once as a test, so that a broken factory fails at startup instead of blocking
+ * runs later.
+ */
 function register(name: string, factory: WorkerPickerFactory, deps: Deps): void {
   const remedy = 'give a name and a factory, () => ({ pick(key, workers) { … } })';
   if (typeof name !== 'string' || typeof factory !== 'function') throw new Error(remedy);
@@ -86,6 +89,6 @@ function register(name: string, factory: WorkerPickerFactory, deps: Deps): void 
     throw new Error(`the factory returned ${wrongReturn(picker)}, which has no function pick: ${remedy}`);
   }
   if (picker.pick.constructor.name === 'AsyncFunction') throw new Error('pick is async: return the worker directly');
-  // Only the scheduler uses pickers of this name, and its candidates are workers.
+  // The cast is safe: only the scheduler uses this picker, and it always passes workers as the candidates.
   registerPicker(name, factory as PickerFactory);
 }

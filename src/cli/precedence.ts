@@ -1,16 +1,17 @@
 /**
- * Decides which of two running brokers stops. The same rule applies to two artifact servers.
+ * Decides which of two running brokers must stop. The same rule applies to two artifact servers.
  *
- * A broker registers only if no other one answers. So the one that started later has *replaced* the other if:
+ * Each broker publishes its *stage*: `starting`, then `registered`, then `settled` (registered for 30 s). A broker
+ * registers only if no other broker answers. The newer broker, which started later, has *replaced* the older one if:
  *
- * - it has registered, and both have the same cluster id, which means that one data folder is a copy of the other; or
- * - it has *settled*: it was registered for 30 s. The wait protects a broker that only needs a moment to register again,
- *   for example after the name servers restart, from a new broker with an empty folder.
+ * - it is `registered`, and both have the same cluster id, which means that one data folder is a copy of the other; or
+ * - it is `settled`. The 30 s give the older broker time to register again, for example after the name servers restart.
+ *   Otherwise a new broker with an empty folder could replace it.
  *
- * Then the earlier one stops. Otherwise the later one stops.
+ * If the older broker was replaced, it stops. Otherwise the newer one stops.
  *
- * They never both stop. Both compare the same two start times. The later one stops only while it has not reached the
- * required stage. The earlier one stops only after the later one has published that stage. A stage never goes back.
+ * They never both stop, because both compare the same two start times, and stages only advance. The newer broker stops
+ * only before it reaches the required stage. The older one stops only after the newer one has published that stage.
  */
 import type { Instance } from '../discovery/instance.js';
 import type { ServerInfo } from '../rpc/connection.js';
@@ -19,12 +20,15 @@ export type Stage = 'starting' | 'registered' | 'settled';
 
 type Server = Pick<ServerInfo, 'nodeId' | 'incarnation' | 'clusterId'>;
 
-/** Returns the metadata that publishes a stage. It names the process, because an entry can outlive its process. */
+/**
+ * Returns the registry metadata that publishes a stage. It includes the incarnation, because a registry entry can
+ * outlive its process.
+ */
 export function stageMetadata({ incarnation }: Server, stage: Stage): Record<string, string> {
   return { started: String(incarnation), stage };
 }
 
-/** True if this process has registered `listed`. */
+/** True if the registry entry `listed` was created by this incarnation of `server`. */
 export function isEntryOf(server: Server, listed: Instance): boolean {
   return listed.instanceId === server.nodeId && listed.metadata['started'] === String(server.incarnation);
 }

@@ -1,4 +1,4 @@
-/** Parses quotas: one for everybody, and exceptions by name. */
+/** Parses quotas: a default value, and overrides by name. */
 import { InvalidArgumentError } from 'commander';
 import type { ArtifactQuotas } from '../broker/artifacts/artifact-store.js';
 import type { QuotaRates } from '../broker/client-quota.js';

@@ -46,7 +46,7 @@ export class Rivals {
   readonly #client: ClientIdentity;
   readonly #self: NodeIdentity;
   readonly #brokers: readonly string[];
-  /** The rivals that were logged because they must stop. */
+  /** Rivals for which a warning was already logged. */
   readonly #logged = new LoggedReasons();
 
   /** `client` is used to connect to the other servers. `self` is how this server identifies itself. */
@@ -64,7 +64,7 @@ export class Rivals {
   async refuse(registry: Registry, service: string): Promise<void> {
     const { clock, logger } = this.#runtime;
     const endMs = clock.monotonicMs() + pausedMsMax;
-    // Of two servers that are both starting, only the later one is refused.
+    // If both servers are still starting, refuse only the one that started later.
     const isRival = (server: ServerInfo, listed: Instance): boolean =>
       stageOf(server, listed) !== 'starting' || isOlder(server, this.#self);
     for (let isLogged = false; ; isLogged = true) {
@@ -90,8 +90,9 @@ export class Rivals {
   }
 
   /**
-   * For a broker or an artifact server. Rejects with CONFLICT if it must give way to a listed server that answers.
-   * Without `known`, asks a name server for the list. `stage` is a function, because the stage can change meanwhile.
+   * For a broker or an artifact server. Rejects with CONFLICT if this server must stop because of a rival that answers
+   * (see `precedence.ts`). Without `known`, asks a name server for the list of servers. `stage` is a function, because
+   * the stage can change during the call.
    */
   async assertPrecedence(
     registry: Registry,

@@ -5,7 +5,7 @@
  * To start:
  * 1. Bind the port, before anything on disk changes.
  * 2. Start the broker and the name server, then accept connections.
- *    One of several brokers starts only now, because it must reach the others.
+ *    A replicated broker starts only after that, because it must reach the other brokers.
  * 3. Check that no other server has the same node id.
  * 4. Wait until the scheduler has started, and register with the name servers.
  *
@@ -77,7 +77,7 @@ export interface RolesOptions {
   readonly dataFolder: string;
   /** All name servers of the cluster. A name server may omit itself. */
   readonly nameServers: readonly Address[];
-  /** All brokers, including this process, if there are several. */
+  /** For a replicated broker: the addresses of all brokers, including this one. */
   readonly brokers?: readonly Address[] | undefined;
   readonly shards: number;
   readonly nodeId: string | undefined;
@@ -169,13 +169,13 @@ class RolesProcess implements RunningRoles {
   readonly #server: RpcServer;
   readonly #connections: Connections;
   readonly #rivals: Rivals;
-  /** For the broker, which asks schedulers before it deletes artifacts. */
+  /** The broker uses this to ask the schedulers whether an artifact is in use, before deleting it. */
   readonly #schedulers: Schedulers;
   #registry: Registry | undefined;
   #membership: Membership | undefined;
   #nameServer: NameServer | undefined;
   #broker: Broker | undefined;
-  /** Used instead of `#broker` if there are several. */
+  /** Used instead of `#broker` if the broker is replicated. */
   #replicated: ReplicatedBroker | undefined;
   #scheduler: Scheduler | undefined;
   #logs: SchedulerLogs | undefined;
@@ -206,7 +206,7 @@ class RolesProcess implements RunningRoles {
     const own = formatAddress(this.address);
     this.#schedulers = new Schedulers({
       clock: runtime.clock,
-      // A scheduler of another cluster would say that no artifact is in use.
+      // Ask only this cluster's schedulers. One from another cluster would report that no artifact is in use.
       schedulers: async () =>
         ((await this.#registry?.known(schedulerService)) ?? []).flatMap(({ metadata, addresses }) =>
           metadata[kafkaKey] === options.kafka?.id ? addresses : [],
@@ -306,7 +306,8 @@ class RolesProcess implements RunningRoles {
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
-    // Brokers check their peers themselves, and must reach them before they are registered.
+    // Without TLS, refuse an unregistered server that has taken over another server's address. Brokers skip this check:
+    // they verify their peers themselves, and must reach them before they are registered.
     if (!this.#has('broker')) this.#connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
     metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     const membership = new Membership(runtime, registry, this.#rivals);
@@ -322,7 +323,7 @@ class RolesProcess implements RunningRoles {
     found(registry);
     if (brokers !== undefined) {
       const metadata = { [brokersKey]: brokers.map(formatAddress).join() };
-      // Don't wait: the name servers may be away. A rejection means that this server is stopping.
+      // Don't wait: the name servers may be down. A rejection means that this server is stopping.
       membership.register(this.#instance(brokerService, metadata)).catch(() => {});
     } else if (this.#has('broker')) known.push(membership.enter(this.#instance(brokerService)));
     if (this.#has('artifacts')) known.push(membership.enter(this.#instance(artifactsService)));
@@ -340,7 +341,7 @@ class RolesProcess implements RunningRoles {
       this.#scheduler.addMetrics(metrics);
       const metadata = { shards: 'all', [replayRulesKey]: String(replayRulesNewest) };
       known.push(membership.enter(this.#instance(schedulerService, metadata)));
-      // Don't wait: the name servers may be away. A rejection means that this server is stopping.
+      // Don't wait: the name servers may be down. A rejection means that this server is stopping.
       if (this.#options.kafka !== undefined) membership.register(this.#instance(brokerService)).catch(() => {});
     }
     await Promise.all(known);

@@ -1,4 +1,4 @@
-/** Watches how a scheduler is connected to the rest of the cluster, if the broker is not in its process. */
+/** Monitors a scheduler's connection to the rest of the cluster. Used only if the broker is not in the same process. */
 import { brokerService, schedulerService } from '../discovery/instance.js';
 import type { Registry } from '../discovery/registry.js';
 import { type ClientIdentity, dial } from '../rpc/connection.js';
@@ -12,7 +12,10 @@ import { checkShardMarks } from '../wire/methods.js';
 
 const checkMs = 500;
 const probeMs = 1_000;
-/** A scheduler is briefly not ready while it takes over shards. That is logged only after this many checks in a row. */
+/**
+ * Consecutive "not ready" checks before a warning is logged. A scheduler is briefly not ready while it takes over
+ * shards, which is normal.
+ */
 const unreadyChecksMin = 10;
 
 export class SchedulerChecks {
@@ -61,8 +64,11 @@ export class SchedulerChecks {
   }
 
   /**
-   * If the broker is down, the last known state is the best that any scheduler has. But if another scheduler can read the
-   * logs, it has taken over, and this one's state is outdated. The same is likely if no other one can be reached.
+   * Called while this scheduler can't read its logs. Probes the other schedulers to decide whether this one is cut off,
+   * which means that its state is outdated:
+   * - Another scheduler can read the logs: cut off, because that scheduler has taken over.
+   * - No other scheduler can be reached: probably cut off, so treat it the same way.
+   * - Otherwise the broker is down: not cut off, because no scheduler has a newer state.
    */
   async #probeOthers(): Promise<void> {
     this.#isProbing = true;
@@ -77,13 +83,13 @@ export class SchedulerChecks {
   async #probe(address: Address): Promise<'reading' | 'waiting' | 'unreachable'> {
     const connection = await dial(this.#runtime, address, this.#self, probeMs).catch(() => undefined);
     if (connection === undefined) return 'unreachable';
-    // The other scheduler asks the broker before it answers.
+    // The other scheduler must ask the broker to answer this call, so an answer shows that it can reach the broker.
     const answer = await connection.call(checkShardMarks, {}, { deadlineMs: probeMs }).catch(() => undefined);
     connection.close();
     return answer === undefined ? 'waiting' : 'reading';
   }
 
-  /** Returns the result of the last lookup, and begins the next one. */
+  /** Returns the result of the previous broker lookup at the name servers, and starts the next lookup. */
   #findRegistration(): Finding {
     this.#registry.list(brokerService).then(
       ({ length }) => {

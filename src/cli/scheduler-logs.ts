@@ -85,7 +85,10 @@ export function remoteLogs(runtime: Runtime, connections: Connections, discovery
   };
 }
 
-/** Uses logs in Kafka. This process has the history, and answers its own searches at `listen`. */
+/**
+ * Uses logs in Kafka. This process stores the run history itself, so it sends history lookups to its own address,
+ * `listen`.
+ */
 export async function kafkaLogs(
   cluster: KafkaCluster,
   connections: Connections,

@@ -1,4 +1,4 @@
-/** The changes of a zone's clocks in the next two years. */
+/** Finds the changes of a time zone's UTC offset in the next two years, such as daylight saving time. */
 import { readZone } from '../../timer/zone-names.js';
 
 const aheadSec = 2 * 366 * 86_400;

@@ -17,7 +17,7 @@ export interface Crontab {
   /** Undefined for standard input. */
   readonly path: string | undefined;
   readonly text: string;
-  /** The user of all lines. Undefined if the crontab has a user column. */
+  /** The user who runs every line. Undefined if the crontab has a user column. */
   readonly owner: string | undefined;
   /** True if all users may read the crontab, so that its scripts need not be secret. */
   readonly isPublic: boolean;
@@ -27,7 +27,7 @@ export interface CrontabOptions {
   readonly app: string;
   readonly zone: string;
   readonly worker: string;
-  /** The first part of the jobs' names. It keeps the jobs of several machines apart. */
+  /** The prefix of the job names. It distinguishes the jobs of different machines. */
   readonly host: string;
   /** The absolute path of the scripts' folder. */
   readonly folder: string;
@@ -37,11 +37,11 @@ export interface CrontabOptions {
 
 export interface CrontabConversion extends Conversion {
   readonly scripts: ReadonlyMap<Draft, Script>;
-  /** The names without the suffix that keeps several lines of one program apart. */
+  /** Each job's stem: its name without the suffix that distinguishes lines with the same program. */
   readonly stems: ReadonlyMap<Draft, string>;
 }
 
-/** A line while it is converted. `entry` is missing if the line can't be read. */
+/** A crontab line during conversion. `entry` is missing if the line can't be parsed. */
 interface Item {
   readonly crontab: Crontab;
   readonly line: Line;
@@ -50,8 +50,8 @@ interface Item {
 }
 
 /**
- * cron lets runs overlap, and starts none for the time in which its machine was off. taskd keeps the runs of an absent
- * worker, and they start together when it returns. So their number is small.
+ * Mimics cron, which lets runs overlap and skips the times at which its machine was off. `queueMax` is small because
+ * taskd queues runs while the worker is offline, and they all start together when it reconnects.
  */
 const policy = { overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 } as const;
 const randomDelayMinutesMax = 1_440;
@@ -109,9 +109,9 @@ export function namePrefix({ path, owner }: Crontab, host: string): string {
 }
 
 /**
- * Names a job after its program. If several lines start the same program, each gets a hash of its times, so that the
- * names don't depend on the order of the lines. The command is not hashed, because it may contain a password.
- * Returns the names without the hashes.
+ * Names each job after its program. If several lines start the same program, each name gets a hash of the line's
+ * schedule, so that the names don't depend on the order of the lines. The command is not hashed, because it may contain
+ * a password. Returns the stems: the names without the hashes.
  */
 function nameJobs(items: readonly Item[], { host }: CrontabOptions): Map<Draft, string> {
   const counts = new Map<string, number>();
@@ -130,7 +130,7 @@ function nameJobs(items: readonly Item[], { host }: CrontabOptions): Map<Draft, 
   return stems;
 }
 
-/** True if `nameJobs` can give this name to a line with this stem. */
+/** True if `name` is `stem`, with or without a suffix from `nameJobs`. */
 export function hasStem(name: string, stem: string): boolean {
   return name.startsWith(stem) && /^(?:-[\da-f]{4}(?:-\d+)?)?$/.test(name.slice(stem.length));
 }
@@ -151,7 +151,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
     );
   }
   let { cron } = translation;
-  // Refuses a date that doesn't exist.
+  // Called only for validation: throws if the date doesn't exist.
   planCron(cron, zone, 'cron');
   if (differsAtClockChanges(cron, zone, options.nowMs)) {
     const listed = withListedTimes(cron);
@@ -222,7 +222,10 @@ export function isInCronD(path: string): boolean {
   return basename(dirname(resolve(path))) === 'cron.d';
 }
 
-/** Editors and package managers leave files such as `backup~` and `backup.dpkg-old`. */
+/**
+ * True if Debian's cron skips this file in cron.d because of its name, such as `backup~` or `backup.dpkg-old`. Editors
+ * and package managers leave such files behind.
+ */
 function isIgnoredByName({ path }: Crontab): boolean {
   return path !== undefined && isInCronD(path) && !/^[\w-]+$/.test(basename(path));
 }

@@ -10,11 +10,11 @@ import { crontabTimes } from './export-schedule.js';
 import { differsAtClockChanges } from './schedule.js';
 
 export interface ExportOptions {
-  /** True: write a column for the user. */
+  /** If true, writes a system crontab, which has a user column. */
   readonly system: boolean;
-  /** The owner of a crontab without that column. */
+  /** The crontab's owner, if there is no user column. */
   readonly owner: string;
-  /** The user of jobs that name none. Undefined: such jobs are not exported. */
+  /** The user for jobs that don't specify one. If undefined, such jobs are not exported. */
   readonly defaultUser: string | undefined;
   /** The zone of the machine that gets the crontab. */
   readonly zone: string;
@@ -25,7 +25,7 @@ export type Exported =
   | { readonly name: string; readonly line: string; readonly differences: readonly Finding[] }
   | { readonly name: string; readonly refusal: Finding };
 
-/** Settings that a line loses: the test, the reason and the remedy. */
+/** Job settings that a crontab line can't express. Each entry has a test for the setting, a reason and a remedy. */
 const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, remedy: string])[] = [
   [(job) => job.attemptsMax !== 1, "cron doesn't retry", 'let the command retry'],
   [(job) => job.timeoutMs, 'cron has no timeout', 'start the command with timeout(1)'],

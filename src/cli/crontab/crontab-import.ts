@@ -24,7 +24,10 @@ export interface CrontabFlags {
 }
 
 const crontabBytesMax = 256 * 1024;
-/** The settings that a line decides, and the other kinds of schedule, which would conflict with its times. */
+/**
+ * The job settings that an import overwrites: those that come from the crontab line, and the other kinds of schedule,
+ * which would conflict with its cron expression.
+ */
 const lineSettings: ReadonlySet<string> = new Set([
   ...['processor', 'arguments', 'argumentsArtifact', 'worker', 'paused', 'cron', 'zone', 'dialect', 'jitterMs'],
   ...['everyMs', 'afterEndMs', 'after', 'afterWithinMs'],
@@ -42,7 +45,7 @@ export class CrontabImport {
   readonly #stems: ReadonlyMap<Draft, string>;
   readonly #replaces: boolean;
 
-  /** Reads and converts the crontabs, and changes nothing. */
+  /** Reads and converts the crontabs. Writes nothing. */
   constructor(paths: readonly string[], flags: CrontabFlags, machine: Machine, nowMs: number) {
     if (flags.system && flags.user !== undefined) {
       throw new InvalidArgumentError('with --system, each line names its user: omit --user');
@@ -84,7 +87,7 @@ export class CrontabImport {
     return [...this.#scripts].flatMap(([{ refusal }, script]) => (refusal === undefined ? [script] : []));
   }
 
-  /** A user of the new scripts who is not the one who imports them. */
+  /** Returns a user, other than the current one, who must run one of the new scripts. */
   #otherUser(): string | undefined {
     return this.#validScripts().find(({ user }) => user !== this.#machine.user)?.user;
   }
@@ -99,9 +102,12 @@ export class CrontabImport {
   }
 
   /**
-   * Compares the lines with the app's jobs, and warns about jobs of an earlier import whose names no line has now.
-   * Returns those that must be paused: a line's name changes with the other lines of its program, and the line would
-   * run under both names. Without --replace, such a line is refused instead.
+   * Compares the crontab lines with the app's existing jobs. Warns about leftovers: jobs from an earlier import whose
+   * names no longer match a line.
+   *
+   * A line's job name can change when other lines with the same program are added or removed. The line would then run
+   * twice, under the old and the new name. With --replace, this method returns the old jobs, which the caller must
+   * pause. Without --replace, it refuses the line.
    */
   reconcile(existing: readonly Job[]): Job[] {
     const drafts = new Map(this.plan.drafts.map((draft) => [draft.name, draft]));
@@ -132,7 +138,7 @@ export class CrontabImport {
 
   #warnOfLeftover({ name, paused }: Job, isSuperseded: boolean): void {
     const start = `${this.app}/${name} is from an earlier import, and no line has this name now`;
-    // The lines of an exported crontab start the old scripts.
+    // The old script may still be needed: a crontab written by `taskctl export` calls it.
     const path = join(this.#folder.path, scriptNameOf(name));
     const isCalled = [...this.#scripts.values()].some(({ text }) => text.includes(path));
     const removal = `delete it with "taskctl jobs rm", ${isCalled ? 'but keep its script, which a line starts' : 'and delete its script'}`;
@@ -149,7 +155,7 @@ export class CrontabImport {
    */
   workerCommand(): string | undefined {
     const users = [...new Set([...this.#folder.users, ...this.#validScripts().map(({ user }) => user)])].sort();
-    // Runs that name no user get the first one, so root comes last.
+    // The first user is the default for runs that don't specify one, so put root last.
     const [first, ...others] = [...users.filter((user) => user !== 'root'), ...users.filter((user) => user === 'root')];
     if (first === undefined) return undefined;
     const flags = [
@@ -163,7 +169,7 @@ export class CrontabImport {
   }
 }
 
-/** A crontab can't express a timeout or a limit of runs, so a job that is replaced keeps such settings. */
+/** Keeps the settings of the replaced job that a crontab can't express, such as a timeout or a concurrency limit. */
 function keepSettings({ job }: Draft, before: Job): void {
   const kept = Object.entries(definitionOf(before)).filter(([name]) => !lineSettings.has(name));
   for (const name of Object.keys(job)) if (!lineSettings.has(name)) Reflect.deleteProperty(job, name);
@@ -184,7 +190,7 @@ function readCrontab(path: string, { system, user }: CrontabFlags, machine: Mach
   }
   const bytes = readFileBytes(path, crontabBytesMax);
   const text = decodeText(bytes, name);
-  // Decoding turns a carriage return into a line break, which would cut a command in two.
+  // Reject a lone carriage return. Decoding turns it into a line break, which would split the command in two.
   if (encodingOf(bytes) === 'utf-8' && bytes.includes('\n') && /\r[^\r\n]/.test(bytes.toString('latin1'))) {
     throw new InvalidArgumentError(`${name} has a carriage return inside a line: write it as $(printf '\\r')`);
   }
@@ -194,7 +200,7 @@ function readCrontab(path: string, { system, user }: CrontabFlags, machine: Mach
   if (file !== undefined && (resolve(path) === '/etc/crontab' || isInCronD(path))) {
     throw new InvalidArgumentError(`${path} has a column for the user: give --system`);
   }
-  // The commands of another user must not run as root by mistake.
+  // Require --user if the crontab may belong to another user, so that its commands don't run as root by mistake.
   if (user === undefined && machine.isRoot && (machine.isSudo || (file?.uid ?? 0) !== 0)) {
     throw new InvalidArgumentError(`${name} may be the crontab of another user than root: name its user with --user`);
   }

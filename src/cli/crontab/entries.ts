@@ -22,11 +22,11 @@ export interface Entry {
   readonly hasDoubleBackslash: boolean;
 }
 
-/** Each script has a copy of the variables, so they are limited. */
+/** Limits for a crontab's variables. They are needed because each script gets a copy of all variables. */
 export const variablesMax = 200;
 export const variablesLengthMax = 16_384;
 
-/** Thrown for a line that cron refuses too. */
+/** Thrown for a line that cron itself would reject. */
 export class WrongLine extends Refusal {}
 
 export function linesOf(crontab: string): Line[] {
@@ -40,7 +40,7 @@ export function linesOf(crontab: string): Line[] {
       lines.push({ number: at + 1, text, variables });
       continue;
     }
-    // All later lines are refused, so copying more variables would only cost time.
+    // Over the limit, all later lines are refused anyway, so don't spend time copying more variables.
     if (variables.size > variablesMax) continue;
     if (lines.at(-1)?.variables === variables) variables = new Map(variables);
     variables.set(...variable);
@@ -48,7 +48,7 @@ export function linesOf(crontab: string): Line[] {
   return lines;
 }
 
-/** cron expands nothing in a value, and a `#` is part of it. */
+/** Parses `NAME=value`. As in cron, nothing in the value is expanded, and `#` doesn't start a comment. */
 function variableOf(text: string): [name: string, value: string] | undefined {
   const match = /^(?:"([^"=]+)"|'([^'=]+)'|([^"'= \t][^= \t]*))[ \t]*=[ \t]*(.*)$/s.exec(text);
   if (match === null) return undefined;
@@ -70,7 +70,7 @@ export function isUserName(text: string): boolean {
   return /^\w[\w.@-]{0,63}\$?$/.test(text);
 }
 
-/** Throws WrongLine. Its message never has the command, which may contain a password. */
+/** Throws WrongLine if the line is invalid. The message never quotes the command, which may contain a password. */
 export function readEntry(text: string, hasUserColumn: boolean): Entry {
   if (/^[A-Za-z_][\w \t]*=/.test(text)) {
     const remedy = 'write NAME=value, without "export", and with nothing after a closing quote';
@@ -99,7 +99,10 @@ export function readEntry(text: string, hasUserColumn: boolean): Entry {
   return { schedule: match[1]!.replace(/[ \t]+/g, ' '), user, command, ...others };
 }
 
-/** The command ends at the first `%` without a backslash. The rest is input, in which each such `%` ends a line. */
+/**
+ * Splits the text at the first unescaped `%` into the command and its standard input. In the input, each further
+ * unescaped `%` is a line break.
+ */
 function splitCommand(text: string): Omit<Entry, 'schedule' | 'user'> {
   const written = /^(?:[^\\%]|\\.?)*/s.exec(text)![0];
   const input = text
@@ -107,7 +110,7 @@ function splitCommand(text: string): Omit<Entry, 'schedule' | 'user'> {
     .replace(/\\+%?|%/g, (found) => (found === '%' ? '\n' : found.replace('\\%', '%')));
   return {
     command: written.replace(/\\([\\%])/g, '$1'),
-    // cron ends the last line, unless that is empty or has only backslashes.
+    // cron appends a line break to the last line, unless that line is empty or has only backslashes.
     input: /[^\n\\]\\*$/.test(input) ? `${input}\n` : input,
     hasDoubleBackslash: written.includes('\\\\'),
   };

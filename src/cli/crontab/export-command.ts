@@ -1,4 +1,4 @@
-/** Writes the arguments of the processor `exec` as the command of a crontab line. */
+/** Converts the arguments of the `exec` processor to the command of a crontab line. */
 import { isObject, Refusal } from '../import/row.js';
 import { isUserName } from './entries.js';
 
@@ -30,7 +30,7 @@ const checks: ReadonlyMap<string, (value: unknown) => boolean> = new Map([
   ['cwd', (value) => isText(value) && String(value).startsWith('/')],
   ['user', (value) => typeof value === 'string' && isUserName(value)],
   ['input', isText],
-  // These say what an exit code means, and cron ignores exit codes.
+  // These two define what an exit code means. Accept any value, because cron ignores exit codes.
   ['success', () => true],
   ['retry', () => true],
 ]);
@@ -62,7 +62,7 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
     String(each).includes('\n'),
   );
   const line = [
-    // A line can't contain a line break, so $1 gets one. The dot keeps the shell from removing it.
+    // A crontab line can't contain a line break, so store one in $1. The dot stops the shell from stripping it.
     ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
     ...(cwd === undefined ? [] : ['cd', cronWord(cwd), '&&']),
     ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),
@@ -84,7 +84,7 @@ function cronWord(given: Word): string {
 function escaped(character: string): string {
   if (character === "'") return "'\\''";
   if (character === '%') return '\\%';
-  // Crons disagree about two backslashes in a row. Empty quotes separate a backslash from what follows.
+  // cron implementations disagree on two backslashes in a row, so put empty quotes after each backslash.
   if (character === '\\') return "\\''";
   if (character === '\n') return `'"\${1\\%.}"'`;
   const octal = [...Buffer.from(character)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`);

@@ -13,13 +13,13 @@ const weekdays = upTo(0, 6);
 
 export interface CrontabTimes {
   readonly fields: string;
-  /** True if the job has fixed times of day by taskd's rule. */
+  /** True if taskd treats the job's times as fixed times of day. This matters when the clocks change. */
   readonly isFixedTime: boolean;
 }
 
 /**
- * Tries a few spellings of each field, and keeps the first to which cron gives the job's meaning. Throws a Refusal if
- * there is none.
+ * Tries a few spellings of each field, and keeps the first one for which cron fires at the same times as the job.
+ * Throws a Refusal if no spelling does.
  */
 export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): CrontabTimes {
   const rules = dialect === 'format-1' ? readFormat1(cron) : readCron(cron, dialect);
@@ -31,7 +31,7 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
   const [minute, hour, day, month, weekday] = written.length === 5 ? written : written.slice(1);
   const spell = (at: number, name: 'minutes' | 'hours' | 'months', text: string): string => {
     const values = sortedSet(rules[name]);
-    // A star also tells cron that these are not fixed times of day.
+    // Prefer a leading `*` if the times are not fixed times of day, because that is how cron tells the difference.
     const starred = rules.isFixedTime ? [] : [text.replace(/^0\//, '*/')];
     const isSame = (each: string): boolean =>
       sortedSet(readByCron(['*', '*', '*', '*', '*'].with(at, each))?.[name] ?? []).join() === values.join();
@@ -43,7 +43,8 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
 }
 
 function dayFields({ isDay }: CronRules, day: string, weekday: string): [string, string] {
-  // If both fields must match, a field has the values that fire sometimes. Otherwise it has those that always fire.
+  // cron combines the day and the weekday with AND or with OR, so build candidate lists for both cases. For AND, list
+  // the values that fire at least sometimes. For OR, list the values that always fire.
   const quantifiers = ['some', 'every'] as const;
   const dayLists = quantifiers.map((how) => days.filter((d) => weekdays[how]((w) => isDay(d, w, 31))));
   const weekdayLists = quantifiers.map((how) => weekdays.filter((w) => days[how]((d) => isDay(d, w, 31))));
@@ -63,7 +64,7 @@ function dayFields({ isDay }: CronRules, day: string, weekday: string): [string,
   );
 }
 
-/** The meaning that cron gives to five fields. Undefined if it refuses them, or ignores a part. */
+/** Parses five time fields as cron would. Returns undefined if cron would reject them or ignore a part. */
 function readByCron(fields: readonly string[]): CronRules | undefined {
   try {
     const { cron, differences } = translateSchedule(fields.join(' '), '');

@@ -60,7 +60,10 @@ function findGroup(user: string): Group | undefined {
   return id === '' ? undefined : { id: Number(id), name: ask('-gn') };
 }
 
-/** Each user but root needs a worker of their own, and the workers of an app need different ids. */
+/**
+ * Includes the user name, except for root. Each non-root user needs a separate worker, and the workers of an app need
+ * different ids.
+ */
 export function defaultWorkerId({ host, user, isRoot }: Machine): string {
   return isRoot ? host : `${user}@${host}`;
 }

@@ -33,7 +33,10 @@ export interface Translation {
   readonly differences: readonly Finding[];
 }
 
-/** `seed` decides the values of cronie's random ranges. Throws a Refusal if cron would never start the line on time. */
+/**
+ * `seed` determines the values of cronie's random ranges (`a~b`). Throws a Refusal if the schedule is invalid, never
+ * fires, or is `@reboot`.
+ */
 export function translateSchedule(schedule: string, seed: string): Translation {
   if (macros.includes(schedule)) return { cron: schedule, differences: [] };
   if (schedule === '@reboot') {
@@ -42,7 +45,8 @@ export function translateSchedule(schedule: string, seed: string): Translation {
   if (schedule.startsWith('@')) throw new WrongLine(`cron has no ${schedule}`, `write one of ${macros.join(' ')}`);
   const differences: Finding[] = [];
   const texts = schedule.split(' ').map((text, at) => translateField(fields[at]!, text, seed, differences));
-  // Without a star, it is enough if one day field matches. If one matches nothing, the other decides alone.
+  // If neither day field starts with `*`, cron fires when either one matches. So if one field matches nothing, replace
+  // it with `*`, and only the other field applies.
   if (texts[2] === '' && /^\w/.test(texts[4]!)) texts[2] = '*';
   if (texts[4] === '' && /^\w/.test(texts[2]!)) texts[4] = '*';
   if (!texts.includes('')) return { cron: texts.join(' '), differences };
@@ -76,7 +80,7 @@ function translateField(field: Field, text: string, seed: string, differences: F
       const remedy = `if it should wrap around, write ${from}-${field.max},${field.min}-${to}`;
       differences.push({ reason: `${backward} ${item} matches nothing, as in Debian's cron`, remedy });
     } else if (first === undefined && at === 0) {
-      // A star at the start of a field has a meaning for days and for clock changes, so it must stay there.
+      // Keep a leading `*`. It affects how the day fields are combined, and what happens when the clocks change.
       kept.push(step > field.stepMax ? `*/${field.stepMax}` : item);
     } else if (step > field.stepMax) kept.push(String(from));
     else kept.push(item.replace('*', `${from}-${to}`));
@@ -88,7 +92,7 @@ function numberOf({ name, min, max, names }: Field, word: string): number {
   const named = names.indexOf(word.toLowerCase());
   const value = named >= 0 ? min + named : /^\d+$/.test(word) ? Number(word) : Number.NaN;
   if (value >= min && value <= max) return value;
-  // If a field is missing, the word is part of the command, and may be secret.
+  // Don't quote a long word. If a time field is missing, the word is part of the command, and may be secret.
   const shown = word.length <= 9 ? ` "${word}"` : '';
   const values = `${min} to ${max}${names.length > 0 ? ` or ${names[0]} to ${names.at(-1)}` : ''}`;
   throw new WrongLine(
@@ -106,8 +110,10 @@ function pick(field: Field, first: string, last: string, seed: string): number {
 }
 
 /**
- * True if taskd and Debian's cron treat the five fields of `cron` differently when the clocks of `zone` change. Debian's
- * cron sees fixed times of day unless minute or hour begins with a star. taskd sees them only in lists of numbers.
+ * True if taskd and Debian's cron treat the expression `cron` differently when the clocks of `zone` change. Both have
+ * special rules for fixed times of day, but define them differently:
+ * - Debian's cron: neither the minute nor the hour begins with `*`.
+ * - taskd: the minute and the hour are plain lists of numbers.
  */
 export function differsAtClockChanges(cron: string, zone: string, nowMs: number): boolean {
   if (/^(?:\S+ )?\*/.test(cron)) return false;

@@ -24,8 +24,8 @@ import { isUserName } from './entries.js';
 import { userOfScript } from './script.js';
 
 /**
- * The file belongs to the user who imports it, never to the user of the line. Otherwise that user could remove the check
- * of the user, and submit the script as root.
+ * A script file. It is owned by the user who runs the import, never by `user`. Otherwise `user` could delete the
+ * script's user check, and then submit a run that executes the script as root.
  */
 export interface Script {
   readonly name: string;
@@ -35,7 +35,7 @@ export interface Script {
   readonly groupId?: number;
 }
 
-/** Larger files are not read: no crontab gives such a script. */
+/** Larger files are not read, because no crontab produces a script this large. */
 const scriptBytesMax = 8 * 1024 * 1024;
 const ownFolder = 'name a new folder with --scripts';
 
@@ -43,7 +43,7 @@ export class ScriptFolder {
   readonly path: string;
   /** The users of the scripts that were in the folder before the import. */
   readonly users: string[] = [];
-  /** The texts of the files that were there, by name. */
+  /** The contents of the files that were in the folder before the import, by file name. */
   readonly #texts = new Map<string, string>();
 
   /** Reads the folder, if it exists. Throws InvalidArgumentError if it is not safe to put it on an allow-list. */
@@ -76,7 +76,7 @@ export class ScriptFolder {
     return (this.#texts.get(name) ?? text) !== text;
   }
 
-  /** Leaves equal scripts untouched. `folderMode` applies to the folders that are created. */
+  /** Skips scripts that are unchanged. `folderMode` applies to the folders that are created. */
   write(scripts: readonly Script[], folderMode: number): void {
     const changed = scripts.filter(({ name, text }) => this.#texts.get(name) !== text);
     if (changed.length === 0) return;
@@ -119,7 +119,7 @@ export class ScriptFolder {
   }
 }
 
-/** The first folder on the way to `path` that not all users may enter. */
+/** Returns the first folder from the root down to `path` that is not open to all users. */
 export function closedFolderTo(path: string): string | undefined {
   return foldersTo(path).find((each) => existsSync(each) && (statSync(each).mode & 0o001) === 0);
 }

@@ -19,8 +19,8 @@ export interface ScriptText {
 }
 
 /**
- * The submitter of a run chooses its user, arguments, input and working folder. So the script checks the user, and
- * ignores the rest.
+ * Builds the script for one crontab line. A client that submits a run can choose the user, arguments, input and working
+ * folder. So the script checks that it runs as `user`, and ignores the other three.
  */
 export function scriptFor({ command, input }: Entry, user: string, given: ReadonlyMap<string, string>): ScriptText {
   const variables = new Map([...defaults, ...given, ['LOGNAME', user]]);
@@ -46,7 +46,10 @@ export function scriptFor({ command, input }: Entry, user: string, given: Readon
   return { text: `${lines.join('\n')}\n`, waits };
 }
 
-/** The worker kills the processes that outlive a script, and cron doesn't. */
+/**
+ * Returns script lines that run `start` and wait for its background processes. Unlike cron, the worker would kill
+ * processes that outlive the script.
+ */
 function waitingFor(start: string): string[] {
   return [
     '# Background processes inherit descriptor 7. The script ends when all of them have closed it.',

@@ -1,4 +1,4 @@
-/** Looks into a shell command, to name its job and to find background processes. The command is never rewritten. */
+/** Inspects a shell command, to name its job and to find background processes. The command is never rewritten. */
 import { posix } from 'node:path';
 
 /** A comment, a redirection, an operator or a word. */
@@ -8,16 +8,16 @@ const token: RegExp = /#.*|\d*[<>]+[&|]?|&&|&>+|\|[|&]?|[;&()`]|(?:[^\s;&|()<>`'
 const prefixes: RegExp = /^(?:if|then|elif|else|while|until|do|[{!]|\w+=.*)$/s;
 /** Commands that only prepare or test something. */
 const minor: RegExp = /^(?:test|\[\[?|cd|command|which|sleep|export|source|set|umask|for|true|fi|done|[.:}])$/;
-/** Programs that start the file which a later word names. */
+/** Wrappers and interpreters: programs that run another program, which is given as an argument. */
 const starters: RegExp =
   /^(?:exec|env|nice|ionice|nohup|setsid|timeout|flock|chronic|sudo|run-parts|(?:ba|da|z)?sh|node|perl|ruby|php[\d.]*|python[\d.]*)$/;
-/** Options of starters whose value is a word, which is not the program. */
+/** Options of `starters` that take a value. That value must not be mistaken for the program. */
 const valueOptions: ReadonlyMap<string, RegExp> = new Map([
   ['sudo', /^(?:-[A-Za-z]*[ug]|--user|--group)$/],
   ['timeout', /^(?:-s|--signal)$/],
 ]);
 
-/** A program is looked for in this many words of a command. */
+/** Only this many words of a command are searched for the program. */
 const wordsMax = 32;
 
 /** True if the command has the operator `&`. Shells such as dash read `&>` as `&` and `>`. */
@@ -26,7 +26,7 @@ export function startsBackground(command: string, shell: string): boolean {
   return (command.match(token) ?? []).some((each) => each === '&' || (!knowsBoth && each.startsWith('&>')));
 }
 
-/** The file name of the first program that does the work, or '' if there is none. */
+/** Returns the file name of the command's main program, skipping wrappers and `minor` commands. '' if there is none. */
 export function programOf(command: string): string {
   for (const words of simpleCommands(command)) {
     const start = words.findIndex((word) => !prefixes.test(word));
@@ -40,7 +40,7 @@ export function programOf(command: string): string {
 function startedBy([first, ...rest]: readonly string[]): string {
   const name = posix.basename(first!.replace(/["']/g, ''));
   if (!starters.test(name)) return name;
-  // Skip options, numbers and variables. Stop at anything but a plain path, because it may be code with a secret.
+  // Skip options, numbers and variables. Accept only a plain path: other text may be inline code with a secret.
   const isOperand = (word: string, at: number): boolean =>
     !/^(?:-|\d+[smhd]?$|\w+=)/.test(word) && !valueOptions.get(name)?.test(rest[at - 1] ?? '');
   const start = rest.flatMap((word, at) => (isOperand(word, at) ? [at] : []))[name === 'flock' ? 1 : 0];

@@ -23,7 +23,7 @@ function usablePorts([first, last]: PortRange, reserved: readonly PortRange[] = 
   return reserved.reduce((left, range) => left - overlap(range), last - first + 1);
 }
 
-/** Groups the connections by the side that they have on this machine. */
+/** Groups the connections by their local end: taskd's port, another server's port, or an outgoing connection. */
 function byOwner(
   { sockets = [], portRange }: Readings,
   { port }: Load,
@@ -33,7 +33,7 @@ function byOwner(
   for (const socket of sockets) {
     const { state, localPort } = socket;
     if (state === 'listen') continue;
-    // A port outside the range belongs to a server, even if that server has stopped listening.
+    // A port outside the ephemeral range belongs to a server, even if that server has stopped listening.
     const isServer = listening.has(localPort) || (portRange !== undefined && !includes(portRange, localPort));
     groups[localPort === port ? 'taskd' : isServer ? 'otherServers' : 'outgoing'].push(socket);
   }

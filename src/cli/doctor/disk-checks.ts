@@ -12,7 +12,7 @@ const GIB = 2 ** 30;
 /** A single sync this slow is worth a note, even if the median is fine. */
 const slowSyncMs = 500;
 const freeInodesMin = 1_000;
-/** Writers are slowed down from about half of the dirty limit, and one write group should fit below that point. */
+/** The kernel throttles writers at about half of the dirty limit. One write group should fit below that point. */
 const dirtyBytesMin = 2 * writeGroupBytesMax;
 const moveData = 'Move the data folder to a disk or a volume, and give taskd the new path with --data.';
 
@@ -144,7 +144,7 @@ const dirtyPages: Check = {
     });
     if (hard === undefined || background === undefined) return unavailable();
     const found = `${hard.text}, ${background.text}`;
-    // The kernel replaces a background limit that is not below the hard limit by half of the hard limit.
+    // If the background limit is not below the hard limit, the kernel uses half of the hard limit instead.
     const startBytes = background.bytes < hard.bytes ? background.bytes : hard.bytes / 2;
     const wanted = Math.max(dirtyBytesMin, Math.min(GIB, 2 ** Math.floor(Math.log2(memory / 5))));
     const commands = [sysctl({ 'vm.dirty_bytes': wanted, 'vm.dirty_background_bytes': wanted / 4 })];

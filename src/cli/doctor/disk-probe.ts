@@ -30,7 +30,10 @@ const fileSystems: ReadonlyMap<number, string> = new Map([
 
 /** Node.js has no constant for this flag. It creates a file without a name, which disappears even after `kill -9`. */
 const O_TMPFILE = 0o20_000_000 | fs.constants.O_DIRECTORY;
-/** Other file systems get a named file. btrfs skips most of a sync for an unnamed file, and would look too fast. */
+/**
+ * File systems on which the probe uses an unnamed file. The others get a named file: btrfs, for example, skips most of
+ * a sync for an unnamed file, and would look too fast.
+ */
 const withUnnamedFile: ReadonlySet<string | undefined> = new Set(['ext2/3/4', 'xfs']);
 /** taskd's logs write with O_DSYNC, too. */
 const writeFlags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
@@ -70,7 +73,10 @@ async function examine(dataFolder: string, sampleMs: number): Promise<DiskReadin
   };
 }
 
-/** Rejects if access is denied, because the parent folder may be on another disk. */
+/**
+ * Finds `path` or its nearest existing parent. If access is denied, rejects instead of trying the parent, which may be
+ * on another disk.
+ */
 async function nearestFolder(path: string): Promise<string | DiskProblem> {
   try {
     return (await fs.promises.stat(path)).isDirectory() ? path : { state: 'not-a-folder', path };
@@ -118,7 +124,7 @@ interface TemporaryFile {
   remove(): void;
 }
 
-/** Returns undefined on any error. The attempt with a named file then reports the error, if it fails too. */
+/** Returns undefined on any error. The caller then tries a named file, and reports the error if that fails too. */
 function unnamedFile(folder: string): TemporaryFile | undefined {
   try {
     const fd = fs.openSync(folder, writeFlags | O_TMPFILE, 0o600);
@@ -128,7 +134,10 @@ function unnamedFile(folder: string): TemporaryFile | undefined {
   }
 }
 
-/** The file is also removed if a signal or an error ends the process. taskd refuses a new folder with a stray file. */
+/**
+ * Creates a file that is removed even if a signal or an error ends the process. A leftover file would make taskd refuse
+ * a new data folder.
+ */
 function namedFile(folder: string): TemporaryFile {
   const path = join(folder, `.taskd-doctor-${randomBytes(6).toString('hex')}`);
   const unlink = (): void => fs.rmSync(path, { force: true });

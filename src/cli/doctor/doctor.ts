@@ -113,7 +113,10 @@ function parsePid(text: string): number {
   return pid;
 }
 
-/** Uses the server's own code for the settings that both have, so that they mean the same. Throws a `ConfigError`. */
+/**
+ * Builds the load from the flags. Settings shared with the server go through the server's own parser, so that they mean
+ * the same. Throws a `ConfigError` if one is invalid.
+ */
 function loadOf(flags: Flags, environment: Environment, workingDirectory: string): Load {
   const given = Object.fromEntries(serverSettings.map((name) => [name, flags[name]]));
   const variables = Object.fromEntries(

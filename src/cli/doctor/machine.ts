@@ -138,7 +138,8 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
 }
 
 function sharesNetwork(machine: Machine, proc: string): boolean {
-  // Other users may not inspect ns/net. The files in net/ are public, and have different inodes in each namespace.
+  // Fall back to net/netstat, because only the process's user may inspect ns/net. The files in net/ are public, and
+  // have different inodes in each namespace.
   for (const file of ['ns/net', 'net/netstat']) {
     const [own, other] = [machine.inode(`/proc/self/${file}`), machine.inode(`${proc}/${file}`)];
     if (own !== undefined && other !== undefined) return own === other;
@@ -150,7 +151,7 @@ function oomFile({ version, folder }: Cgroup): string {
   return `${folder}/${version === 2 ? 'memory.events' : 'memory.oom_control'}`;
 }
 
-/** Version 1 shows a memory limit that is not set as a number just below 2^63. */
+/** cgroup v1 reports "no memory limit" as a number just below 2^63. */
 function memoryLimit(bytes: number | undefined): number {
   return bytes === undefined || bytes >= 2 ** 62 ? Number.POSITIVE_INFINITY : bytes;
 }

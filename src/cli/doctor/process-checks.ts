@@ -10,7 +10,7 @@ const MIB = 2 ** 20;
 const otherFiles = 4_000;
 /** The kernel's bound for the clock's error grows to this value while no time service corrects the clock. */
 const unsynchronisedMs = 16_000;
-/** Room for new threads and child processes. Without --pid, the doctor's own threads stand in for those of taskd. */
+/** Room for new threads and child processes. Without --pid, the doctor's own thread count approximates taskd's. */
 const spareTasks = 32;
 
 const openFiles: Check = {
@@ -20,7 +20,7 @@ const openFiles: Check = {
     'connections nor open files.',
   run({ fileLimit, openFiles: open, sysctls }, { connections, pid }) {
     if (fileLimit === undefined) return unavailable();
-    // Node.js has already raised the soft limit as far as it can, in the doctor as in taskd.
+    // Check the soft limit. Node.js raises it as far as possible at startup, both in the doctor and in taskd.
     const { soft, hard } = fileLimit;
     const needed = connections + otherFiles;
     const inUse = open === undefined ? '' : `, ${count(open)} in use`;
@@ -71,7 +71,7 @@ const clock: Check = {
     'without a time service drifts.',
   run({ clockErrorMs }) {
     if (clockErrorMs === undefined) return unavailable();
-    // The kernel's flag STA_UNSYNC is no evidence: a time service may set it to keep the hardware clock unchanged.
+    // Don't rely on the kernel's STA_UNSYNC flag: a time service may set it to keep the hardware clock unchanged.
     if (clockErrorMs < unsynchronisedMs) return ok(`synchronised; the error is at most ${duration(clockErrorMs)}`);
     return fix('the kernel reports that no time service synchronises the clock', {
       commands: ['timedatectl set-ntp true'],
@@ -99,8 +99,8 @@ function checkLevels<T extends Cgroup>(levels: readonly T[] | undefined, check: 
 }
 
 /**
- * Returns the commands that change a cgroup's limits. systemd would overwrite a direct change to one of its units, so
- * they get `properties` instead of `files`.
+ * Returns the commands that change a cgroup's limits. For a systemd unit, they set `properties` with systemctl, because
+ * systemd would overwrite a direct change. For other cgroups, they write to `files`.
  */
 function setLimits(
   { folder }: Cgroup,
@@ -158,7 +158,8 @@ function checkCpu(level: CpuCgroup, { sampleMs }: Load): Result {
   );
   if (cores < 1) return fix(`${found}; taskd needs at least 1`, remedy);
   if (periods === undefined || throttled === undefined) return ok(found);
-  // The kernel counts only periods in which the cgroup ran, so one short burst in an idle cgroup is a large share.
+  // Require at least 3 throttled periods. The kernel counts only periods in which the cgroup ran, so one short burst in
+  // an idle cgroup would be a large share.
   if (throttled.recent >= 3 && throttled.recent > 0.1 * periods.recent) {
     const share = `${count(throttled.recent)} of ${counted(periods.recent, 'period')}`;
     return fix(`${found}; throttled in ${share} in ${duration(sampleMs)}`, remedy);

@@ -152,7 +152,9 @@ export interface Readings {
   readonly systemFiles: { readonly open: number; readonly max: number } | undefined;
   readonly totalMemoryBytes: number | undefined;
   readonly disk: DiskReading | DiskProblem;
-  /** Only if the data folder belongs to one of several brokers. `file` is the text of its file `brokers`. */
+  /**
+   * Set only if the data folder belongs to a replicated broker. `file` is the content of the folder's `brokers` file.
+   */
   readonly replica?: { readonly file: string; readonly hasKeys: boolean } | undefined;
   /** The kernel's upper bound for the error of the clock. */
   readonly clockErrorMs: number | undefined;

@@ -67,7 +67,7 @@ export function reportJson({ load, scope, findings, isHealthy }: Report): string
   return `${jsonText(document, 2)}\n`;
 }
 
-/** `isVerbose` explains the checks that passed, too. */
+/** If `isVerbose` is true, also explains the checks that passed. */
 export function reportText({ load, scope, findings }: Report, isVerbose: boolean, width: number): string {
   const indent = ' '.repeat(labelWidth);
   const title = `Checked for ${counted(load.connections, 'connection')} on port ${load.port}, with data in ${load.dataFolder}.`;

@@ -64,7 +64,10 @@ export class ApiClients {
     await Promise.all(entries.flatMap(({ client, names }) => [client.close(), names.close()]));
   }
 
-  /** Also closes the clients of refused tokens. They would reconnect forever, and the servers would log each refusal. */
+  /**
+   * Schedules the next sweep, which closes idle clients and those whose token is expired or revoked. Such a client
+   * would otherwise reconnect forever, and the servers would log each refusal.
+   */
   #sweepLater(): void {
     if (this.#sweep !== undefined || this.#entries.size === 0) return;
     this.#sweep = this.#clock.timer(sweepMs, async () => {

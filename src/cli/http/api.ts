@@ -142,7 +142,10 @@ function queryOf(text: string): Record<string, string> {
 /** Numbers that JavaScript can't represent exactly are preserved as text. */
 const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
 
-/** Keeps the numbers in a body's arguments, items and result as written. In most languages, 10.0 and 10 differ in type. */
+/**
+ * Preserves the original text of numbers in the body's `arguments`, `items` and `result`. In most languages, 10.0 and
+ * 10 have different types.
+ */
 function keepPayloadNumbers(body: unknown, text: string): void {
   if (typeof body !== 'object' || body === null) return;
   for (const name of ['arguments', 'items', 'result']) {
@@ -150,7 +153,10 @@ function keepPayloadNumbers(body: unknown, text: string): void {
   }
 }
 
-/** Read this much of a body that is too large. Some clients, such as Java's, see no answer until they have sent all. */
+/**
+ * An oversized body is read and discarded up to this size. Some clients, such as Java's, don't read the response until
+ * they have sent the whole body.
+ */
 const discardedBytesMax = 64 * 1024 * 1024;
 
 async function readBody(request: IncomingMessage): Promise<unknown> {

@@ -30,7 +30,7 @@ export function clusterApi(
     access: protection?.access,
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs });
-      // Here and below: converting larger payloads to JSON would block the server.
+      // Limit the payload size, here and for workers below. Converting larger payloads to JSON would block the server.
       client.payloads.loadedBytesMax = bodyBytesMax;
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },

@@ -8,8 +8,8 @@ import type { WorkerDriver } from '../../worker/worker-driver.js';
 
 const storeMsMax = 20_000;
 /**
- * An HTTP worker names an attempt only by its lease token, but two shards of a split app can issue the same token. So
- * the tokens of each extra shard get their own range of this size.
+ * An HTTP worker identifies an attempt only by its lease token, but two shards of a split app can issue the same token.
+ * To keep tokens unique, those of each extra shard are shifted into a separate range of this size.
  */
 const tokensPerShard = 2 ** 42;
 

@@ -1,4 +1,4 @@
-/** The schemas of the settings that say when, where and how many at a time. The client library checks their ranges. */
+/** Schemas of the policy settings: schedule, choice of worker and limits. The client library checks their ranges. */
 import { z } from 'zod';
 import { skipReasons } from '../../client/job.js';
 import { type JobPolicy, missedNames, overlapNames, type RunPolicy } from '../../client/policy.js';
@@ -13,7 +13,7 @@ export const instant: z.ZodISODateTime = z.iso.datetime({
   error: 'must be a time such as 2030-01-31T08:00:00Z; in a URL, write the + of an offset as %2B',
 });
 
-/** The settings of a job as JSON has them: times are text. */
+/** A job's policy in its JSON form, with times as ISO strings. */
 export type JobPolicyJson = Omit<JobPolicy, 'startMs' | 'endMs'> & { readonly start?: string; readonly end?: string };
 
 /** Settings in a request. Null stands for the default. */
@@ -66,7 +66,7 @@ export function nullable<T>(shape: Shape<T>): { [K in keyof T]-?: z.ZodOptional<
   return Object.fromEntries(fields);
 }
 
-/** The fields of a job that are absent if they have their defaults. */
+/** The policy fields in a job response. Each is omitted if it has its default value. */
 export const jobPolicyAnswer: z.ZodRawShape = z
   .object({
     ...runPolicy,

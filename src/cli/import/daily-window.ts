@@ -1,4 +1,4 @@
-/** Converts "at an interval between two times of each day", which PowerJob and Quartz have, to a cron expression. */
+/** Converts a daily window of PowerJob or Quartz, such as "every 15 minutes from 9:00 to 17:00", to cron syntax. */
 import type { Draft } from './draft.js';
 import { quoted, Refusal } from './row.js';
 
@@ -29,7 +29,7 @@ export function setDailyWindow(draft: Draft, window: DailyWindow, zone: string, 
   const times = Array.from({ length: Math.floor((toSec - fromSec) / everySec) + 1 }, (_, i) => fromSec + i * everySec);
   let fields = timeFields(times);
   if (fields === undefined) {
-    // "From 9:00 to 17:00 every 15 minutes" is a cron expression except for its fire at 17:00.
+    // Try again without the last time. "Every 15 minutes from 9:00 to 17:00" fits a cron expression only without 17:00.
     const last = new Date(times.pop()! * 1_000).toISOString().slice(11, 19);
     fields = timeFields(times);
     if (fields === undefined) {
@@ -41,7 +41,7 @@ export function setDailyWindow(draft: Draft, window: DailyWindow, zone: string, 
   draft.setCron(`${fields} ${days.length % 7 === 0 ? '* * ?' : `? * ${days.join(',')}`}`, zone, nowMs);
 }
 
-/** Returns the fields for second, minute and hour that match exactly these times, if there are such fields. */
+/** Returns the cron fields for second, minute and hour that match exactly these times. Undefined if none do. */
 function timeFields(times: readonly number[]): string | undefined {
   const fields = [1, 60, 3_600].map((unit) =>
     [...new Set(times.map((sec) => Math.floor(sec / unit) % 60))].sort((a, b) => a - b),
@@ -50,7 +50,7 @@ function timeFields(times: readonly number[]): string | undefined {
   return matches === times.length ? fields.map(fieldText).join(' ') : undefined;
 }
 
-/** Writes sorted values as a list, or as a range if they have equal distances. */
+/** Formats sorted values as a list, or as a range if they are evenly spaced. */
 export function fieldText(values: readonly number[]): string {
   const [first = 0, second = 0] = values;
   const step = second - first;

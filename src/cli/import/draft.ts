@@ -1,4 +1,6 @@
-/** A job of another scheduler while it is converted, with the list of what differs. */
+/**
+ * A draft is a job that is being imported from another scheduler. It also lists how the job's behaviour will differ.
+ */
 import { InvalidArgumentError } from 'commander';
 import { isTaskdError } from '../../base/errors.js';
 import { newNameProblem } from '../../base/name-rules.js';
@@ -39,10 +41,10 @@ export class Draft {
   readonly source: string;
   readonly app: string;
   name: string;
-  /** None of the other schedulers retries by default. */
+  /** Starts with one attempt, because none of the other schedulers retries by default. */
   readonly job: Settings = { processor: '', retry: { attemptsMax: 1 } };
   readonly after: Draft[] = [];
-  /** Jobs with the same value were one job with several triggers, and must not run at the same time. */
+  /** Drafts with the same value here come from one job with several triggers. They must not run at the same time. */
   exclusiveWith: Draft | undefined;
   /** True: the job is paused even with --active. */
   staysPaused = false;
@@ -56,7 +58,9 @@ export class Draft {
     this.name = plainName(name) || plainName(source);
   }
 
-  /** Runs one step of the conversion, unless an earlier one has failed. A failure concerns only this job. */
+  /**
+   * Runs one step of the conversion, unless an earlier step has failed. If the step fails, only this job is refused.
+   */
   attempt(step: () => void): this {
     try {
       if (this.refusal === undefined) step();
@@ -72,7 +76,7 @@ export class Draft {
     this.differences.push({ reason, remedy });
   }
 
-  /** Reports a difference that makes it unsafe to start the job. */
+  /** Keeps the job paused, and records the difference that makes it unsafe to start. */
   hold(reason: string, remedy: string): void {
     this.staysPaused = true;
     this.differs(`${reason}, so the job stays paused`, `${remedy}, then resume the job`);
@@ -80,14 +84,15 @@ export class Draft {
 
   /** Sets a cron expression in the dialect of Quartz. */
   setCron(cron: string, zone: string, nowMs: number): void {
-    // `planCron` refuses years that are long past. The old scheduler keeps such jobs, and can run them on request.
+    // Check the year first, because `planCron` rejects years that are long past. Such a job is still imported: the old
+    // scheduler keeps it too, and can run it on request.
     const year = Number(cron.split(/\s+/)[6]);
     const isOld = year >= 1970 && year < new Date(nowMs - dayMs).getUTCFullYear();
     if (isOld || planCron(cron, zone, 'quartz').next(nowMs) === undefined) this.dropEndedSchedule();
     else Object.assign(this.job, { cron, zone, dialect: 'quartz' });
   }
 
-  /** Sets the first and last time of the schedule. A time that is not above 0 means no limit. */
+  /** Sets the start and end of the schedule. A value of 0 or less means no limit. */
   setPeriod(startMs: number, endMs: number, nowMs: number): void {
     const { cron, zone = '', everyMs, afterEndMs } = this.job;
     if ((cron ?? everyMs ?? afterEndMs) === undefined) return;
@@ -116,14 +121,14 @@ export class Draft {
     else if (ms > 0) this.job.timeoutMs = ms;
   }
 
-  /** For a job whose code is stored in the other scheduler. */
+  /** For a job whose code is stored in the other scheduler. The code is not imported, so the job stays paused. */
   setScript(processor: string, language: string): void {
     this.job.processor = processor;
     this.hold(`its code (${language}) is not imported`, `move the code into a processor named ${processor}`);
   }
 }
 
-/** Removes what names must not contain, and shortens the name. */
+/** Removes the characters that are not allowed in names, and truncates the name. */
 export function plainName(text: string): string {
   const invisible = /[\s\p{Cc}\p{Cf}\p{Cs}\u115f\u1160\u3164\uffa0]+|\u034f/gu;
   const plain = newNameProblem(text) === '' ? text : text.replace(invisible, ' ').trim().normalize('NFC');
@@ -131,7 +136,10 @@ export function plainName(text: string): string {
   return plain.slice(0, read).trim();
 }
 
-/** The zone of the other scheduler's server. Its data doesn't contain it, and a guess would shift the fires. */
+/**
+ * Returns the time zone of the old scheduler's server, from --zone. The export doesn't contain the zone, and a wrong
+ * guess would shift the fire times.
+ */
 export function serverZone({ zone, file }: ImportOptions): string {
   if (zone !== undefined) return zone;
   throw new InvalidArgumentError(

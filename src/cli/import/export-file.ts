@@ -6,7 +6,7 @@ import { readDump, rowsMax, type Tables } from './sql-dump.js';
 import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;
-/** JSON and XML have no logs in them, and take much more memory for each byte. */
+/** Lower than the limit for SQL dumps: JSON and XML exports contain no logs, and need much more memory to parse. */
 export const documentBytesMax: number = 16 * 1024 * 1024;
 
 /** The first bytes of gzip, zip and the custom format of pg_dump. */
@@ -35,7 +35,7 @@ export function readExport(bytes: Buffer, file: string, wanted: RegExp): ExportF
   return first === '<' ? { format: 'XML', root: readXml(decoded, file) } : readJson(decoded, file);
 }
 
-/** Accepts one job, an array of jobs, or a response of the admin's API with either in its `data`. */
+/** Accepts one job, an array of jobs, or an admin API response that has either of these in its `data` field. */
 function readJson(text: string, file: string): ExportFile {
   try {
     let value: unknown = JSON.parse(text);
@@ -55,11 +55,11 @@ function readJson(text: string, file: string): ExportFile {
   }
 }
 
-/** Returns the rows by their `id`. Throws if two have the same. */
+/** Indexes the rows by `id`. Throws if an id occurs twice. */
 export function byId(rows: readonly Row[] | undefined, file: string): Map<string, Row> {
   const found = new Map<string, Row>();
   for (const [at, row] of (rows ?? []).entries()) {
-    // PowerJob removes the id from an exported job.
+    // Fall back to the row number, because PowerJob omits the id from an exported job.
     const id = row.word('id') || String(at + 1);
     if (found.has(id)) {
       throw new InvalidArgumentError(`${file} has two rows with the id ${id}: export one database at a time`);

@@ -50,7 +50,7 @@ function makeNamesUnique(drafts: readonly Draft[]): void {
   }
 }
 
-/** Sorts topologically, and refuses the jobs that can't be sorted. */
+/** Sorts topologically. Refuses the jobs that are in a dependency cycle or downstream of one. */
 function parentsFirst(drafts: readonly Draft[]): Draft[] {
   const children = new Map<Draft, Draft[]>(drafts.map((draft) => [draft, []]));
   for (const draft of drafts) for (const parent of draft.after) children.get(parent)!.push(draft);
@@ -72,7 +72,7 @@ function parentsFirst(drafts: readonly Draft[]): Draft[] {
   return [...ordered, ...circular];
 }
 
-/** Sets what refers to other jobs. Their names are final by now. */
+/** Fills in the settings that refer to other jobs. Call this only after the job names are final. */
 function link({ app, job, after, exclusiveWith }: Draft): void {
   if (exclusiveWith !== undefined) Object.assign(job, { key: exclusiveWith.name, concurrency: 1 });
   if (after.length > 0)

@@ -1,4 +1,4 @@
-/** Converts the settings of one job of PowerJob. The database stores choices as numbers, and JSON has their names. */
+/** Converts the settings of one PowerJob job. Enum values are numbers in an SQL dump, and names in a JSON export. */
 import { secondOfDay, setDailyWindow } from './daily-window.js';
 import { type Draft, type ImportOptions, plainName, serverZone } from './draft.js';
 import { quoted, Refusal, type Row } from './row.js';
@@ -30,11 +30,11 @@ export function isEnabled(row: Row): boolean {
 /** Sets everything except the schedule. */
 export function setWork(draft: Draft, id: string, row: Row): void {
   const { job } = draft;
-  // The name must be UTF-8.
+  // Called only for validation: throws if the name is not UTF-8.
   row.text('job_name');
   const type = choice(row, 'processor_type', processorTypes);
   if (type === 'SHELL' || type === 'PYTHON') draft.setScript(`script-${id}`, type);
-  // The class of an external processor follows the id of its container.
+  // An external processor is written as `containerId#className`. Keep only the class name.
   else job.processor = row.text('processor_info').trim().replace(/^\d+#/, '');
   const parameters = row.text('job_params');
   if (parameters !== '') job.arguments = parameters;
@@ -73,7 +73,8 @@ function setWorkers(draft: Draft, row: Row): void {
   }
   const filters = [row.word('designated_workers'), dispatch === 'SPECIFY' ? row.word('dispatch_strategy_config') : ''];
   for (const filter of new Set(filters.filter((each) => each !== ''))) {
-    // A list there means "any of these", but a worker needs all tags of a job. So a list becomes one tag.
+    // In PowerJob, a worker must match any one entry of the list. In taskd, a worker must have all tags of the job. So
+    // convert the whole list to a single tag.
     const tag = plainName(filter.replace(/^tag(?:In|Equals):/, '').replaceAll(',', '|'));
     job.tags = [...(job.tags ?? []), tag];
     draft.differs(
@@ -101,7 +102,7 @@ export function setSchedule(draft: Draft, row: Row, options: ImportOptions): voi
   draft.setPeriod(lifecycle.integer('start'), lifecycle.integer('end'), options.nowMs);
 }
 
-/** PowerJob accepts `*` in a day field where Quartz needs `?`. */
+/** Converts a PowerJob cron expression to Quartz syntax. PowerJob accepts `*` in a day field where Quartz needs `?`. */
 function quartzCron(expression: string): string {
   const fields = expression.split(/\s+/);
   if (fields.length < 6 || fields.includes('?')) return expression;

@@ -1,4 +1,4 @@
-/** Converts a workflow of PowerJob to one job for each node. The first nodes get the schedule, the others `after`. */
+/** Converts a PowerJob workflow to one job per node. Root nodes get the schedule, and the other nodes get `after`. */
 import { Draft, type ImportOptions } from './draft.js';
 import { isEnabled, setSchedule, setWork, warnOfAlarms } from './powerjob-settings.js';
 import { Refusal, type Row } from './row.js';
@@ -10,13 +10,15 @@ export interface Workflow {
   /** The rows of job_info and workflow_node_info, by id. */
   readonly jobs: ReadonlyMap<string, Row>;
   readonly nodes: ReadonlyMap<string, Row>;
-  /** Receives the ids of the jobs that the workflow uses. */
+  /** Output: the conversion adds the ids of the jobs that the workflow uses. */
   readonly usedJobs: Set<string>;
 }
 
 const nodesMax = 1_000;
 
-/** If any node can't be converted, returns one refused draft. Half a workflow would do something else. */
+/**
+ * If any node can't be converted, returns a single refused draft, because a partial workflow would behave differently.
+ */
 export function convertWorkflow(workflow: Workflow, options: ImportOptions): Draft[] {
   const whole = new Draft(`workflow ${workflow.id}`, workflow.app, workflow.row.word('wf_name'));
   let steps: Draft[] = [];
@@ -48,7 +50,7 @@ function stepsOf(workflow: Workflow, whole: Draft, options: ImportOptions): Draf
   for (const edge of graph.objects('edges')) before.get(edge.word('to'))?.add(edge.word('from'));
   const first: Draft[] = [];
   for (const [id, step] of steps) {
-    // PowerJob passes over a disabled node, so its predecessors take its place. The loop visits the added entries too.
+    // PowerJob skips a disabled node, so depend on its predecessors instead. The loop also visits the entries it adds.
     const earlier = new Set(before.get(id));
     for (const each of earlier) {
       if (steps.has(each)) step.after.push(steps.get(each)!);

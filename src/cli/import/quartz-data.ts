@@ -3,7 +3,7 @@ import { utf8Text } from '../json.js';
 
 export type JobData = ReadonlyMap<string, string>;
 
-/** Returns undefined if the data is a serialized map with other values than strings. */
+/** Returns undefined if the data can't be read, for example if it is a serialized map with non-string values. */
 export function readJobData(cell: Buffer): JobData | undefined {
   const text = byteaText(cell.toString('latin1'));
   if (text.startsWith('\xac\xed')) return serializedStrings(Buffer.from(text, 'latin1'));

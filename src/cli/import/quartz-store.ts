@@ -6,15 +6,15 @@ import { Row } from './row.js';
 import { prefixOf, type Tables } from './sql-dump.js';
 import type { XmlElement } from './xml.js';
 
-/** A job or a trigger, with the column names of the tables. */
+/** A job or a trigger. `row` uses the column names of Quartz's tables, even if the source is XML. */
 export interface Stored {
   readonly row: Row;
-  /** Undefined if it can't be read. */
+  /** The job data map. Undefined if it can't be read. */
   readonly data: JobData | undefined;
 }
 
 export interface Trigger extends Stored {
-  /** The trigger's row in the table of its type. */
+  /** The trigger's row in the type-specific table, such as `cron_triggers`. */
   readonly schedule: Row | undefined;
 }
 
@@ -84,7 +84,7 @@ function childrenOf(parents: readonly XmlElement[], name: string): XmlElement[] 
   return parents.flatMap(({ children }) => children.filter((child) => child.name === name));
 }
 
-/** `columns` renames the elements whose names differ from those in the tables. */
+/** Converts an XML element to a row. `columns` maps element names to column names, where they differ. */
 function storedOf(element: XmlElement, columns: Readonly<Record<string, string>>, type: string): Stored {
   const cells = element.children.map(
     ({ name, text }) => [Object.hasOwn(columns, name) ? columns[name]! : name, text] as const,

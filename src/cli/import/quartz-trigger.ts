@@ -41,12 +41,12 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   } else if (type === 'SIMPLE') period = setSimple(draft, row, schedule, period);
   else if (type === 'CAL_INT') setCalendarInterval(draft, schedule, period.startMs, options);
   else setDaily(draft, schedule, options);
-  // A start in the past matters only for the phase of an interval.
+  // Drop a start time in the past, unless the job has an interval, which is counted from the start.
   const isStartNeeded = period.startMs > options.nowMs || draft.job.everyMs !== undefined;
   draft.setPeriod(isStartNeeded ? period.startMs : 0, period.endMs, options.nowMs);
 }
 
-/** `instruction` is a number in the tables and a name in XML. The numbers differ between the types of triggers. */
+/** Converts a misfire instruction. It is a number in SQL and a name in XML. The numbers depend on the trigger type. */
 function missedOf(instruction: string, isSimple: boolean, schedule: Row): NonNullable<JobPolicy['missed']> {
   if (/^-1$|IGNORE_MISFIRE/.test(instruction)) return 'all';
   if (!isSimple) return /^2$|DO_NOTHING/.test(instruction) ? 'skip' : 'once';
@@ -54,7 +54,7 @@ function missedOf(instruction: string, isSimple: boolean, schedule: Row): NonNul
   return /^[45]$|RESCHEDULE_NEXT/.test(instruction) ? 'skip' : 'once';
 }
 
-/** The tables have milliseconds. XML has a date and time, which is in the server's zone unless it has an offset. */
+/** Reads a timestamp. SQL has milliseconds. XML has a date and time, in the server's zone unless it has an offset. */
 function instantOf(row: Row, column: string, options: ImportOptions): number {
   const text = row.word(column);
   const [date, offset] = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? [];
@@ -88,7 +88,7 @@ function zoneOf(draft: Draft, id: string, options: ImportOptions): string {
 /** taskd has no repeat count, so the time of the last repetition becomes the end. */
 function setSimple(draft: Draft, row: Row, schedule: Row, period: Period): Period {
   const repeats = schedule.integer('repeat_count');
-  // A single fire is an interval of any length that ends at its start.
+  // Express a single fire as an interval whose end equals its start. The length of the interval doesn't matter.
   const everyMs = repeats === 0 ? dayMs : schedule.integer('repeat_interval');
   if (repeats >= 0 && period.startMs === 0) {
     const reason = 'it fired when the application started, and now runs only on request';
@@ -120,7 +120,7 @@ function setCalendarInterval(draft: Draft, schedule: Row, startMs: number, optio
   const months = unit === 'YEAR' ? 12 * count : unit === 'MONTH' ? count : 0;
   let days = unit === 'DAY' ? '* * ?' : `? * ${start.getUTCDay() + 1}`;
   if (unitMs === undefined) {
-    // From the 29th on, Quartz moves the day in shorter months.
+    // Refuse days after the 28th: Quartz moves them to an earlier day in shorter months, and cron doesn't.
     if (startMs === 0 || months < 1 || 12 % months !== 0 || start.getUTCDate() > 28) {
       throw new Refusal(
         `no cron expression has its interval of ${count} ${unit}`,

@@ -1,4 +1,4 @@
-/** Converts the jobs of Quartz. Each trigger becomes a job, because a job of taskd has one schedule. */
+/** Converts Quartz jobs. Each trigger becomes a separate job, because a taskd job has only one schedule. */
 import { InvalidArgumentError } from 'commander';
 import { priorityMax } from '../../client/job-definition.js';
 import { appOf, type Conversion, Draft, type ImportOptions } from './draft.js';
@@ -58,7 +58,7 @@ function nameOf(row: Row, kind: 'job' | 'trigger'): string {
 
 function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefined): void {
   const { job } = draft;
-  // The name must be UTF-8.
+  // Called only for validation: throws if the name is not UTF-8.
   row.text('job_name');
   job.processor = row.text('job_class_name').trim();
   job.priority ??= defaultPriority;
@@ -67,7 +67,7 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
   if (data === undefined || (trigger !== undefined && trigger.data === undefined)) {
     draft.hold("its job data has Java objects that can't be read", 'set the arguments with --args');
   }
-  // Quartz 1 has one column for both annotations.
+  // In Quartz 1, `is_stateful` stands for both `is_nonconcurrent` and `is_update_data`.
   const isStateful = row.flag('is_stateful');
   const isKnown = row.has('is_nonconcurrent') || row.has('is_stateful');
   if (isKnown && !isStateful && !row.flag('is_nonconcurrent')) job.overlap = 'allow';

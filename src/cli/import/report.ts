@@ -13,7 +13,9 @@ export function findingsJson({ drafts, warnings }: Conversion): Record<string, u
   };
 }
 
-/** Prints the findings to standard error. The jobs that are not imported come last, where they are seen. */
+/**
+ * Prints the findings to standard error. Jobs that were not imported follow the differences, so that they stand out.
+ */
 export function noteFindings(output: Output, { drafts, warnings }: Conversion): void {
   const note = (label: string, { app, name, source }: Draft, { reason, remedy }: Finding): void =>
     output.note(`${label}: ${app}/${name} (${source}): ${reason}. Remedy: ${remedy}.`);

@@ -11,7 +11,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Strings of a dump are bytes, because a dump may contain binary data. */
+/** Strings from an SQL dump are stored as Buffers, because a dump may contain binary data. */
 export type Cell = string | Buffer | null;
 
 const keyOf = (column: string): string => column.toLowerCase().replace(/[_-]/g, '');
@@ -59,7 +59,7 @@ export class Row {
     throw new Refusal(`${column} is ${quoted(text)}, not a whole number of at most 15 digits`, 'correct it');
   }
 
-  /** Accepts the forms of SQL, JSON and XML, and MySQL's BIT. */
+  /** Reads a boolean as SQL, JSON or XML writes it, including MySQL's BIT type. */
   flag(column: string): boolean {
     return ['1', '\x01', 't', 'true', 'y'].includes(this.word(column).toLowerCase());
   }
@@ -91,7 +91,7 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** A value of the file in a message. */
+/** Quotes a value from the file for an error message, and truncates it if it is long. */
 export function quoted(text: string): string {
   return JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
 }

@@ -10,7 +10,7 @@ const columnsMax = 1_000;
 /** The tables of a dump, by their names in lower case and without the schema. */
 export type Tables = ReadonlyMap<string, readonly Row[]>;
 
-/** Words that start an entry of CREATE TABLE that is not a column. */
+/** Keywords that start a constraint or an index in CREATE TABLE, rather than a column. */
 const constraints = /^(?:primary|unique|key|index|constraint|foreign|check|fulltext|spatial)$/i;
 
 /** `text` has one character for each byte. Reads the tables whose names match `wanted`. */
@@ -65,7 +65,7 @@ class DumpReader {
   /** Reads the name of a table, and returns it if the table is wanted. */
   #table(): string | undefined {
     let name = this.#sql.next().text.toLowerCase();
-    // Tools other than pg_dump may write no header. `public` is the default schema of PostgreSQL.
+    // Also detect PostgreSQL by its default schema, `public`. Tools other than pg_dump may write no header.
     if (name === 'public') this.#sql.isPostgres = true;
     while (this.#sql.accept('.')) name = this.#sql.next().text.toLowerCase();
     if (!this.#wanted.test(name)) return undefined;

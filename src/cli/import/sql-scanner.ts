@@ -1,4 +1,4 @@
-/** Splits a dump of MySQL or PostgreSQL into tokens. It reads each byte a fixed number of times. */
+/** Splits a MySQL or PostgreSQL dump into tokens, in linear time. */
 import { InvalidArgumentError } from 'commander';
 
 export interface Token {
@@ -9,12 +9,12 @@ export interface Token {
 }
 
 const space = /[ \t\n\f\v]*/y;
-/** Text that was copied from a web page may have this in place of spaces. A word never has its first byte. */
+/** The UTF-8 bytes of a no-break space, common in text copied from a web page. `word` never matches the byte 0xC2. */
 const noBreakSpace = '\xc2\xa0';
 const word = /[\w\xc3-\xff][\w$\x80-\xbf\xc3-\xff]*/y;
 const dollarQuote = /\$\w{0,63}\$/y;
 const quoteOrEscape = /['"`\\]/g;
-/** The characters that can end a statement or hide its end. */
+/** Matches a semicolon, or the start of a quote or comment, inside which a semicolon doesn't end the statement. */
 const special = /[;'"`#$]|--|\/\*/g;
 
 const mysqlEscapes: Readonly<Record<string, string>> = {
@@ -66,7 +66,7 @@ export class SqlScanner {
     return isPrefix ? this.#quotedToken(true) : { kind: 'word', text: found };
   }
 
-  /** Consumes the next token if it is this sign, or this word in any case. */
+  /** Consumes the next token if it is the sign or word `expected`. Words are compared case-insensitively. */
   accept(expected: string): boolean {
     const at = this.#at;
     const { kind, text } = this.next();
@@ -84,7 +84,7 @@ export class SqlScanner {
     return line;
   }
 
-  /** Moves behind the next semicolon. Creates no tokens, because most of a dump is usually logs. */
+  /** Skips past the end of the statement. For speed, creates no tokens: most of a dump is usually log tables. */
   skipStatement(): void {
     for (;;) {
       special.lastIndex = this.#at;

@@ -31,7 +31,7 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
     const title = row.has('job_desc') ? 'job_desc' : 'name';
     const draft = new Draft(`job ${id}`, app, `${row.word(title) || `job ${id}`}${suffix}`);
     return draft.attempt(() => {
-      // The name must be UTF-8.
+      // Called only for validation: throws if the name is not UTF-8.
       row.text(title);
       setWork(draft, id, row);
       setRoute(draft, row.word('executor_route_strategy'));
@@ -45,7 +45,7 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
     const isRunning = row.word('trigger_status') === '1';
     const hasSchedule = row.word('schedule_type') !== 'NONE';
     const itsParents = parents.get(id) ?? [];
-    // A parent starts its child even if the child is stopped.
+    // In XXL-JOB, a parent job triggers its child job even if the child is stopped.
     if (itsParents.length > 0 && !(isRunning && hasSchedule)) {
       setParents(draft, itsParents);
       if (hasSchedule)

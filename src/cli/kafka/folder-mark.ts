@@ -1,6 +1,8 @@
 /**
- * Keeps a data folder from being used with the wrong log. The file `on-kafka` says that the jobs are in Kafka, and in
- * which cluster there. A broker refuses a folder with that file, and a server on Kafka refuses a broker's folder without it.
+ * Prevents a data folder from being used with the wrong log. The folder's *mark* is the file `on-kafka`. It records
+ * that the jobs are stored in Kafka, and which taskd cluster they belong to.
+ *
+ * A broker refuses a folder that has a mark. A server on Kafka refuses a broker's folder that has no mark.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { KafkaCluster } from '../../kafka/kafka-cluster.js';
@@ -13,7 +15,7 @@ type Named = Pick<KafkaCluster, 'id' | 'name'>;
 /** Returns the cluster that the folder belongs to, or undefined if the folder has no mark. */
 export async function readMark(files: Files, folder: string): Promise<Named | undefined> {
   const bytes = await readFile(files, `${folder}/${onKafkaName}`, 65_536).catch((error: unknown) => {
-    // A later step of the start explains why the path is no usable folder.
+    // Ignore these errors here. A later startup step reports why the path is not a usable folder.
     if (error instanceof FileError && (error.code === 'ENOTDIR' || error.code === 'EACCES')) return undefined;
     throw error;
   });
@@ -34,7 +36,7 @@ export async function unmark(files: Files, folder: string): Promise<void> {
   await files.syncFolder(folder);
 }
 
-/** The error for a folder that is used with another cluster than that of its mark. */
+/** The error for a folder whose mark names a different cluster. */
 export function otherCluster(folder: string, mark: Named, cluster: Named): TaskdError {
   const given = mark.name === cluster.name ? 'whose topics were deleted' : `not to ${cluster.name}`;
   const remedy = 'correct the URL. For another cluster, choose another --data';
@@ -49,7 +51,7 @@ export async function checkBrokerFolder(files: Files, folder: string): Promise<v
   throw new TaskdError(ErrorCode.CONFLICT, `the jobs of ${folder} are in Kafka: ${remedy}`);
 }
 
-/** Connects a server to its cluster. Creates a cluster only for a folder that belongs to none yet. */
+/** Connects a server to its cluster on Kafka. Creates a new cluster only if the folder has no mark yet. */
 export async function connectWithFolder(cluster: KafkaCluster, folder: string): Promise<void> {
   const { files } = cluster.client.runtime;
   const mark = await readMark(files, folder);

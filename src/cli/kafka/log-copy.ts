@@ -1,4 +1,4 @@
-/** Reads whole logs for `taskd move`, and sums up their content for its check. */
+/** Reads whole logs for `taskd move`, and computes the digests with which the move verifies its copy. */
 import { createHash } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { BatchClass } from '../../batch/header.js';
@@ -10,14 +10,14 @@ import { ShardCore } from '../../scheduler/core/shard-core.js';
 import { planJob } from '../../scheduler/job-cron.js';
 import { loadCheckpoint } from '../../scheduler/shard-loader.js';
 
-/** About so much of a log is in memory at a time. */
+/** Roughly how many bytes of a log are held in memory at a time. */
 const stretchBytes = 4 * 1024 * 1024;
 /** Give up if a log can't be read for this long. */
 const troubleMs = 60_000;
 
 export interface LogSource {
   readonly start: number;
-  /** Returns the batches from `offset` to the end, some at a time. */
+  /** Yields the batches from `offset` to the end of the log, in chunks. */
   read(offset: number): AsyncIterable<readonly CommittedBatch[]>;
 }
 
@@ -55,8 +55,8 @@ export async function sourceOf({ clock }: Runtime, log: TaskLog): Promise<LogSou
 export const endOf = ({ baseOffset, records }: CommittedBatch): number => baseOffset + records.length;
 
 /**
- * Returns a broker's whole history as one log with new offsets: first the runs in its files, then those that are only in
- * its topic. The topic alone has only the latest runs.
+ * Returns a broker's whole run history as one log with new offsets. The history topic has only the latest runs. So this
+ * reads the history files first, and then the runs that are only in the topic.
  */
 export async function historySource(runtime: Runtime, folder: string, topic: LogSource): Promise<LogSource> {
   const { files } = runtime;
@@ -64,7 +64,7 @@ export async function historySource(runtime: Runtime, folder: string, topic: Log
   async function* all(): AsyncGenerator<Omit<CommittedBatch, 'baseOffset'>> {
     let end = 0;
     for (const name of names) {
-      // A crash can leave a file whose runs are in its successor too. Readers of the history skip repeated runs.
+      // After a crash, two files may contain the same runs. That is harmless: readers of the history skip duplicates.
       const range = parseBlockName(name);
       if (range === undefined) continue;
       end = Math.max(end, range.end);

@@ -1,13 +1,14 @@
 /**
  * Moves a stopped cluster between a broker's data folder and Kafka.
  *
- * Each log is copied from its start, which the cleaner keeps close to what is alive. Every record keeps its offset and
- * its append time. So ids, versions and lease tokens stay valid, and new ones are higher.
+ * Each log is copied from its start offset. The cleaner trims the logs, so little obsolete data is copied. Every record
+ * keeps its offset and its append time. So ids, versions and lease tokens stay valid, and new ones are higher.
  *
- * The order of effects lets only one side run at any time, and lets an interrupted move be repeated:
- * - To Kafka: enter the phase `importing`, copy, check, write the folder's mark, enter the phase `open`.
- * - From Kafka: write the folder's mark, enter the phase `exporting`, copy, check, enter the phase `exported`, remove
- *   the mark. Servers run only in the phase `open`, and brokers only on a folder without a mark.
+ * The cluster's *phase* is stored in Kafka, and servers on Kafka run only in the phase `open`. A broker runs only if
+ * its folder has no *mark* (see folder-mark.ts). The following order ensures that only one side can run at a time, and
+ * that an interrupted move can be repeated:
+ * - To Kafka: enter the phase `importing`, copy, verify, write the mark, enter the phase `open`.
+ * - From Kafka: write the mark, enter the phase `exporting`, copy, verify, enter the phase `exported`, remove the mark.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { historyTopicBytes, historyTopicName } from '../../base/history-limits.js';
@@ -39,7 +40,7 @@ export interface MoveOptions {
   readonly say: (line: string) => void;
 }
 
-/** A topic on both sides. */
+/** A copied topic, with its original logs (`from`) and their copies (`to`). */
 interface Moved {
   readonly name: string;
   readonly from: readonly TaskLog[];
@@ -109,7 +110,7 @@ export async function moveToKafka(cluster: KafkaCluster, options: MoveOptions): 
   }
 }
 
-/** Continues at the end of `target`, so that an interrupted copy is completed. */
+/** Copies a log. Resumes at the end of `target`, so that an interrupted copy is completed. */
 async function copyToKafka(source: LogSource, target: KafkaTaskLog): Promise<void> {
   let end = await target.offsetAt(Number.MAX_SAFE_INTEGER);
   if (end < source.start) throw conflict('the folder was used after an interrupted move: move it to another prefix');
@@ -155,7 +156,7 @@ export async function moveFromKafka(cluster: KafkaCluster, options: MoveOptions)
       await markOnKafka(files, folder, cluster);
       await cluster.write({ kind: 'exporting', folder: broker.clusterId });
       try {
-        // After this time, a server that was paused or cut off acknowledges nothing more.
+        // Wait for `freshMs`. After that, even a server that was paused or cut off can no longer acknowledge writes.
         await new Promise<void>((resolve) => clock.timer(freshMs, resolve));
         await cluster.refresh();
         if (keys !== undefined) await restoreKeys(cluster, keys, folder);
@@ -198,7 +199,8 @@ async function copyFromKafka(
   for (const name of ['history', kafkaHistoryName]) {
     if (await files.exists(`${folder}/${name}`)) await files.removeFolder(`${folder}/${name}`);
   }
-  // A broker keeps only the latest runs in the topic, so the history's files must exist before it starts.
+  // Build the history files now. They must exist before the broker starts, because it keeps only the latest runs in the
+  // topic.
   for (const log of await broker.logs(historyTopicName))
     await (await HistoryStore.open(runtime, `${folder}/history`, log, history)).stop();
 }
@@ -226,13 +228,13 @@ async function keysToRestore(cluster: KafkaCluster, options: MoveOptions): Promi
   );
 }
 
-/** Without the list of tokens, revoked tokens would be valid again. */
+/** Writes the keys and the token list to the data folder. Without the list, revoked tokens would be valid again. */
 async function restoreKeys({ records }: KafkaCluster, keys: SharedKeys, dataFolder: string): Promise<void> {
   const folder = new SecurityFolder(dataFolder);
   await folder.ensure();
   await folder.remove('server.pem');
   await folder.write('token-key.pem', keys.tokenKey);
-  // The text of the certificate is the whole file, with the key.
+  // `certificate` holds the text of the whole PEM file, including the private key.
   await folder.write('authority.pem', keys.authority.certificate);
   await (await TokenFile.open(folder)).save([...records.tokens.values()] as IssuedToken[]);
 }

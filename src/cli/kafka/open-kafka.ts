@@ -1,4 +1,4 @@
-/** Loads the code for Kafka. Its library is an optional dependency, so nothing else may import that code at once. */
+/** Loads the Kafka code on demand. The Kafka library is optional, so nothing may import that code at startup. */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { KafkaCluster } from '../../kafka/kafka-cluster.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -6,7 +6,7 @@ import { type KafkaUrl, kafkaSettings } from './kafka-url.js';
 
 const library = '@platformatic/kafka';
 
-/** The cluster is not connected yet. While Kafka is unavailable, it repeats each step for up to `waitMs`. */
+/** Returns a cluster that is not connected yet. It retries each step for up to `waitMs` while Kafka is unavailable. */
 export async function kafkaCluster(runtime: Runtime, url: KafkaUrl, waitMs: number): Promise<KafkaCluster> {
   const settings = kafkaSettings(url, process.env);
   const { KafkaCluster } = await import('../../kafka/kafka-cluster.js').catch((error: NodeJS.ErrnoException) => {

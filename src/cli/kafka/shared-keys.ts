@@ -1,9 +1,10 @@
 /**
- * The security of a cluster on Kafka. Its private keys are in a folder that the operator copies to the servers. Kafka has
- * only the hash of the certificate authority, and the list of tokens without their secrets.
+ * Keys and tokens of a cluster on Kafka. The private keys are in a folder that the operator copies to the servers.
+ * Kafka stores only the hash of the certificate authority, and the list of tokens without their secrets.
  *
- * Keys belong to one cluster, because only that cluster knows which of their tokens are revoked. So a server never
- * records its keys in Kafka. Only `taskd keys` does, with new keys, and `taskd move`, with their tokens.
+ * A set of keys must be used by only one cluster, because another cluster wouldn't know which tokens are revoked. So a
+ * server never registers its keys in Kafka. Only two commands do: `taskd keys` registers new keys, and `taskd move`
+ * registers existing keys together with their token list.
  */
 import { createPrivateKey } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
@@ -17,7 +18,7 @@ import { ClusterKeeper, type ClusterKeys } from '../security/keeper.js';
 import { identityIn, SecurityFolder, textOfIdentity } from '../security/security-folder.js';
 import { newTokenKey } from '../security/tokens.js';
 
-/** So many tokens fit into a record. */
+/** Maximum number of tokens in one Kafka record. */
 const recordTokensMax = 200;
 
 export interface SharedKeys extends ClusterKeys {
@@ -74,7 +75,7 @@ export function assertSameKeys({ records, name }: KafkaCluster, keys: SharedKeys
   throw new TaskdError(ErrorCode.CONFLICT, text);
 }
 
-/** Takes over the keys and tokens in the folder `security` of a cluster that moves here. */
+/** For a move to Kafka: registers the keys in the folder `path`, and copies its token list to Kafka. */
 export async function importKeys(cluster: KafkaCluster, path: string): Promise<void> {
   const keys = await readKeys(path);
   await cluster.write({ kind: 'authority', hash: keys.hash, replaces: undefined });

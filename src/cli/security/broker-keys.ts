@@ -1,14 +1,16 @@
 /**
- * The security of one of several brokers. Each of them ends up as a keeper, with the cluster's keys and the list of tokens
- * in its folder `security`. None of this is in a Raft log: brokers need certificates and tokens before they can reach
- * each other, and a log can be fetched and exported.
+ * Manages the keys and tokens of a replicated broker. Each replicated broker eventually becomes a *keeper*: it has the
+ * cluster's private keys and the token list in its `security` folder. Until then it is a *member* (see member.ts).
+ *
+ * The keys and tokens are not stored in a Raft log, for two reasons. Brokers need certificates and tokens before they
+ * can reach each other, and a log can be fetched and exported.
  *
  * ```
  * empty folder ──joins with a node token──▶ member ──another broker sends the keys──▶ keeper
  *       └───────────────────────creates the cluster─────────────────────────────────────▲
  * ```
  *
- * This file answers the other brokers. token-exchange.ts calls them, and has the rules.
+ * This file handles requests from the other brokers. token-exchange.ts sends such requests, and explains the protocol.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { Connections } from '../../rpc/connections.js';
@@ -45,7 +47,7 @@ export class BrokerKeys {
   #connections: Connections | undefined;
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
-  /** A member's work and the arrival of the keys take turns, because both write `token-key.pem`. */
+  /** Serialises a member's operations with the storing of received keys, because both write `token-key.pem`. */
   #turn: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
@@ -80,7 +82,7 @@ export class BrokerKeys {
     await Promise.all([this.#inTurn(() => this.#cluster.refresh()), this.#exchange?.repair()]);
   }
 
-  /** See `ClusterKeeper`. A member does this when the keys arrive. */
+  /** See `ClusterKeeper.inviteLocalAdmin`. On a member, the call is deferred until the keys arrive. */
   async inviteLocalAdmin(server: Address, others: readonly Address[]): Promise<void> {
     this.#localAdmin = [server, others];
     await this.#keeper?.inviteLocalAdmin(server, others);
@@ -100,7 +102,7 @@ export class BrokerKeys {
 
   #serve(keeper: ClusterKeeper): void {
     const { nodeId, others } = this.#options;
-    // A keeper's credentials trust only the cluster's own authority, whatever the string in `--join` trusts.
+    // Use the keeper's credentials. They trust only the cluster's own CA, even if `--join` specifies another one.
     const { credentials } = keeper;
     const connections = new Connections(this.#runtime, { clientId: nodeId, kind: 'node', credentials });
     this.#connections = connections;

@@ -1,7 +1,7 @@
 /**
- * Handles `--join` on a server that has the cluster's keys. An administrator may set `TASKD_JOIN` for all servers of a
- * machine, or for all machines, so the cluster's creator can get the setting too. It has no need to join, so it ignores
- * the setting. So does each of several brokers, once it has the keys.
+ * Handles `--join` on a server that already has the cluster's keys. Such a server doesn't need to join, so it ignores
+ * the setting. This applies to the server that created the cluster, and to a replicated broker that has received the
+ * keys. They may have the setting because an administrator has set `TASKD_JOIN` for all servers.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
@@ -11,9 +11,10 @@ import { authorityHash } from './authority.js';
 import { SecurityFolder } from './security-folder.js';
 
 /**
- * True if this server has the keys of the cluster that `join` refers to: it created the cluster, or is one of several
- * brokers. Only such a server has `authority.pem` in its data folder. Rejects with CONFLICT if that file exists but:
- * - this process is neither a name server nor one of several brokers, or
+ * True if this server has the keys of the cluster that `join` refers to. That is the case if `authority.pem` is in its
+ * data folder. Only the cluster's creator and replicated brokers have this file. Rejects with CONFLICT if the file
+ * exists but:
+ * - this process is neither a name server nor a replicated broker, or
  * - `join` refers to a different cluster.
  */
 export async function hasClusterKeys(

@@ -101,20 +101,20 @@ export class IssuedTokens {
     await this.#save(this.all.map((each) => (isDue(each, nowMs) ? { ...each, isRevoked: true } : each)));
   }
 
-  /** Resolves once the present list is durable. Repeats a failed save. */
+  /** Resolves once the current list is durable. Retries a failed save. */
   saved(): Promise<void> {
-    // A list that was read at the start may be from a write that was killed before its last sync.
+    // Save even a list that is unchanged since startup: the previous process may have been killed before syncing it.
     return this.#saving?.catch(() => this.#save(this.all)) ?? this.#save(this.all);
   }
 
-  /** Adds what another copy of the list knows, and begins to save it. Returns false if nothing was new. */
+  /** Merges another copy of the list into this one, and starts saving the result. Returns false if nothing changed. */
   merge(others: readonly IssuedToken[], nowMs: number): boolean {
     const newer = newerTokens(others, this.all);
     if (newer.length === 0) return false;
     const merged = mergedTokens(this.all, newer);
-    // The other copy may still have the expired tokens that `add` has dropped here, or the other way round.
+    // Merging can restore expired tokens that one of the copies had dropped. Drop them again if the list is too long.
     const kept = merged.length <= tokensMax ? merged : merged.filter((each) => isRecent(each, nowMs));
-    // `saved` and `settle` report a failure.
+    // Ignore a failure here: `saved` and `settle` retry the save, and report the error.
     this.#save(kept).catch(() => {});
     return true;
   }
@@ -135,7 +135,7 @@ export class IssuedTokens {
     try {
       await this.#save([...kept, token]);
     } catch (error) {
-      // Nobody receives this token, so don't list it.
+      // The save failed, so the caller never receives this token. Remove it from the list.
       if (this.#store.isUnsaved) await this.#save(this.all.filter(({ id }) => id !== token.id)).catch(() => {});
       throw error;
     }

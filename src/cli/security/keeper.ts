@@ -2,8 +2,8 @@
  * A *keeper* is a server that holds the CA key and the token signing key. It issues certificates to servers that join,
  * and it issues and revokes tokens.
  *
- * The server that created the cluster is a keeper. So is each of several brokers (see broker-keys.ts), and on Kafka every
- * server with `--keys`.
+ * The keepers are: the server that created the cluster, every replicated broker (see broker-keys.ts), and on Kafka
+ * every server with `--keys`.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -28,9 +28,9 @@ export interface ClusterKeys {
 
 /** The other brokers' copies of the list of tokens. */
 export interface TokenCopies {
-  /** Resolves once this server's list has all acknowledged changes. */
+  /** Fetches the other copies. Resolves once this server's list has all acknowledged changes. */
   gather(): Promise<void>;
-  /** Resolves once the changes in this server's list survive the loss of its disk. */
+  /** Replicates this server's list. Resolves once its changes would survive the loss of this server's disk. */
   spread(): Promise<void>;
 }
 
@@ -106,7 +106,7 @@ export class ClusterKeeper {
     return ClusterKeeper.#create(folder, { authority, tokenKey }, identity, store, isNew, now, logger, access);
   }
 
-  /** Uses keys and tokens that other servers have too. */
+  /** Creates a keeper on Kafka, where several servers share the keys and the token store. */
   static async shared(
     dataFolder: string,
     keys: ClusterKeys,
@@ -167,7 +167,7 @@ export class ClusterKeeper {
     await this.tokens.settle(this.#now());
   }
 
-  /** Adds what another broker's list knows. Its revocations apply at once, even if they can't be saved. */
+  /** Merges another broker's token list. Its revocations apply immediately, even if they can't be saved. */
   merge(tokens: readonly IssuedToken[]): void {
     if (this.tokens.merge(tokens, this.#now())) this.#applyRevocations();
   }
@@ -185,7 +185,7 @@ export class ClusterKeeper {
     await optionalWrite(this.#logger, this.#folder.write('admin', `${text}\n`));
   }
 
-  /** `copies` is given on each of several brokers. */
+  /** Registers the RPC handlers. `copies` is given only on a replicated broker. */
   register(server: ServiceRegistry, copies?: TokenCopies): void {
     const read = async <T>(work: () => T | Promise<T>): Promise<T> => {
       await copies?.gather();

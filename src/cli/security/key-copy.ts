@@ -1,4 +1,4 @@
-/** Reads the cluster's private keys from the folder `security` of one broker, and stores them in that of another. */
+/** Copies the cluster's private keys from one broker's `security` folder to another's. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { authorityHash } from './authority.js';
@@ -20,8 +20,9 @@ export async function readKeyCopy(folder: SecurityFolder): Promise<KeyCopy> {
 }
 
 /**
- * Turns the folder of a member into that of a keeper. `authority.pem` marks a keeper's folder, so it is written last.
- * After a crash before that, the folder still works for a member. Rejects with INVALID if the keys are not the cluster's.
+ * Stores the keys and tokens, which turns a member (see member.ts) into a keeper (see keeper.ts). `authority.pem`
+ * identifies a keeper's folder, so it is written last. After a crash before that write, the folder is still valid for a
+ * member. Rejects with INVALID if the keys don't belong to the cluster.
  */
 export async function storeKeyCopy(
   folder: SecurityFolder,
@@ -40,13 +41,14 @@ export async function storeKeyCopy(
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }
   await (await TokenFile.open(folder)).save(tokens);
-  // A member derives the public key from this file. A keeper's PEM parser skips the cluster's name.
+  // This format works in both states. A member reads the cluster's name, and derives the public key from the private
+  // key. A keeper's PEM parser skips the name.
   await folder.write('token-key.pem', textOfTokenKey(admission.cluster, keys.tokenKey));
   await folder.write('authority.pem', keys.authority);
   await folder.remove('revoked');
 }
 
-/** Returns the keys without any other text, if they are the private halves of the keys that `admission` trusts. */
+/** Returns the keys, stripped of any extra text. Undefined unless they match the public keys in `admission`. */
 function matchingKeys(copy: KeyCopy, admission: Admission): KeyCopy | undefined {
   try {
     const certificate = new X509Certificate(copy.authority);

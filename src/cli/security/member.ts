@@ -129,10 +129,11 @@ export class ClusterMember {
 
   /**
    * Updates the list of revoked tokens. Rejects if no keeper can be reached. If a keeper refuses this server's own
-   * token, the list would stay outdated forever. So no tokens are accepted from then on.
+   * token, this server stops accepting all tokens, because it could never update the list again.
    */
   async refresh(): Promise<void> {
-    // One of several keepers may be cut off from the others, and lack revocations. So ask them in turn, and only add.
+    // A keeper that is cut off from the others may lack some revocations. So rotate through the keepers, and never
+    // remove an entry from the list.
     const { servers } = this.#entry;
     const first = this.#polls++ % servers.length;
     const entry = { servers: [...servers.slice(first), ...servers.slice(0, first)], credentials: this.credentials };
@@ -153,7 +154,7 @@ export class ClusterMember {
   }
 }
 
-/** False if the connection string names the authority of another cluster than the one that issued `admission`. */
+/** False if the connection string pins a different CA than the one that issued the admission's certificate. */
 function isOfCluster({ identity }: Admission, { authority }: Credentials): boolean {
   return !authority?.startsWith('sha256:') || authority === authorityHash(identity.certificate);
 }

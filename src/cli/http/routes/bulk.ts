@@ -1,6 +1,6 @@
 /**
- * Bulk actions in steps. The server keeps no state between steps: each one selects again, and what was changed no longer
- * matches. So any server can take the next step.
+ * Bulk actions, split into steps of one request each. The server keeps no state between steps, so any server can handle
+ * the next one. Each step repeats the search, and the items that were already changed no longer match.
  */
 import { z } from 'zod';
 import { jobActions, runActions, type Selection } from '../../../client/bulk.js';
@@ -52,12 +52,13 @@ const answerFor = (body: z.ZodType): z.ZodType =>
     next: body.nullable().describe('The body of the request for the next step; null if nothing remains'),
   });
 
-/** Selects, and applies the action until the step's time is up or the caller is gone. */
+/** Runs one step: finds the matching items, then changes them until the time is up or the caller disconnects. */
 async function step({ dryRun, ...next }: Step, gone: AbortSignal, select: () => Promise<Selection>): Promise<object> {
   const beganMs = performance.now();
   const { ids, apply } = await select();
   const selectedMs = performance.now();
-  // Each step repeats the search. Change for at least as long, so that searching takes at most half of the time.
+  // Each step repeats the search. By default, spend at least as long on changes, so that searching takes at most half
+  // of the time.
   const endMs = selectedMs + (next.stepMs ?? Math.max(stepMsDefault, selectedMs - beganMs));
   let hasChanged = false;
   const signal = {
@@ -99,8 +100,8 @@ export const bulkRoutes: readonly Route[] = [
     handle: async ({ client, path, body, gone }) => {
       const app = path['app']!;
       const { action, states, job, processor, key, since } = body;
-      // Later steps must leave out runs that are created from now on, or replays that die again would never end. The
-      // broker's clock may be ahead of this one.
+      // Fix `until`, so that later steps exclude runs created from now on. Otherwise replayed runs that die again would
+      // be replayed forever. Consider the newest run's time too, because the broker's clock may be ahead of ours.
       const [newest] = await client.runs.list(app, { limit: 1 });
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));

@@ -7,7 +7,7 @@ import { mapSubmission, payload, submitted } from '../shapes.js';
 import { jsonBytes, workOf } from './work.js';
 
 const pageMax = 1_000;
-/** A page ends when its results have this size. */
+/** A page ends once its results total at least this many bytes. */
 const pageBytesMax = 4 * 1024 * 1024;
 
 const part = z.strictObject({

@@ -9,7 +9,7 @@ import { newRun, run, submission, submitted, waitMs } from '../shapes.js';
 import { workOf } from './work.js';
 
 const pageMax = 1_000;
-/** Number of replays that are in progress at the same time. */
+/** Maximum number of concurrent replays. */
 const parallelMax = 200;
 
 const filter = z.strictObject({
@@ -36,7 +36,7 @@ async function ended(client: ControlClient, id: string, waitMs: number): Promise
   return client.runs.result(id, waitMs).catch(() => client.runs.get(id));
 }
 
-/** Returns no entry if another client has already replayed the run. */
+/** Replays a dead run. Returns an empty list if another client has already replayed it. */
 async function replay(client: ControlClient, id: string): Promise<{ run: string; replayOf: string }[]> {
   try {
     return [{ run: (await client.dead.replay(id)).id, replayOf: id }];

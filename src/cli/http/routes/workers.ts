@@ -37,7 +37,7 @@ const takenRun = z.strictObject({
     .describe('The runs that this run came after, by their jobs. "value" is the result; null above 64 KiB'),
 });
 
-/** Reads the results from their bytes, so that large numbers stay exact. */
+/** Returns the results of the upstream runs. Parses them from their raw bytes, so that large numbers stay exact. */
 function afterJson(context: HttpRun['context']): z.infer<typeof takenRun>['after'] {
   const { after } = context;
   const { afterBytes } = AttemptContext.attemptOf(context);
