@@ -262,7 +262,8 @@ export class NameServerClient implements NameServers {
     }
     const addresses = items.flatMap((instance) => instance.addresses);
     if (listedBrokers((await this.instances(ownScope, brokerService)).items).length === 0) return addresses;
-    // With several brokers, a client must be able to start while any one server is down. So add those that are down now.
+    // With replicated brokers, a client must be able to start while any one server is down. So also list the name
+    // servers that are currently down.
     const { peers } = await this.#first((address) => this.#call(address, listNodes, {}));
     const all = [...addresses, ...peers.map(addressOf).filter(({ port }) => port > 0)];
     return [...new Map(all.map((address) => [plainAddress(address), address])).values()];
