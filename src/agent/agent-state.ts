@@ -1,11 +1,12 @@
 /**
  * The state of an agent on disk. Both of its files are replaced atomically:
- * - `sources` has all sources, and a generation number.
- * - `outbox` has the sources that have changed since that generation, and the batches that may not have been stored.
+ * - `sources` has all sources (the followed log files, with their read positions), and a generation number.
+ * - `outbox` has the sources that have changed since that generation, and the batches that the broker may not have yet.
  *
- * So the positions in the files, and the batches that were read up to these positions, become durable together.
+ * A single write of `outbox` therefore makes both the read positions and the batches durable.
  *
- * Each file has a CRC-32 of the rest, the length of a JSON text (both uint32, little-endian), the text, and the batches.
+ * File layout: CRC-32 of the remaining bytes, length of the JSON text, JSON text, batches. The CRC and the length are
+ * little-endian uint32.
  */
 import { crc32 } from '../base/crc32.js';
 import type { Beginning } from '../follow/scanner.js';
@@ -14,7 +15,7 @@ import type { Files, FolderLock } from '../runtime/files.js';
 import { readFile, replaceFile, syncParents } from '../runtime/whole-file.js';
 
 const format = 1;
-/** Write `sources` again once `outbox` has this many sources, plus twice the number that one save changes. */
+/** Rewrite `sources` once `outbox` lists more than `idleChangesMax + 2 * changes.size` sources. */
 const idleChangesMax = 200;
 
 /** A batch with its producer id and sequences. */
@@ -66,13 +67,17 @@ export class AgentState {
     return state;
   }
 
-  /** Replaces the batches of the last save, and keeps the objects in `changes`. After a rejection, repeat the call. */
+  /**
+   * Saves the changed sources, and replaces the previously saved batches. The objects in `changes` are stored without
+   * being copied. If the call rejects, repeat it.
+   */
   async save(
     beginning: Beginning,
     changes: ReadonlyMap<number, SavedSource | undefined>,
     batches: readonly OutgoingBatch[],
   ): Promise<void> {
-    // A new generation drops the saved batches. A save without changes may come before the broker has stored them.
+    // Start a new generation only if there are changes. A new generation drops the saved batches, and the broker may
+    // not have stored them yet when a save has no changes.
     const isOutdated = changes.size > 0 && this.#changed.size > idleChangesMax + 2 * changes.size;
     if (this.#generation === 0 || isOutdated) {
       await this.#write('sources', {

@@ -1,13 +1,14 @@
 /**
- * Copies the lines of log files into a topic, each once. A *round* has this order of effects:
+ * Copies each line of a set of log files into a topic exactly once. The agent works in *rounds* of three steps:
  *
- * 1. Read new lines into batches, and give these a producer id and sequences.
+ * 1. Read new lines into batches, and give each batch a producer id and sequence numbers.
  * 2. Save the batches together with the new positions in the files.
  * 3. Send the batches until the broker has stored them.
  *
- * After a restart, the agent begins with step 3. The broker recognises a batch that it already has by its sequences.
- * Each process takes a new producer id for new batches, so a copy of an old state folder never reuses a sequence.
- * While a step waits for the broker or the disk, scans go on. They open new files before rotation can delete them.
+ * After a restart, the agent begins with step 3. The broker detects duplicate batches by their sequence numbers. Each
+ * process takes a new producer id for new batches, so a copy of an old state folder never reuses a sequence. While a
+ * step waits for the broker or the disk, the agent keeps scanning for new files, so that it opens them before log
+ * rotation deletes them.
  */
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
@@ -23,17 +24,17 @@ import { Round } from './log-records.js';
 
 /** The pause after a round that has read everything. */
 const pollMs = 50;
-/** The time for one try to reach the broker, and the pause after a failed one. */
+/** Timeout of one request to the broker, and the pause before a retry. */
 const tryMs = 10_000;
 const retryMs = 1_000;
 const warnMs = 60_000;
-/** At a stop, the broker gets this long to store the last batches. */
+/** After `stop`, wait this long for the broker to store the last batches. */
 const stopMs = 5_000;
 
 export interface AgentOptions {
   readonly selection: Selection;
   readonly recordStart: RegExp | undefined;
-  /** At the first start, skip what the files already have. */
+  /** At the first start, skip the existing content of the files. */
   readonly fromEnd: boolean;
   readonly topic: string;
   readonly host: string;
@@ -198,7 +199,7 @@ export class Agent {
     return [topic, this.#producer];
   }
 
-  /** Repeats `step` until it succeeds or fails with an error that `isRepeated` rejects. Scans go on meanwhile. */
+  /** Retries `step` until it succeeds, or until `isRepeated` returns false for its error. Keeps scanning meanwhile. */
   async #persistently<T>(step: () => Promise<T>, isRepeated: (error: unknown) => boolean = () => true): Promise<T> {
     const { clock, logger } = this.#runtime;
     for (;;) {
@@ -218,7 +219,7 @@ export class Agent {
     }
   }
 
-  /** Throws `Stopped` when the time for a stop is over. */
+  /** Scans for files until `work` settles. Throws `Stopped` once `stopMs` has passed since `stop`. */
   async #scanningUntil<T>(work: Promise<T>): Promise<T> {
     const { clock } = this.#runtime;
     let isOver = false;
@@ -243,13 +244,13 @@ export class Agent {
   }
 }
 
-/** True if the broker has forgotten the producer, or has another topic or data folder now. */
+/** True if the broker has forgotten the producer, or if its topic or data folder was replaced. */
 function needsNewProducer(error: unknown): boolean {
   const { UNKNOWN_PRODUCER, OUT_OF_ORDER_SEQUENCE, PRODUCER_FENCED, NOT_FOUND } = ErrorCode;
   return isTaskdError(error, UNKNOWN_PRODUCER, OUT_OF_ORDER_SEQUENCE, PRODUCER_FENCED, NOT_FOUND);
 }
 
-/** Writes the producer and its next sequences into the batches. */
+/** Writes the producer id, the epoch and the next sequence numbers into the batch headers. */
 function sequenced(batches: OutgoingBatch[], { producerId, producerEpoch, sequences }: ProducerId): OutgoingBatch[] {
   for (const { topicId, partition, bytes } of batches) {
     const key = `${topicId}:${partition}`;

@@ -8,16 +8,16 @@ import type { LineSink } from '../follow/follower.js';
 import type { Loss } from '../follow/sources.js';
 import type { OutgoingBatch } from './agent-state.js';
 
-/** On a record that no line break followed: a piece of a long line, or the end of a file. */
+/** Header for text that has no line break at its end: a piece of a long line, or the end of a file. */
 export const partialHeader = 'partial';
-/** On a record that is not a line, but reports lost bytes. The header's value is their number. */
+/** Header for a record that reports lost bytes instead of a line. Its value is the number of lost bytes. */
 export const lostHeader = 'lost';
 
 const roundBytes = 4 * 1024 * 1024;
 const batchBytes = 1024 * 1024;
 const partial = [{ name: partialHeader, value: new Uint8Array(0) }];
 
-/** Collects the records of one round into batches, which have no producer yet. */
+/** Collects the records of one round into batches, which have no producer id yet. */
 export class Round implements LineSink {
   lines = 0;
   bytes = 0;

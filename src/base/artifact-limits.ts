@@ -13,7 +13,7 @@ export const namedArtifactsMax = 250_000;
 export const artifactPageMax = 1_000;
 /** Maximum number of files, folders and links in a folder that is stored as an artifact. */
 export const folderEntriesMax = 500_000;
-/** Maximum size of the list of a folder's entries. */
+/** Maximum size of a folder's encoded entry list. */
 export const folderListBytesMax: number = 128 * MIB;
 /** The longest lease: 100 years. */
 export const keepMsMax: number = 36_525 * 86_400_000;

@@ -70,7 +70,7 @@ export class MetricSet {
     this.family({ name, help, kind: 'gauge', read: rows });
   }
 
-  /** Adds the metrics of a component that is replaced while the process runs. `read` returns its present ones. */
+  /** Adds the metrics of a component that can be replaced at run time. `read` returns its current metrics. */
   include(read: () => MetricSet): void {
     this.#included.push(read);
   }

@@ -52,12 +52,12 @@ export function parseDigests(texts: readonly string[]): Uint8Array {
   return digests;
 }
 
-/** Returns one of the digests that stand one after another in `digests`. */
+/** Returns the digest at `index` in a buffer of concatenated digests. */
 export function digestAt(digests: Uint8Array, index: number): Uint8Array {
   return digests.subarray(index * digestBytes, (index + 1) * digestBytes);
 }
 
-/** Yields the hex digits, in lower case, of each digest that stands as text anywhere in `bytes`. */
+/** Finds each `sha256:…` string in `bytes`, and yields its hex digits in lower case. */
 export function* digestsIn(bytes: Uint8Array): Generator<string, void, undefined> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   for (let at = buffer.indexOf(prefix); at >= 0; at = buffer.indexOf(prefix, at + prefix.length)) {

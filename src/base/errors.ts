@@ -116,8 +116,8 @@ export function mayRepeat(error: unknown): error is TaskdError {
 }
 
 /**
- * The last try before a deadline often times out only because little time was left. Adds the cause of the earlier
- * failures to such an error. Returns any other error unchanged.
+ * Adds the previous try's error to a DEADLINE error, and returns any other error unchanged. The last try often times
+ * out only because little time was left, so the previous error is more informative.
  */
 export function withEarlierCause(error: TaskdError, earlier: TaskdError | undefined): TaskdError {
   if (error.code !== ErrorCode.DEADLINE || earlier === undefined || earlier.code === ErrorCode.DEADLINE) return error;

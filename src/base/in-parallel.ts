@@ -1,4 +1,4 @@
-/** Calls `work` for each item, at most `max` at a time. After a failure, waits for the calls in progress, then rejects. */
+/** Calls `work` for each item, at most `max` at a time. After a failure, waits for running calls, then rejects. */
 export async function inParallel<T>(
   items: readonly T[],
   max: number,

@@ -1,8 +1,8 @@
 import { assert } from './errors.js';
 
 /**
- * Limits that several folders must agree on. Their names end with the unit. A limit that only one file needs is in that
- * file. The relations between the limits are asserted when this module loads.
+ * Limits that are shared by several source folders. Their names end with the unit. A limit that only one file needs is
+ * in that file. The relations between the limits are asserted when this module loads.
  */
 
 const KIB = 1024;
@@ -71,8 +71,8 @@ export const writeStallBytes: number = 256 * KIB;
  */
 export const unreadAnswerBytesMax: number = 16 * MIB;
 /**
- * Memory for data that peers have not read yet, over all connections of a server. Above this, the connections whose data
- * has waited longest are closed.
+ * Memory for data that peers have not read yet, over all connections of a server. Above this, the connections whose
+ * data has waited longest are closed.
  */
 export const unreadBytesMax: number = 512 * MIB;
 /** How long peers have to disconnect after a server's GOAWAY. */
@@ -156,5 +156,5 @@ assert(runArgumentsBytesMax < recordBytesMax, 'arguments fit in a record');
 /** Maximum number of marks (log positions to verify) per `checkMarks` request. Each may need a disk read. */
 export const checkedMarksMax = 64;
 
-/** Maximum number of shards that take new runs of one app. */
+/** Maximum number of shards over which an app's new runs are spread. */
 export const appShardsMax = 16;

@@ -8,7 +8,7 @@ const tokens = /(?<=taskd:\/\/)(?!: )[^\s"';,)@]+|(?<![^\s"'/@])[^\s"'/@]+(?=@)|
 
 /** Matches the `@` and a host without a port. */
 const plainHost = /^@[\p{L}\p{N}][\p{L}\p{N}_.-]*(?![\p{L}\p{N}_.-]|:\d)/u;
-/** A token is much longer: its signature alone has 86 characters. */
+/** Longest text that counts as a user name. Tokens are much longer: the signature alone has 86 characters. */
 const nameLengthMax = 64;
 const hostLengthMax = 255;
 
@@ -20,7 +20,10 @@ export function withoutTokens(text: string): string {
   return text.replace(tokens, (found: string, at: number) => (isName(text, found, at) ? found : '…'));
 }
 
-/** True for the `ann` of `ann@web1`, as in a worker's id or a mail address. False in a URL, and before a port. */
+/**
+ * True if `found` is a user name, such as `ann` in the worker id or mail address `ann@web1`. False if it follows the
+ * `//` of a URL, or if the host has a port.
+ */
 function isName(text: string, found: string, at: number): boolean {
   if (found.length > nameLengthMax || /:|eyJ/.test(found) || text.endsWith('//', at)) return false;
   const end = at + found.length;

@@ -1,12 +1,13 @@
 /**
- * The base of the contexts that processors and handlers get. Reading `signal` reads that of `source`, which may create
- * it only then. It is an own property, because `{ ...context }` leaves out the getters of a class.
+ * Base class of the contexts that are passed to processors and handlers. `signal` is a getter for `source.signal`, so
+ * the source can create the signal lazily. The getter is defined on each instance, because `{ ...context }` doesn't
+ * copy getters from the prototype.
  */
 export class SignalContext {
   declare readonly signal: AbortSignal;
   readonly #source: { readonly signal: AbortSignal };
 
-  /** All contexts share one getter. With a getter for each, V8 would store them as dictionaries. */
+  /** All contexts share one getter function. Separate functions would put the contexts in V8's slow dictionary mode. */
   static readonly #property: PropertyDescriptor = {
     enumerable: true,
     get(this: SignalContext): AbortSignal {

@@ -2,8 +2,8 @@
 const chunkKeysMax = 512;
 
 /**
- * A set of numbers or strings in ascending order, for lists that are read in pages. The keys are stored in sorted chunks,
- * so a change moves only the keys of one chunk. Don't change the set during a walk.
+ * A set of numbers or strings in ascending order, for lists that are read in pages. The keys are stored in sorted
+ * chunks, so a change moves only the keys of one chunk. Don't change the set while iterating over it.
  */
 export class SortedSet<K extends number | string> {
   /** No chunk is empty. */

@@ -1,4 +1,4 @@
-/** Examines what the user's extensions return or throw. */
+/** Formats values that user code has returned or thrown, for error messages. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { shown } from './options.js';
 import { describeThrown } from './thrown.js';
@@ -9,8 +9,8 @@ export function thrownLine(thrown: unknown): string {
 }
 
 /**
- * Describes a wrong return value of a function that must be synchronous. If the value is a promise, its rejection is
- * ignored, because an unhandled rejection would end the process.
+ * Describes an invalid value returned by a function that must be synchronous. If the value is a promise, its rejection
+ * is ignored, because an unhandled rejection would end the process.
  */
 export function wrongReturn(value: unknown): string {
   if (!(value instanceof Promise)) return shown(value);

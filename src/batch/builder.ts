@@ -75,7 +75,7 @@ export class BatchBuilder {
         attributes |= Compression.GZIP;
       }
     }
-    // A spread that more fields follow takes V8 several microseconds.
+    // Use `Object.assign`, because `{ ...fields, more }` takes several microseconds in V8.
     writeHeader(batch, Object.assign({}, fields, { attributes, recordCount: this.#count }));
     this.#bytes = nothing;
     this.#length = headerBytes;

@@ -27,7 +27,7 @@ export interface BrokerOptions {
   readonly groups?: GroupLogOptions;
   readonly history?: HistoryOptions;
   readonly artifacts?: ArtifactOptions;
-  /** Asked which artifacts are in use. Without it, no job or run keeps an artifact. */
+  /** Used to ask the schedulers which artifacts are in use. If absent, jobs and runs don't keep artifacts alive. */
   readonly schedulers?: Schedulers;
   /** For the role `artifacts`: serve only artifacts, and leave all other topics in the data folder as they are. */
   readonly isArtifactsOnly?: boolean;

@@ -59,7 +59,7 @@ import { Scrub } from './scrub.js';
 import { TopicRights } from './topic-rights.js';
 import { TopicService } from './topic-service.js';
 
-/** What a broker that is one of several uses while it leads. It doesn't close any of it. */
+/** Storage that a replicated broker uses while it is the leader. `Broker` doesn't own it, and never closes it. */
 export interface SharedStore {
   readonly store: LogStore;
   readonly logs: SharedLogs;
@@ -84,7 +84,7 @@ interface Parts {
 
 /** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
-/** A new leader waits this long for all partitions. Then it serves the ones that it leads. */
+/** A new leader waits at most this long for all partitions to open. Then it serves those that it already leads. */
 const sharedOpeningMs = 3_000;
 
 /** The broker of one process: topics and their logs, produce and fetch. */
@@ -105,7 +105,7 @@ export class Broker {
   #isServing = false;
   #isStopped = false;
 
-  /** Registers the handlers in `services`. Use `start`, unless the broker is one of several. */
+  /** Registers the handlers in `services`. Only replicated brokers call this directly; otherwise use `start`. */
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
@@ -148,7 +148,7 @@ export class Broker {
     return broker;
   }
 
-  /** Starts to serve the partitions of several brokers. After `stop`, it rejects or never ends. */
+  /** Starts serving as the leader of replicated brokers. After `stop`, the promise rejects or never settles. */
   openShared(shared: SharedStore): Promise<void> {
     this.#shared = shared;
     return this.#open(shared.store);
@@ -213,7 +213,7 @@ export class Broker {
     addBrokerMetrics(metrics, { ...this.#needParts(), produceQuota: this.#produceQuota, fetchQuota: this.#fetchQuota });
   }
 
-  /** Answers the long polls, so that a server that drains need not wait for them. */
+  /** Answers all waiting fetches, so that they don't delay a graceful shutdown. */
   endLongPolls(): void {
     this.#parts?.fetch.stop();
   }
@@ -344,7 +344,7 @@ export class Broker {
       mirrorTerm: this.#mirrorTerm,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
-      // Artifacts stop earlier than records, so that topics and runs with small payloads go on.
+      // As the disk fills, refuse artifacts before records, so that topics and runs with small payloads keep working.
       room: {
         bytes: () => space.leftBytes - 2 * space.minFreeBytes,
         inodes: () => space.spareInodes,

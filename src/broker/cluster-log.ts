@@ -1,9 +1,10 @@
 /**
- * Writes the log of `__cluster` and keeps it short. When the log has grown enough, a snapshot of the metadata is appended
- * to it. Once the snapshot is on disk and read back, the log before it is deleted.
+ * Writes the log of `__cluster` and keeps it short. When the log has grown enough, a snapshot of the metadata is
+ * appended to it. Once the snapshot is on disk and read back, the log before it is deleted.
  *
- * The snapshot is one record, so a crash leaves either all of it or nothing. It names the last record that it includes.
- * If another record reaches the log first, replay refuses the snapshot, and nothing is deleted.
+ * The snapshot is one record, so a crash leaves either all of it or nothing. It contains the offset of the last record
+ * that it covers. If another record is appended between that record and the snapshot, replay refuses the snapshot, and
+ * nothing is deleted.
  */
 import type { Logger } from '../base/logger.js';
 import { BatchClass } from '../batch/header.js';
@@ -29,7 +30,7 @@ export class ClusterLog {
   readonly #shard: ClusterShard;
   readonly #options: ClusterLogOptions;
   readonly #runtime: ShardRuntime<ClusterVerdict>;
-  /** `ClusterShard.bytes` when the last snapshot has failed. */
+  /** Value of `ClusterShard.bytes` when the last snapshot failed, or 0 if it succeeded. */
   #failedAtBytes = 0;
   #isTrimming = false;
   #isClosed = false;
@@ -59,7 +60,7 @@ export class ClusterLog {
     const { partition, rewriteBytes = rewriteBytesDefault } = this.#options;
     if (bytes - this.#failedAtBytes >= Math.max(rewriteBytes, snapshotGrowthFactor * snapshotBytes)) {
       try {
-        // A trim deletes only whole segments.
+        // Start a new segment, because a trim deletes only whole segments.
         partition.rollSegment();
         await this.write(this.#shard.snapshot());
         this.#failedAtBytes = 0;

@@ -83,7 +83,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   readonly producerIds: IdRanges = new IdRanges();
   /** Offset of the latest valid snapshot, or 0. The log before it is not needed. */
   base = 0;
-  /** Approximate size of that snapshot, and of the records after it. */
+  /** Approximate sizes of the snapshot at `base` (`snapshotBytes`) and of the records after it (`bytes`). */
   snapshotBytes = 0;
   bytes = 0;
   /** Offset of the last record that was replayed. */
@@ -201,7 +201,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     }
   }
 
-  /** Restores the state only if the log begins with this snapshot. Otherwise earlier records have built the same state. */
+  /** Restores the state only if the log begins with this snapshot. Otherwise replay has already built that state. */
   #snapshotRead(value: Uint8Array, offset: number): ClusterVerdict {
     const { after, topics, topicIds, producerIds } = taskd.ClusterSnapshot.decode(value);
     if (this.#last === undefined) {

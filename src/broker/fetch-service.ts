@@ -362,8 +362,8 @@ function problemOf(partition: Partition, offset: number): TaskdError | undefined
 }
 
 /**
- * A partition can stop during a disk read. Its high watermark is then unknown, and a client would take the end of the
- * data for the end of the log. So the answer has an error instead of the data.
+ * Replaces the data with an error if the partition stopped during the disk read. Its high watermark is then unknown,
+ * and a client would mistake the end of the data for the end of the log.
  */
 function failedIfStopped(found: Found, offset: number): Found {
   const { state } = found;

@@ -45,7 +45,7 @@ export class IdRanges {
     return this.#ranges.flatMap(({ first, end }, i) => [first - (this.#ranges[i - 1]?.end ?? 1), end - first]);
   }
 
-  /** Adds the ranges that `save` has returned. */
+  /** Restores the ranges from the result of `save`. */
   restore(saved: readonly number[]): void {
     for (let i = 0; i + 1 < saved.length; i += 2) this.add(this.next + saved[i]!, saved[i + 1]!);
   }

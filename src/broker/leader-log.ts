@@ -19,18 +19,21 @@ export interface LeaderEvents {
 }
 
 /**
- * A log as its partition's leader uses it, during one term. It decides when records are committed. There are two
- * implementations: `SoleReplica`, and `Leading` in replicas/leading.ts.
+ * The leader's interface to a partition's log, valid for one term. The implementation decides when records are
+ * committed. There are two implementations: `SoleReplica`, and `Leading` in replicas/leading.ts.
  */
 export interface LeaderLog extends Pick<PartitionLog, 'append' | 'saveSnapshot' | 'trimTo'> {
   readonly log: PartitionLog;
   readonly readable: ReadableLog;
-  /** If true, the term has already begun, and each batch is synced at once. */
+  /** True if the log is replicated. The term has then already begun, and each batch is synced immediately. */
   readonly hasFollowers: boolean;
   readonly term: number;
   readonly committedEnd: number;
   listen(events: LeaderEvents): void;
-  /** Call this if damage hides some of the partition's state. Throws if another replica can take over. */
+  /**
+   * Call this if the log is too damaged to rebuild all of the partition's state. Throws if another replica can take
+   * over.
+   */
   stateIsIncomplete(reason: string): void;
 }
 
@@ -42,7 +45,7 @@ export class SoleReplica implements LeaderLog {
 
   constructor(log: PartitionLog) {
     this.log = this.readable = log;
-    // The folder may have belonged to one of several brokers.
+    // Clear the commit limit, which is set if the data folder last belonged to a replicated broker.
     log.committedEnd = Number.POSITIVE_INFINITY;
     if (log.problem === undefined) log.keeper.forgetSnapshotAbove(log.syncedEnd);
   }

@@ -10,8 +10,9 @@ interface TrimHost {
 }
 
 /**
- * Trims a shard's log for a scheduler in another process. The log may have been restored from an older copy, which lacks
- * the checkpoint that the scheduler relies on. So the scheduler's mark is checked first.
+ * Trims a shard's log for a scheduler in another process. The log may have been restored from an older copy, which
+ * lacks the checkpoint that the scheduler relies on. To detect this, first checks the scheduler's *mark*: the offset
+ * and append time of a record that the scheduler has read.
  */
 export async function answerTrim(
   host: TrimHost,

@@ -1,7 +1,8 @@
 /**
- * The files of artifacts: `files/<number / 4096>/<hex digest>.<number>`. A file is synced, with its name, before the log
- * names it, and it is deleted after the log has dropped it. So a crash leaves at most *orphans*, files that the log
- * doesn't name. Each start begins a new folder, and removes the orphans from the older folders.
+ * Stores each artifact in the file `files/<number / 4096>/<hex digest>.<number>`. A file and its directory entry are
+ * synced before the artifact log refers to the file. A file is deleted only after the log has recorded its removal. So
+ * at worst, a crash leaves *orphans*: files that the log doesn't refer to. At each start, the broker begins a new
+ * folder and removes the orphans from the older folders.
  */
 
 import { digestOf, type Hasher, hexOf, newHasher } from '../../base/digest.js';
@@ -11,9 +12,9 @@ import { makeSubfolder, syncParents } from '../../runtime/whole-file.js';
 import type { ArtifactFile } from './artifact-table.js';
 
 export const folderFiles = 4_096;
-/** With replicas, each term has its own range of this many numbers. */
+/** With replicas, each leader term has its own range of this many file numbers. */
 const termNumbers = 2 ** 30;
-/** Files that are read, written or deleted at the same time. The limit leaves threads for the syncs of the logs. */
+/** Maximum number of concurrent file operations. The limit keeps threads free for syncing the partition logs. */
 export const parallelMax = 8;
 const hashStepBytes = 1024 * 1024;
 const namePattern = /^[0-9a-f]{64}\.(\d{1,16})$/;
@@ -47,11 +48,11 @@ export class ArtifactFiles {
   readonly #folder: string;
   readonly #root: string;
   #nextNumber = 1;
-  /** The numbers of new files that may still enter a table, in ascending order. */
+  /** Numbers of new files that may still be added to an `ArtifactTable`, in ascending order. */
   readonly #unsettled = new Set<number>();
   /** The folders that existed at the start. */
   #oldFolders: number[] = [];
-  /** The newest folder, which may still be being created. */
+  /** The newest folder. `created` resolves once it exists on disk. */
   #newest: { readonly number: number; readonly created: Promise<void> } | undefined;
 
   constructor(files: Files, folder: string) {
@@ -60,19 +61,19 @@ export class ArtifactFiles {
     this.#root = `${folder}/files`;
   }
 
-  /** No file with a lower number will ever enter a table. */
+  /** No file with a number below this one will be added to an `ArtifactTable` any more. */
   get settledBefore(): number {
     const [lowest = this.#nextNumber] = this.#unsettled;
     return lowest;
   }
 
-  /** `numberMax` is the highest number in the log. `term` is the leader's term, if there are replicas. */
+  /** `numberMax` is the highest file number in the log. `term` is the leader's term, if there are replicas. */
   async open(numberMax: number, term: number | undefined): Promise<void> {
     for (const folder of [this.#folder, this.#root]) await makeSubfolder(this.#files, folder);
     await syncParents(this.#files, this.#root);
     const names = (await this.#files.list(this.#root)).map(({ name }) => name);
     this.#oldFolders = names.filter((name) => folderPattern.test(name)).map(Number);
-    // A deposed leader may already have copies from a later term, and must not use that term's numbers.
+    // Ignore folders of later terms. A deposed leader may hold copies in them, but must not use their numbers.
     const end = term === undefined ? Number.POSITIVE_INFINITY : folderNumber((term + 1) * termNumbers);
     const least = folderNumber(Math.max(numberMax, (term ?? 0) * termNumbers));
     const last = this.#oldFolders.reduce((most, each) => (each < end ? Math.max(most, each) : most), least);
@@ -83,12 +84,12 @@ export class ArtifactFiles {
     return `${this.#root}/${folderNumber(file.number)}/${artifactName(file)}`;
   }
 
-  /** Call this for the results of `write` and `adopt`, once they are in a table or never will be. */
+  /** Call this once the files returned by `write` or `adopt` have been added to a table or abandoned. */
   settle(files: readonly ArtifactFile[]): void {
     for (const { number } of files) this.#unsettled.delete(number);
   }
 
-  /** Writes new files. Resolves once they are durable. After a rejection, none of them is left. */
+  /** Writes new files. Resolves once they are durable. If a write fails, deletes all of them and rejects. */
   async write(contents: readonly { digest: Uint8Array; bytes: Uint8Array }[]): Promise<ArtifactFile[]> {
     const written: ArtifactFile[] = [];
     try {
@@ -112,7 +113,7 @@ export class ArtifactFiles {
     }
   }
 
-  /** Takes over the synced file at `path`. Resolves once its new name is durable. */
+  /** Moves the synced file at `path` into the store. Resolves once the rename is durable. */
   async adopt(path: string, digest: Uint8Array, size: number): Promise<ArtifactFile> {
     const file = await this.#newFile(digest, size);
     try {
@@ -125,14 +126,14 @@ export class ArtifactFiles {
     }
   }
 
-  /** Returns the content of a file, or undefined if the file is missing or doesn't have its digest. */
+  /** Returns the content of a file, or undefined if the file is missing or doesn't match its digest. */
   async readChecked(file: ArtifactFile): Promise<Uint8Array | undefined> {
     const bytes = Buffer.allocUnsafeSlow(file.size);
     const count = await this.#reading(file, 'read', (handle) => handle.read(bytes, 0));
     return count === file.size && Buffer.compare(digestOf(bytes), file.digest) === 0 ? bytes : undefined;
   }
 
-  /** True if the file exists, can be read and has its digest. */
+  /** True if the file exists, can be read and matches its digest. */
   async isIntact(file: ArtifactFile): Promise<boolean> {
     const hasher = newHasher();
     const size = await this.#reading(file, 'background', (handle) => hashFile(handle, hasher));
@@ -144,8 +145,8 @@ export class ArtifactFiles {
   }
 
   /**
-   * Removes the orphans of earlier starts, and folders without files. `isNamed` says whether the log named a number at
-   * the start. Returns the number of orphans.
+   * Removes empty folders, and the orphans that earlier processes left behind. `isNamed` says whether the log referred
+   * to a file number at startup. Returns the number of orphans.
    */
   async removeOrphans(isNamed: (number: number) => boolean, isStopped: () => boolean): Promise<number> {
     let count = 0;
@@ -172,7 +173,7 @@ export class ArtifactFiles {
         this.#files.syncFolder(this.#root),
       );
       this.#newest = { number: folder, created };
-      // Try again with the next file, for example after a full disk.
+      // If creating the folder fails, for example on a full disk, try again for the next file.
       created.catch(() => {
         this.#newest = undefined;
       });

@@ -1,9 +1,10 @@
 /**
- * Stores the tables of artifacts in the topic __artifacts. The tables change first, and the record follows in the same
- * turn. So a table may be ahead of the disk, and a caller must await `written` before it promises anything.
+ * Persists the in-memory artifact tables in the topic __artifacts. A change is applied to the table first, and its
+ * record is queued in the same event-loop turn. So a table may be ahead of the disk, and callers must await `written`
+ * before they confirm a change to a client.
  *
- * Each record has the whole state of the artifacts that it names. So a record may be appended twice, and the log can be
- * trimmed once all artifacts have been written again.
+ * Each record holds the complete state of the artifacts that it lists. So appending a record twice is harmless, and the
+ * log can be trimmed once all artifacts have been written again.
  */
 import { digestAt, digestBytes } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -92,7 +93,7 @@ export class ArtifactLog {
     }
   }
 
-  /** Removes these rows from the table, and writes that. */
+  /** Removes these rows from the table, and records the removal in the log. */
   remove(table: ArtifactTable, all: readonly number[]): void {
     for (let from = 0; from < all.length; from += recordArtifactsMax) {
       const rows = all.slice(from, from + recordArtifactsMax);
@@ -101,7 +102,7 @@ export class ArtifactLog {
     for (const row of all) table.remove(row);
   }
 
-  /** Resolves once all changes so far are on disk. After a rejection, they are still written when that is possible. */
+  /** Resolves once all changes so far are on disk. Rejects if an append fails, but the append is still retried. */
   written(): Promise<void> {
     if (this.#queue.length === 0) return Promise.resolve();
     if (this.#isStopped) return Promise.reject(stopping());
@@ -109,7 +110,7 @@ export class ArtifactLog {
     return new Promise((resolve, reject) => this.#waiters.push({ count, resolve, reject }));
   }
 
-  /** If most of the log is outdated by more than `slack` entries, writes all artifacts again and trims the log. */
+  /** Rewrites all artifacts and trims the log, if obsolete entries outnumber live ones by more than `slack`. */
   async compact(slack: number): Promise<void> {
     let count = 0;
     for (const table of this.tables.values()) count += table.count;
@@ -166,7 +167,7 @@ export class ArtifactLog {
     if (!this.#isWriting) void this.#write();
   }
 
-  /** Has one append in flight, and repeats it until it succeeds. So the records keep their order. */
+  /** Writes the queue. To keep the records in order, sends one append at a time and retries it until it succeeds. */
   async #write(): Promise<void> {
     this.#isWriting = true;
     let records: NewRecord[] | undefined;

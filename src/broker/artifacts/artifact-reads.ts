@@ -1,4 +1,4 @@
-/** Reads artifacts: ranges for clients, and whole files to check their digests. */
+/** Reads byte ranges of artifacts for clients. Also reads whole files to verify their digests. */
 import { artifactPageMax } from '../../base/artifact-limits.js';
 import { formatDigest } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
@@ -12,7 +12,7 @@ import type { ArtifactFile, ArtifactTable } from './artifact-table.js';
 
 /** Shorter ranges are read into memory. Longer ones are sent from the file, with `sendfile` where that works. */
 const regionBytesMin = 64 * 1024;
-/** Each region keeps its file open until it is sent. Beyond this number, ranges are read into memory. */
+/** Maximum number of unsent `FileRegion`s, each of which keeps a file open. Further ranges are read into memory. */
 const regionsMax = 512;
 /** A page of `verify` ends after this many bytes. */
 const verifyBytes = 256 * 1024 * 1024;
@@ -63,7 +63,7 @@ export class ArtifactReads {
     return { artifacts, pieces: pieces.filter(({ length }) => length > 0) };
   }
 
-  /** Checks one artifact, or a page of the artifacts whose numbers are below `before`. */
+  /** Checks one artifact, or a page of the artifacts whose file numbers are below `before`. */
   async verify(app: string, only: Uint8Array | undefined, before: number): Promise<taskd.IVerifyArtifactsResponse> {
     const one = only === undefined ? undefined : this.#store.need(app, only)[1];
     const table = this.#store.log.tables.get(app);

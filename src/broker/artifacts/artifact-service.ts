@@ -1,9 +1,9 @@
 /**
  * Serves the requests for artifacts: checks rights and limits, and opens the store when it is first needed. Also runs
- * the collector periodically. A broker that was never given an artifact has neither the topic nor the folder.
+ * the garbage collector periodically. The topic __artifacts and the artifact folder are created on first use.
  *
- * Rights are those of the app. Reading needs the right to see it. Uploading needs `submit` or `work`. Deleting and
- * checking all artifacts need `manage`.
+ * Access depends on the caller's rights for the artifact's app. Reading needs the right to see the app. Uploading needs
+ * `submit` or `work`. Deleting needs `manage`, and so does verifying all of the app's artifacts.
  */
 
 import {
@@ -35,9 +35,9 @@ import type { Part } from './uploads.js';
 export const artifactsTopic = '__artifacts';
 const collectMsMax = 6 * 3_600_000;
 const collectMsMin = 1_000;
-/** The log is compacted when it has this many more entries than twice the number of artifacts. */
+/** Compact the log when its obsolete entries outnumber its live ones by more than this. */
 const logSlack = 100_000;
-/** Requests in progress, over all connections and on one connection. Each holds up to `transferBytesMax` of memory. */
+/** Limits on concurrent requests, in total and per connection. Each holds up to `transferBytesMax` of memory. */
 const callsMax = 64;
 const peerCallsMax = 16;
 
@@ -204,7 +204,8 @@ export class ArtifactService {
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
     const { mirrorTerm } = host;
-    // Requests may outlast this broker. They must not change the folder then, because the next broker may be using it.
+    // Block file changes once this leader term ends. Requests may still be running then, while the `Broker` of the next
+    // term is already using the folder.
     const runtime = { ...this.#runtime, files: mirrorTerm?.lifetime.guard(files) ?? files };
     const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
     const isNamed = await store.open(mirrorTerm);
@@ -314,7 +315,7 @@ function partsOf(ranges: readonly taskd.ArtifactRange[], payload: Uint8Array): P
   return parts;
 }
 
-/** Turns an error of the file system into one for the caller. */
+/** Converts a `FileError` to a `TaskdError` for the client. Returns other errors unchanged. */
 export function explained(error: unknown): unknown {
   if (!(error instanceof FileError)) return error;
   if (error.code === 'EMFILE') {

@@ -1,13 +1,15 @@
 /**
- * The artifacts of a broker. Each app has its own: content that two apps upload is stored twice, so no answer tells one
- * app anything about another.
+ * Stores a broker's artifacts, separately for each app. If two apps upload the same content, it is stored twice, so
+ * that an app can't find out what another app has stored.
  *
- * Whenever the store says that an artifact exists, the artifact has a *lease* on disk, and is not deleted before the
- * lease ends. A renewal adds a quarter of the lease time, so that most later renewals need no write.
+ * A *lease* is a time until which an artifact must be kept. The store makes the lease durable before it tells a client
+ * that the artifact exists. A renewal extends the lease by an extra quarter of `leaseMs`, so that most later renewals
+ * need no write.
  *
- * Order of effects in an upload: check the digest, write and sync the file, add the artifact to its table, write the
- * record, answer. In a deletion: remove it from its table, write the record, delete the file. With replicas, a majority
- * of the brokers has the file before the artifact is added: see mirror/artifact-mirror.ts.
+ * Steps of an upload: check the digest, write and sync the file, add the artifact to its table, write the log record,
+ * reply. Steps of a deletion: remove the artifact from its table, write the log record, delete the file. With replicas,
+ * the file is copied to a majority of the brokers before the artifact is added to its table: see
+ * mirror/artifact-mirror.ts.
  */
 
 import { folderListBytesMax } from '../../base/artifact-limits.js';
@@ -31,16 +33,16 @@ export interface ArtifactQuotas {
 }
 
 export interface ArtifactOptions {
-  /** How long an artifact stays after it was last uploaded, asked for or read. */
+  /** How long an artifact is kept after it was last uploaded, read, or looked up with `findMissing`. */
   readonly leaseMs: number;
   readonly quotas: ArtifactQuotas;
 }
 
-/** How much more of the disk artifacts may use. */
+/** The disk space and inodes that are still available for artifacts. */
 export interface DiskRoom {
   bytes(): number;
   inodes(): number;
-  /** Counts files that are about to be created. */
+  /** Reserves inodes for files that are about to be created. */
   take(inodes: number): void;
 }
 
@@ -49,7 +51,7 @@ export const artifactDefaults: ArtifactOptions = {
   quotas: { perApp: undefined, apps: new Map() },
 };
 
-/** Limits the memory of the tables, over all apps. */
+/** Maximum number of artifacts over all apps. Bounds the memory used by the tables. */
 const artifactsMax = 10_000_000;
 const appsMax = 100_000;
 
@@ -68,9 +70,9 @@ export class ArtifactStore {
   readonly #runtime: Runtime;
   readonly #room: DiskRoom;
   #hasWarned = false;
-  /** By app: what the whole artifacts that are being written will count against the quota. */
+  /** Quota bytes reserved per app for artifacts that are still being written. */
   readonly #writingBytes = new Map<string, number>();
-  /** By app and digest: complete uploads in parts that are being added. With replicas, that can take minutes. */
+  /** Finished multipart uploads that are still being replicated, which can take minutes. Keyed by app and digest. */
   readonly #adding = new Map<string, Promise<void>>();
 
   constructor(runtime: Runtime, folder: string, log: TrimmableLog, options: ArtifactOptions, room: DiskRoom) {
@@ -82,7 +84,7 @@ export class ArtifactStore {
     this.uploads = new Uploads(runtime, folder);
   }
 
-  /** Returns a function that says whether the log names a file's number at this moment. */
+  /** Opens the store. Returns a predicate that is true for the file numbers that were in use when it was opened. */
   async open(mirrorTerm?: MirrorTerm): Promise<(number: number) => boolean> {
     await this.log.load();
     const numbers = new Float64Array(this.count);
@@ -122,7 +124,7 @@ export class ArtifactStore {
     return missing;
   }
 
-  /** Makes the leases last for `keepMs` or the lease time, whichever is longer. Doesn't wait for the disk. */
+  /** Extends the leases to at least `max(keepMs, leaseMs)` from now. Doesn't wait for the disk. */
   renew(table: ArtifactTable, rows: readonly number[], keepMs = 0): void {
     const { leaseMs } = this.options;
     const untilMs = this.#runtime.clock.wallMs() + Math.max(keepMs, leaseMs);
@@ -135,7 +137,7 @@ export class ArtifactStore {
     this.log.changed(table, changed);
   }
 
-  /** Stores whole artifacts. */
+  /** Stores artifacts that were each uploaded in a single part. */
   async putWhole(app: string, parts: readonly Part[], keepMs: number): Promise<void> {
     for (const { digest, bytes } of parts) if (Buffer.compare(digestOf(bytes), digest) !== 0) throw wrongDigest(digest);
     const fresh = parts.filter(({ digest }) => this.#renewAll(app, digest, keepMs).length > 0);
@@ -168,20 +170,23 @@ export class ArtifactStore {
     });
     if (stored !== undefined) return stored;
     if (this.mirror !== undefined && adding !== undefined) {
-      // A client that gets `size` sends an empty last part, and so waits again.
+      // If replication is slow, return `size`. The client then polls by sending an empty last part.
       if (!(await this.mirror.awaitBriefly(adding))) return size;
-      // Another client may have completed the upload, with a shorter lease.
+      // Renew the lease, because another client may have completed the upload with a shorter one.
       if (this.#renewAll(app, digest, keepMs).length > 0) return 0;
     }
     await this.log.written();
     return undefined;
   }
 
-  /** Marks an artifact as a holder. Rejects with NOT_FOUND unless the app has it, and all files of a folder. */
+  /**
+   * Marks an artifact as a *holder*: it refers to other artifacts, and keeps them from being collected. Rejects with
+   * NOT_FOUND if the artifact is missing, or if it is a folder and one of its files is missing.
+   */
   async addHolder(app: string, digest: Uint8Array, kind: HolderKind, keepMs: number): Promise<void> {
     const [table, first] = this.need(app, digest);
     const digests = await this.namedBy(table, table.file(first), kind);
-    // Check again, because the collector may have run meanwhile. All of the following happens in one turn.
+    // Check again, because the collector may have run meanwhile. The changes below are synchronous.
     const [, row] = this.need(app, digest);
     if (digests === undefined) throw noSuchArtifact(app, digest);
     const [missing] = this.#renewAll(app, digests, 0);
@@ -194,7 +199,7 @@ export class ArtifactStore {
     await this.log.written();
   }
 
-  /** Returns the digests in a holder. Returns undefined if the artifact is gone or was found damaged. */
+  /** Returns the digests that a holder refers to. Returns undefined if the artifact is gone or was found damaged. */
   async namedBy(table: ArtifactTable, file: ArtifactFile, kind: HolderKind): Promise<Uint8Array | undefined> {
     const name = formatDigest(file.digest);
     if (file.size > folderListBytesMax) {
@@ -222,7 +227,7 @@ export class ArtifactStore {
     return bytes.subarray(digests.start, digests.end);
   }
 
-  /** Deletes artifacts. They leave the table in this turn. */
+  /** Deletes artifacts. They are removed from the table synchronously. */
   async remove(table: ArtifactTable, rows: readonly number[]): Promise<void> {
     const files = rows.map((row) => table.file(row));
     this.log.remove(table, rows);
@@ -231,8 +236,8 @@ export class ArtifactStore {
   }
 
   /**
-   * Deletes an artifact whose file is missing or wrong, so that the next upload replaces it. Returns false if the file
-   * had been deleted on purpose.
+   * Deletes an artifact whose file is missing or damaged, so that the next upload replaces it. Returns false if the
+   * file is no longer in the table, which means that it was deleted on purpose.
    */
   async removeDamaged(table: ArtifactTable, file: ArtifactFile): Promise<boolean> {
     const row = table.rowOf(file);
@@ -273,7 +278,7 @@ export class ArtifactStore {
     await this.#enter(app, files, keepMs);
   }
 
-  /** Adds files to the table in this turn. Deletes a file if another upload of its content was faster. */
+  /** Adds files to the table synchronously. Deletes a file if a concurrent upload has already added its content. */
   async #enter(app: string, files: readonly ArtifactFile[], keepMs: number): Promise<void> {
     const table = this.log.table(app);
     const nowMs = this.#runtime.clock.wallMs();

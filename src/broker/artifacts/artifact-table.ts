@@ -29,12 +29,15 @@ export class ArtifactTable {
   sizes: Float64Array = new Float64Array(rowsFirst);
   createdMs: Float64Array = new Float64Array(rowsFirst);
   keepUntilMs: Float64Array = new Float64Array(rowsFirst);
-  /** By row: the *holders*, which keep the artifacts that they name. A text is large arguments or a large result. */
+  /**
+   * The kind of each *holder*, by row. A holder is an artifact that refers to other artifacts, and keeps them from
+   * being collected. It is either a folder's entry list (`folder`), or a run's large arguments or result (`text`).
+   */
   readonly holders: Map<number, HolderKind> = new Map<number, HolderKind>();
   /** All rows in use are below this one. */
   end = 1;
   count = 0;
-  /** What counts against the quota. */
+  /** Bytes that count against the app's quota. */
   usedBytes = 0;
   #digests: Uint8Array = new Uint8Array(rowsFirst * digestBytes);
   /** The next row in the same bucket, or the next free row. */
@@ -49,7 +52,7 @@ export class ArtifactTable {
     this.#salt = salt | 1;
   }
 
-  /** Returns the row of the digest with this index in `digests`, or 0. */
+  /** Looks up the `index`-th digest in `digests`. Returns its row, or 0 if it isn't in the table. */
   find(digests: Uint8Array, index = 0): number {
     const at = index * digestBytes;
     const own = this.#digests;
@@ -62,7 +65,7 @@ export class ArtifactTable {
     return 0;
   }
 
-  /** Returns the row of this very file, or 0 if the file was removed. */
+  /** Returns the row with this digest and file number, or 0 if the file was removed. */
   rowOf({ digest, number }: ArtifactFile): number {
     const row = this.find(digest);
     return this.numbers[row] === number ? row : 0;
@@ -108,7 +111,7 @@ export class ArtifactTable {
     return { digest, size, createdMs: this.createdMs[row]!, keepUntilMs: this.keepUntilMs[row]!, isFolder };
   }
 
-  /** Returns the digests of `rows`, one after another. */
+  /** Returns the concatenated digests of `rows`. */
   digestsOf(rows: readonly number[]): Uint8Array {
     const digests = new Uint8Array(rows.length * digestBytes);
     const own = this.#digests;
@@ -117,7 +120,7 @@ export class ArtifactTable {
     return digests;
   }
 
-  /** Returns up to `max` rows whose numbers are below `before`, highest number first. */
+  /** Returns up to `max` rows whose file numbers are below `before`, highest number first. */
   newest(before: number, max: number): number[] {
     const { numbers } = this;
     let rows: number[] = [];
@@ -126,7 +129,7 @@ export class ArtifactTable {
       rows = rows.sort((a, b) => numbers[b]! - numbers[a]!).slice(0, max);
       if (rows.length === max) least = numbers[rows.at(-1)!]!;
     };
-    // Later rows tend to have higher numbers, so this direction sorts least.
+    // Scan backwards. Later rows tend to have higher file numbers, so fewer sorts are needed.
     for (let row = this.end - 1; row > 0; row--) {
       if (numbers[row]! > least && numbers[row]! < before && rows.push(row) >= 2 * max) cut();
     }
@@ -179,7 +182,7 @@ export class ArtifactTable {
       const word = bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
       hash = Math.imul(hash ^ word, this.#salt);
     }
-    // The high bits of a product depend on all bits of its factors.
+    // Use the high bits, because they depend on all bits of the factors.
     return hash >>> (Math.clz32(this.#buckets.length) + 1);
   }
 }

@@ -1,14 +1,17 @@
 /**
- * Deletes artifacts whose leases have ended and that nothing names. A *round* handles one app:
+ * The garbage collector: deletes unreferenced artifacts whose leases have expired. A *holder* is an artifact that
+ * refers to other artifacts, such as a folder. Each *round* handles one app:
  *
- * 1. Choose the candidates: artifacts without a lease.
- * 2. Ask which of them the app's jobs, runs and history name. Renew those. Without an answer, delete nothing.
- * 3. Read every holder that has a lease, and renew what it names. Repeat until no unread holder has a lease.
- * 4. In the same turn as the last check of step 3, delete the holders that still have no lease. Then delete the other
- *    candidates in steps, each right after another check of its lease.
+ * 1. Choose the candidates: artifacts whose leases have expired.
+ * 2. Ask which candidates the app's jobs, runs and history refer to, and renew their leases. If there is no answer,
+ *    delete nothing.
+ * 3. Read every holder that has a lease, and renew the artifacts that it refers to. These may be holders too, so repeat
+ *    until all holders with a lease have been read.
+ * 4. Synchronously after step 3, delete the holders that still have no lease. Then delete the other candidates in
+ *    batches, checking each lease again just before the deletion.
  *
- * Uploads go on meanwhile. Each answer that an artifact exists renews its lease, and a new holder renews what it names. So
- * step 4 never deletes what a client was promised.
+ * Uploads continue during a round. The store renews an artifact's lease whenever it tells a client that the artifact
+ * exists, or adds a holder that refers to it. So step 4 never deletes an artifact that a client relies on.
  */
 import { namedArtifactsMax } from '../../base/artifact-limits.js';
 import { digestBytes } from '../../base/digest.js';
@@ -17,10 +20,10 @@ import type { Clock } from '../../runtime/clock.js';
 import type { ArtifactStore } from './artifact-store.js';
 import type { ArtifactTable } from './artifact-table.js';
 
-/** Artifacts that are deleted in one turn. */
+/** Maximum number of artifacts deleted in one event-loop turn. */
 const stepMax = 2_000;
 
-/** Returns one byte for each of the `digests`: 1 if a job, a run or the history of the app names it. */
+/** Returns one byte for each of the `digests`: 1 if a job, a run or the history of the app refers to it. */
 export type FindNamed = (app: string, digests: Uint8Array) => Promise<Uint8Array>;
 
 export interface Collected {
@@ -50,7 +53,7 @@ export class Collector {
       const total = { removed: 0, removedBytes: 0, inUse: 0 };
       const { leaseMs } = this.#store.options;
       const nowMs = this.#clock.wallMs();
-      // While the clock is in doubt, no lease counts as ended.
+      // Delete nothing for a while after startup or a clock jump, because the clock may be wrong. See `AgeClock`.
       if (!this.#ages.isOlder(nowMs - leaseMs, leaseMs)) return total;
       for (let isFull = true; isFull; ) {
         const rows: number[] = [];
@@ -66,8 +69,8 @@ export class Collector {
   }
 
   /**
-   * Ends the lease of one artifact, and deletes it unless something names it. For a folder, does the same with its
-   * files, except for those that were asked for with a longer lease of their own.
+   * Ends the lease of one artifact, and deletes the artifact unless it is referenced. For a folder, does the same with
+   * its files, except those for which a client has requested a longer lease.
    */
   remove(app: string, digest: Uint8Array): Promise<Collected> {
     return this.#inTurn(async () => {
@@ -104,10 +107,11 @@ export class Collector {
     }
   }
 
-  /** A lease has ended if it lasted until `nowMs` at most. */
+  /** Runs steps 2 to 4. A lease counts as expired if it ends at or before `nowMs`. */
   async #round(table: ArtifactTable, candidates: Uint8Array, nowMs: number, total: Collected): Promise<void> {
     const kept = new Set<number>();
-    // If the clock is set back during the round, a renewal may leave a lease as it is.
+    // Also check the current time and `kept`. If the clock is set back during the round, a renewal may not extend the
+    // lease beyond `nowMs`.
     const isEnded = (row: number): boolean =>
       table.keepUntilMs[row]! <= nowMs &&
       table.keepUntilMs[row]! <= this.#clock.wallMs() &&
@@ -158,7 +162,7 @@ export class Collector {
   }
 }
 
-/** Returns the rows of the digests that the table has. With `chosen`, only of those whose byte in it is not 0. */
+/** Returns the rows of the digests that are in the table. Skips digest `i` if `chosen[i]` is 0. */
 function rowsOf(table: ArtifactTable, digests: Uint8Array, chosen?: Uint8Array): number[] {
   const rows: number[] = [];
   for (let i = 0; i < digests.length / digestBytes; i++) {

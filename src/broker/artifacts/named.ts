@@ -1,4 +1,4 @@
-/** Finds out which artifacts are named by jobs and runs, or by the history. */
+/** Finds out which artifacts are still *named* (referred to) by a job, a run or the history. */
 import { digestAt, digestBytes, hexOf } from '../../base/digest.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { Schedulers } from '../../client/schedulers.js';
@@ -8,7 +8,7 @@ import { namedArtifacts } from '../../wire/methods.js';
 import type { HistoryService } from '../history/history-service.js';
 import type { FindNamed } from './collector.js';
 
-/** `schedulers` returns undefined if the cluster has no jobs. Runs that ended over `historyMs` ago name nothing. */
+/** `schedulers` returns undefined if the cluster has no jobs. Runs that ended more than `historyMs` ago are ignored. */
 export function namedFinder(
   clock: Clock,
   schedulers: () => Schedulers | undefined,
@@ -51,7 +51,7 @@ async function namedByRuns(
   }
 }
 
-/** Sets the byte in `named` of each of the `digests` that is in one of the `lists` of digests. */
+/** Sets `named[i]` to 1 if the i-th digest in `digests` occurs in any of the `lists`. */
 function markListed(named: Uint8Array, digests: Uint8Array, lists: readonly Uint8Array[]): void {
   if (lists.length === 0) return;
   const indexes = new Map(Array.from(named, (_, i) => [hexOf(digestAt(digests, i)), i]));

@@ -1,9 +1,9 @@
 /**
- * Uploads that arrive in parts. Each has a file in `uploads/`, whose size says where the upload continues. Clients that
- * upload the same content to the same app share one upload, and its parts are handled one at a time.
+ * Multipart uploads. Each upload has a file in `uploads/`, and resumes at the end of that file. Clients that upload the
+ * same content to the same app share one upload, and its parts are handled one at a time.
  *
- * Parts are not synced when they are acknowledged. A power loss may shorten or damage the file. The upload then
- * continues earlier, or fails the check of its digest and begins again.
+ * Parts are not synced when they are acknowledged. A power loss may shorten or damage the file. The upload then resumes
+ * at an earlier offset, or fails its digest check and starts over.
  */
 import { formatDigest, type Hasher, hexOf, newHasher } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -13,7 +13,7 @@ import { hashFile, isMissing } from './artifact-files.js';
 
 /** An upload without a new part for this long is deleted. */
 const abandonedMs = 24 * 3_600_000;
-/** For this long after its last part, an upload counts against the quota with its whole size. */
+/** For this long after an upload's latest part, the artifact's full size is reserved in the quota. */
 const activeMs = 60_000;
 const appUploadsMax = 256;
 /** Sync after this many bytes. One large sync at the end would delay the syncs of the logs. */
@@ -43,7 +43,7 @@ interface Upload {
   readonly size: number;
   stored: number;
   syncedBytes: number;
-  /** Has hashed the stored bytes. Undefined if the file must be read first. */
+  /** Running hash of the stored bytes. If undefined, it must be recomputed from the file. */
   hasher: Hasher | undefined;
   /** True if the quota has room for the whole artifact. */
   isAdmitted: boolean;
@@ -82,7 +82,7 @@ export class Uploads {
     }
   }
 
-  /** What the unfinished uploads of an app count against its quota. */
+  /** Quota bytes used by an app's unfinished uploads. */
   usedBytes(app: string): number {
     let bytes = 0;
     for (const upload of this.#uploads.get(app)?.values() ?? []) {
@@ -146,7 +146,10 @@ export class Uploads {
     this.#inTurn(oldest, (own) => this.#discard(own)).catch(() => {});
   }
 
-  /** Runs `step` after all earlier steps of the upload. Forgets an upload that has neither bytes nor a reservation. */
+  /**
+   * Runs `step` after all earlier steps of the upload. Then drops the upload if it has no stored bytes and no quota
+   * reservation.
+   */
   #inTurn<T>(upload: Upload, step: (upload: Upload) => Promise<T>): Promise<T> {
     upload.steps++;
     const result = upload.last
@@ -166,7 +169,7 @@ export class Uploads {
       await this.#discard(upload);
       return undefined;
     }
-    // Without its reservation, the upload counts only with its stored bytes, which `admit` expects.
+    // Drop the reservation first, because `admit` assumes that only the stored bytes are already counted.
     upload.isAdmitted = false;
     target.admit(upload.stored);
     upload.isAdmitted = true;
@@ -181,7 +184,7 @@ export class Uploads {
       }
       await target.adopt(upload.path);
     } catch (error) {
-      // After a failed write or sync, the content of the file is unknown.
+      // Discard the file, because its content is unknown after a failed write or sync.
       await this.#discard(upload).catch(() => {});
       throw error;
     }

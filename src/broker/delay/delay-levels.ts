@@ -212,8 +212,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   hasPassed(partition: number, dueMs: number): boolean {
     // Check from the highest level down, the direction in which records move. Parked records (see parked-record.ts)
-    // move up, so this loop could miss them. That is harmless: the result is only used to drop cancels that still wait
-    // for their record to reach the last level. A parked record has already been there.
+    // move up, so this loop could miss them. That is harmless: the result is only used to drop cancellations whose
+    // record has not reached the last level yet, and a parked record has already reached it once.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }

@@ -67,7 +67,7 @@ export class LastLevelCore {
    * and used to refuse later Cancels of these records. A record appears to fire early only if the clock was set back.
    */
   readonly #early = new Map<number, { readonly dueMs: number; readonly low: number }>();
-  /** Pairs of offsets: a Cancel (`from`), and the record that arrived later and was dropped because of it (`to`). */
+  /** Offsets of a Cancel (`from`) and of the later record that it cancelled (`to`). A trim must not separate them. */
   #spans: { readonly from: number; readonly to: number }[] = [];
   /** Targets that may have a Fire to append, to produce or to mark as done. */
   readonly #busy = new Set<FireTarget>();
@@ -136,9 +136,9 @@ export class LastLevelCore {
   // Input: records read back from the log
 
   /**
-   * Notes a delayed record. If a live Cancel waits for it, drops both. The Cancel isn't needed again, because no second
-   * record with this origin will arrive: clients can't set origins, and the broker deduplicates repeated moves between
-   * levels. Only parked records arrive more than once (see parked-record.ts).
+   * Notes a delayed record. If there is a live Cancel for it, drops both. The Cancel is no longer needed, because no
+   * second record with this origin will arrive: clients can't set origins, and the broker deduplicates repeated moves
+   * between levels. Only parked records arrive more than once (see parked-record.ts).
    *
    * A trim may remove a record and keep the later Cancel that dropped it. When the log is read again, this Cancel waits
    * for a record that never arrives, and is dropped after some time.
@@ -166,9 +166,9 @@ export class LastLevelCore {
   }
 
   /**
-   * Notes a Fire. From now on, Cancels of its records must be refused. Normally a Cancel's timestamp shows it is too
-   * late. But if the clock was set back, the Fire and later Cancels may have timestamps before a record's due time.
-   * `#early` remembers such a record until the log's timestamps reach its due time.
+   * Notes a Fire. From now on, Cancels of its records must be refused. Normally a late Cancel is recognised by its
+   * timestamp. But if the clock was set back, the Fire and later Cancels may have timestamps before a record's due
+   * time. `#early` remembers such a record until the log's timestamps reach its due time.
    */
   fired(offset: number, fire: Fire, appendTimestampMs: number): void {
     this.#forgetEarly(appendTimestampMs);

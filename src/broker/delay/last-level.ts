@@ -88,7 +88,7 @@ interface CancelWaiter {
 }
 
 /**
- * Goes into the producer id under which this level delivers records (see `moverProducerId`). The movers of the other
+ * Part of the producer id that this level uses to deliver records (see `moverProducerId`). The movers of the other
  * levels use 1 and 2. These numbers are part of the format on disk.
  */
 const fireCursor = 3;

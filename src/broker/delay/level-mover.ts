@@ -3,7 +3,7 @@
  * waiting time of a record is 4^k seconds. Two cursors, named `express` and `due`, read the partition:
  *
  * - The `express` cursor follows the end of the log. It moves a record immediately if the record is due before its full
- *   waiting time here is over. Such a record arrived late after an outage, or was stored in the wrong level.
+ *   waiting time here is over. This happens if a record arrived late after an outage, or was stored in the wrong level.
  * - The `due` cursor moves all other records, in log order, when they have waited their full time.
  *
  * | if a record is due         | cursor  | it is moved      | to the level for the remaining time |
@@ -147,7 +147,7 @@ export class LevelMover implements CommitListener {
     this.wake();
   }
 
-  /** Looks for something to do at the end of this turn. */
+  /** Schedules a check for work at the end of this event-loop turn. */
   wake(): void {
     this.#pump.wake();
   }
@@ -291,7 +291,7 @@ export class LevelMover implements CommitListener {
 
   /**
    * Saves the cursors' positions in a `Moved` record, at most once a second. Writes only after a cursor has passed a
-   * delayed record. Otherwise, passing one `Moved` record would trigger the next.
+   * delayed record. Otherwise each `Moved` record would itself advance the cursors and cause another `Moved`.
    */
   #writePositions(express: Cursor, due: Cursor): void {
     const positions = { express: express.queues.low, due: due.queues.low };

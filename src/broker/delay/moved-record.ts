@@ -12,8 +12,8 @@ import type { Partition } from '../partition.js';
 const moved = 1;
 
 /**
- * The positions of the two cursors. Each delayed record is the responsibility of one cursor. If the record is below
- * that cursor's position, it has been moved.
+ * The positions of the two cursors. Each delayed record is moved by exactly one of them. If the record is below that
+ * cursor's position, it has been moved.
  */
 export interface Moved {
   readonly express: number;

@@ -222,7 +222,7 @@ export class GroupCoordinator {
     await this.write([memberOut({ group, memberId, reason: Reason.MEMBER_OUT_REASON_LEFT })]);
   }
 
-  /** Resolves when the member is the partition's target. Another member may still have to release the partition. */
+  /** Resolves once the move is recorded. The partition's current owner may still have to release it. */
   async move({ group: name, memberId, topic: topicName, partition }: taskd.MovePartitionRequest): Promise<void> {
     if (this.refusal !== undefined) throw this.refusal;
     const group = this.shard.groups.get(name);
@@ -378,7 +378,7 @@ export class GroupCoordinator {
     const written = this.write([partitionsReleased({ group: group.name, memberId, memberEpoch, partitions })]);
     this.#logFailure(written, (isWritten) => {
       session.isReleasePending = false;
-      // After a failure, the next heartbeat tries again. A write that fails at once would otherwise block the process.
+      // After a failure, leave the retry to the next heartbeat. An immediate retry could loop and block the process.
       if (isWritten && this.#sessions.get(member) === session) this.#release(group, session);
     });
   }

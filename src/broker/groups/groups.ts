@@ -41,7 +41,7 @@ const tickMs = 250;
 /** If a tick is this late, assume that this process was paused and could not receive heartbeats. */
 const lateMs = 750;
 const sweepEveryTicks = 240;
-/** After a change of the leading broker, schedulers have at least this long to join again. */
+/** After a new broker becomes the leader, schedulers have at least this long to join again. */
 const rejoinMs = 400;
 
 /** The built-in assignors. */
@@ -88,8 +88,9 @@ export class Groups {
   }
 
   /**
-   * Call this on a new leading broker. A scheduler may have failed together with the former leader, which was last heard
-   * `silentMs` ago. So the session timeout of a scheduler that doesn't join again counts from then, and not from now.
+   * Call this when this broker becomes the leader. `silentMs` is the time since the former leader's last message. A
+   * scheduler may have failed together with that leader. So if a scheduler doesn't rejoin, its session timeout is
+   * measured from that last message instead of from now.
    */
   expectSchedulers(silentMs: number): void {
     const { clock } = this.#runtime;
@@ -97,7 +98,7 @@ export class Groups {
     const dueMs = clock.monotonicMs() + waitMs;
     this.#rejoinTimer = clock.timer(waitMs, () => {
       const nowMs = clock.monotonicMs();
-      // This process was paused, so it could not receive their joins.
+      // If the timer fired late, this process was paused and could not receive joins. Expire no scheduler then.
       if (nowMs - dueMs >= rejoinMs / 2) return;
       const coordinator = this.#of(schedulersGroup);
       for (const member of this.#group(schedulersGroup)?.members.values() ?? [])

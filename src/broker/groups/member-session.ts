@@ -87,7 +87,7 @@ export class MemberSession {
     this.#dueMs = Math.min(this.#dueMs, nowMs + disconnectedMs);
   }
 
-  /** Ends the session timeout now, if the member has no stream and was not seen after `sinceMs`. */
+  /** Expires the session now, if the member has no stream and was not seen after `sinceMs`. */
   expireIfAbsent(sinceMs: number): void {
     if (this.#stream === undefined && this.lastSeenMs <= sinceMs) this.#dueMs = sinceMs;
   }

@@ -90,7 +90,7 @@ export class BlockBuilder {
   get artifacts(): NonNullable<BlockHead['artifacts']> {
     const { apps, positions, count } = this.#index;
     const byApp = new Map<number, Set<string>>();
-    // Most blocks have no digest, and one search through all entries is much faster than one in each.
+    // Most blocks contain no digest. So first search the whole buffer, which is much faster than searching each entry.
     const hasDigests = !digestsIn(this.#entries.subarray(0, this.#bytes)).next().done;
     for (let at = 0; at < count && hasDigests; at++) {
       for (const hex of digestsIn(this.#entries.subarray(positions[at], positions[at + 1]))) {

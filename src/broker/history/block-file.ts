@@ -32,7 +32,7 @@ export interface BlockHead extends BlockRange {
   /** The earliest and latest end times of the block's runs. */
   readonly fromMs: number;
   readonly untilMs: number;
-  /** When the newest run was added to the history. Retention counts from then on. */
+  /** When the newest run was added to the history. The retention period starts at this time. */
   readonly storedMs: number;
   /** The size of the entries of each app. */
   readonly apps: readonly (readonly [name: string, bytes: number])[];
@@ -40,7 +40,7 @@ export interface BlockHead extends BlockRange {
   readonly dead: number;
   /** For each run in this block that is a replay, the id of the original dead run. */
   readonly replays: readonly string[];
-  /** By app, the digests that stand as text in these runs, together in base64. */
+  /** For each app, the artifact digests that its runs mention, concatenated and encoded as base64. */
   readonly artifacts?: readonly (readonly [app: string, digests: string])[];
   readonly ends: Ends;
 }
@@ -90,8 +90,9 @@ export function parseBlockName(name: string): BlockRange | undefined {
 }
 
 /**
- * Returns the blocks that no other block covers, oldest first. A block covers another if its range includes the other's.
- * Of two blocks with the same range, the one with fewer runs covers the other, because retention has rewritten it.
+ * Returns the blocks that no other block covers, oldest first. A block covers another if its range includes the
+ * other's. Of two blocks with the same range, the one with fewer runs covers the other, because retention has rewritten
+ * it.
  */
 export function uncovered<T>(blocks: readonly T[], rangeOf: (block: T) => BlockRange): T[] {
   const sorted = blocks.map((block) => [block, rangeOf(block)] as const);

@@ -8,8 +8,8 @@
  *                   (in memory)          (in memory)
  * ```
  *
- * With replicas, files also come from other brokers: see mirror/history-mirror.ts. They may overlap, because each leader
- * cuts its own blocks. A run that is in two blocks counts only in the later one.
+ * With replicas, files also come from other brokers: see mirror/history-mirror.ts. These files may overlap, because
+ * each leader chooses its own block boundaries. If a run is in two blocks, only the copy in the later block is used.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import type { CommittedBatch, LogSubscription, TaskLog } from '../../coordinator/task-log.js';
@@ -128,8 +128,9 @@ export class HistoryStore {
   }
 
   /**
-   * Adds the batches that were read to the open block. A batch tends to arrive while a scheduler in this process is
-   * busy, so it waits until the scheduler is idle, a query needs it, or a limit is reached.
+   * Adds the pending batches to the open block. Batches tend to arrive while a scheduler in this process is busy. So
+   * indexing is deferred until the scheduler is idle, a query needs the runs, or `pendingMax` or `pendingMsMax` is
+   * reached.
    */
   indexPending(): void {
     this.#pendingTimer?.cancel();
@@ -144,7 +145,10 @@ export class HistoryStore {
     return Array.from(this.#ends, ([shard, { cause, run }]) => new taskd.HistoryEnd({ shard, cause, run }));
   }
 
-  /** Returns lists with the digests that stand as text in an app's runs. Throws NOT_READY while blocks are missing. */
+  /**
+   * Returns the artifact digests that an app's runs mention, as buffers of concatenated digests. Throws NOT_READY while
+   * blocks are missing.
+   */
   artifactsOf(app: string): Uint8Array[] {
     this.indexPending();
     if (this.#gaps.length > 0) {
@@ -197,13 +201,13 @@ export class HistoryStore {
     return (this.#full[0]?.builder ?? this.#open).base;
   }
 
-  /** The offsets for which another broker may have blocks that this one lacks. */
+  /** Offset ranges that no local block covers. Another broker may have the missing blocks. */
   get #gaps(): Gap[] {
     const heads = this.#files.map(({ head }) => head);
     return this.#mirror === undefined ? [] : gapsIn(heads, this.#writtenEnd);
   }
 
-  /** Runs `change` after all earlier changes of the files, unless the store has stopped by then. */
+  /** Runs `change` after all earlier changes to the files have finished, unless the store has stopped by then. */
   #inTurn(change: () => Promise<void>): Promise<void> {
     const result = this.#changing.then(() => (this.#isStopped ? undefined : change()));
     this.#changing = result.catch(() => {});
@@ -232,14 +236,14 @@ export class HistoryStore {
     this.#continueAt(end, this.#files.at(-1)?.head.ends ?? []);
   }
 
-  /** Returns no file if it is damaged. */
+  /** Returns an array with the opened file, or an empty array if the file is damaged. */
   async #openFile(path: string): Promise<BlockFile[]> {
     const { files, logger } = this.#runtime;
     try {
       return [await BlockFile.open(files, path)];
     } catch (error) {
       logger.error({ file: path, error: String(error) }, damage);
-      // The mirror downloads the file again.
+      // Delete the damaged file, so that the mirror downloads it again.
       if (this.#mirror !== undefined && !(error instanceof FileError)) await files.remove(path);
       return [];
     }
@@ -264,7 +268,7 @@ export class HistoryStore {
     const known = new Set(this.#files.map(({ path }) => path));
     const fresh: BlockFile[] = [];
     for (const path of paths) if (!known.has(path) && !this.#isStopped) fresh.push(...(await this.#openFile(path)));
-    // Covered files leave the cache of indexes when others need the room.
+    // Drop the files that other files cover. Their indexes stay in the LRU cache until they are evicted.
     this.#files = uncovered([...this.#files, ...fresh], ({ head }) => head);
     await this.#mirror?.removeCovered();
   }
@@ -298,7 +302,7 @@ export class HistoryStore {
     this.indexPending();
     const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#open.end;
     if (isTrimmed && this.#mirror !== undefined) return void this.#skipTo(logStart, this.#mirror);
-    // A new store begins wherever the topic begins.
+    // Log no error for a new store: it simply starts at the topic's first offset.
     if (!isTrimmed || this.#open.end > 0) {
       this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
     }
@@ -309,8 +313,8 @@ export class HistoryStore {
   }
 
   /**
-   * Continues after the newest block of any broker, or at `logStart` if that is later. The skipped offsets become a gap,
-   * which the mirror fills.
+   * Called if the topic was trimmed past the read position. Resumes reading after the newest block that any broker has,
+   * or at `logStart` if that is later. The skipped offsets become a gap, which the mirror fills.
    */
   async #skipTo(logStart: number, mirror: HistoryMirror): Promise<void> {
     try {
@@ -403,7 +407,8 @@ export class HistoryStore {
     this.indexPending();
     try {
       await this.#inTurn(async () => {
-        // Retention could merge files across a gap. The result would cover the missing blocks, and so delete them.
+        // Skip retention while blocks are missing. It could merge files across a gap, and the merged file would then
+        // supersede the missing blocks on all brokers.
         if (this.#gaps.length > 0) return;
         await this.#retention.apply([...this.#files], (old, fresh) => {
           for (const file of old) this.#indexes.forget(file);

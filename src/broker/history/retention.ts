@@ -5,8 +5,8 @@
  * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
  * many tiny files, the surviving runs of adjacent files are merged into one file.
  *
- * The run that a replay created is the only evidence of that replay. It is kept while an older file may still hold the
- * dead letter.
+ * Replaying a dead letter creates a new run, and only that run shows that the dead letter was replayed. So the new run
+ * is kept while an older file may still hold the dead letter.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -25,7 +25,10 @@ export interface RetentionLimits {
   readonly bytesMax: number;
   /** True if runs that were stored at `storedMs` have expired. */
   isOld(storedMs: number): boolean;
-  /** Write an empty file where no run survives. See mirror/history-mirror.ts. */
+  /**
+   * If no run of a file survives, replace the file with an empty one instead of deleting it. See
+   * mirror/history-mirror.ts.
+   */
   readonly leavesNoGaps?: boolean;
 }
 
@@ -86,7 +89,8 @@ export class HistoryRetention {
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
     const deadMax = shardDeadMax * (blocks.at(-1)?.head.ends.length ?? 0);
-    // For each app, the base of its oldest file that has dead letters and doesn't shrink. Complete only after the loop.
+    // For each app, the base offset of its oldest file that has dead letters and won't be rewritten. The callbacks
+    // below read this map only after the loop has filled it.
     const deadFrom = new Map<string, number>();
     let dead = 0;
     let isAdjacent = false;
@@ -101,7 +105,7 @@ export class HistoryRetention {
         if (isOld || newer >= this.#limits.bytesMax) excess.add(app);
         else keptBytes += bytes;
       }
-      // A file that straddles the limit keeps all its dead letters.
+      // If the limit `deadMax` is reached within a file, that file keeps all its dead letters.
       const mayReplay = dead < deadMax;
       dead += head.dead;
       if (block === blocks.at(-1) || keptBytes > head.entryBytes / 2) {
@@ -136,7 +140,7 @@ export class HistoryRetention {
     const [first, last] = [group[0]!.block, group.at(-1)!.block];
     const fresh = new BlockBuilder(first.head.base);
     for (const [i, { block, isKept, keptMax }] of group.entries()) {
-      // The files of different leaders may overlap.
+      // Stop where the next file begins, because files written by different leaders may overlap.
       if (keptMax > 0) await copyRuns(block, group[i + 1]?.block.head.base ?? block.head.end, isKept, fresh);
     }
     if (fresh.count === 0 && !this.#limits.leavesNoGaps) return undefined;

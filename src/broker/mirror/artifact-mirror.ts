@@ -1,11 +1,13 @@
 /**
- * The leader's part in mirroring artifacts. An artifact enters its table only after a majority of the brokers has its
- * file. Passes bring the file to the other brokers, and delete the files that no table lists.
+ * The leader's side of artifact replication. An artifact is added to its table only after a majority of the brokers has
+ * its file. Background repair *passes* (see mirror-term.ts) copy the file to the remaining brokers, and delete files
+ * that no table lists. A pass sends a broker the list of required files, one *page* at a time.
  *
- * Why a pass never deletes a file that is wanted, even if its leader was deposed:
- * - A page lists the tables, not the leader's folder. It is sent only after the tables' changes are committed.
- * - A page only deletes files with *settled* numbers: numbers below those of all uploads in progress.
- * - Each term has its own range of numbers, above those of earlier terms. So later leaders never use a settled number.
+ * A pass never deletes a required file, even if the leader that runs it has been deposed:
+ * - A page is built from the tables, not from the leader's folder. It is sent only after the tables' changes are
+ *   committed.
+ * - A broker deletes only files with *settled* numbers, which are below the file numbers of all uploads in progress.
+ * - Each term has its own range of file numbers, above earlier terms. So later leaders never use a settled number.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { copyMirrorFiles, keepMirrorArtifacts } from '../../wire/methods.js';
@@ -17,17 +19,17 @@ import type { MirrorPeer } from './file-mirror.js';
 import type { ArtifactPage } from './mirror-folder.js';
 import type { MirrorTerm, Repair } from './mirror-term.js';
 
-/** The names of a page must fit in a control frame. */
+/** Files per page. Their names must fit in one control frame. */
 const pageFiles = 8_000;
 /** Building a page reads all tables, so leave time for other work between two pages. */
 const pagePauseMs = 100;
 /** Files that a pass copies with one request. */
 const stepFiles = 16;
-/** Maximum number of unanswered requests for uploads per follower. A slower follower gets the files from a pass. */
+/** Maximum copy requests in flight per follower. A follower at this limit gets new files from a later pass. */
 const peerCallsMax = 128;
 const triesMax = 5;
 const retryMs = 1_000;
-/** A request that waits for the copies of a large file is answered after this time, and the client asks again. */
+/** If replicating a large upload takes longer than this, answer the client anyway. The client then polls. */
 const answerMs = 10_000;
 
 export class ArtifactMirror {
@@ -49,8 +51,8 @@ export class ArtifactMirror {
   }
 
   /**
-   * Copies files that are durable on this broker. Resolves once a majority of the brokers has them. Add them to their
-   * table in the same turn.
+   * Copies files to the followers. The files must be durable on this broker. Resolves once a majority of the brokers
+   * has them. The caller must then add them to their table in the same event-loop turn.
    */
   async spread(files: readonly ArtifactFile[]): Promise<void> {
     const { lifetime, peers } = this.#mirrorTerm;
@@ -77,16 +79,16 @@ export class ArtifactMirror {
     } finally {
       isDecided = true;
     }
-    // A pass can only copy files that are in a table, so don't request it earlier.
+    // Request the repair passes only now, because a pass can only copy files that are in a table.
     for (const repair of failed) repair.request(names.length);
   }
 
-  /** Waits for `spreading` as long as a client's request may. Resolves with false if it hasn't ended by then. */
+  /** Waits at most `answerMs` for `spreading`. Resolves with false on timeout. */
   awaitBriefly(spreading: Promise<void>): Promise<boolean> {
     return this.#mirrorTerm.lifetime.waitAtMost(answerMs, spreading);
   }
 
-  /** Call this when files are no longer wanted. */
+  /** Call this after removing artifacts. Requests passes, which delete the files on all brokers. */
   removed(): void {
     for (const repair of this.#repairs) repair.request();
   }
@@ -112,7 +114,7 @@ export class ArtifactMirror {
     return bytes;
   }
 
-  /** Resolves when the follower has the files. Tries again while the upload depends on it. */
+  /** Resolves when the follower has the files. Stops retrying once the upload has succeeded or failed. */
   async #copyUpload(peer: MirrorPeer, names: string[], isDecided: () => boolean): Promise<void> {
     for (let tries = 1; ; tries++) {
       try {
@@ -138,7 +140,7 @@ export class ArtifactMirror {
     }
   }
 
-  /** Goes through the `count` artifacts, newest first. */
+  /** Runs one pass over all `count` artifacts, newest first. Resolves with true if no copy failed. */
   async #pass(repair: Repair, count: number): Promise<boolean> {
     const { lifetime } = this.#mirrorTerm;
     let unchecked = count;
@@ -160,7 +162,7 @@ export class ArtifactMirror {
     return failed === 0;
   }
 
-  /** Returns the newest artifacts whose numbers are below `before`. */
+  /** Returns a page of the newest artifacts whose file numbers are below `before`. */
   #page(before: number): ArtifactPage {
     let files: ArtifactFile[] = [];
     const cut = (): void => {
@@ -169,7 +171,7 @@ export class ArtifactMirror {
     for (const table of this.#log.tables.values()) {
       const least = files.length < pageFiles ? 0 : files[pageFiles - 1]!.number;
       for (const row of table.newest(before, pageFiles)) if (table.numbers[row]! > least) files.push(table.file(row));
-      // Cut as soon as the page is full, so that `least` comes from a sorted page.
+      // Sort and truncate as soon as the page is full, because `least` must be read from a sorted page.
       if (files.length >= (least === 0 ? pageFiles : 2 * pageFiles)) cut();
     }
     cut();

@@ -1,6 +1,6 @@
 /**
  * Downloads files from other brokers. A download writes a temporary file, checks it, syncs it and then renames it. So a
- * copy is whole or absent after any crash.
+ * crash never leaves a partial copy under the final name.
  */
 import { crc32 } from '../../base/crc32.js';
 import { hexOf, newHasher } from '../../base/digest.js';
@@ -19,7 +19,7 @@ import type { FilePart, MirrorFolder } from './mirror-folder.js';
 const partBytes = 1024 * 1024;
 /** Sync after this many bytes. One large sync at the end would delay the syncs of the logs. */
 const syncStepBytes = 16 * 1024 * 1024;
-/** Files of one request that are downloaded at the same time. Each holds one part in memory. */
+/** Maximum concurrent downloads per request. Each holds one part in memory. */
 const parallelMax = 4;
 /** Rate limit for all background downloads of a broker together: 64 MiB per second. */
 const backgroundBytesPerMs = (64 * 1024 * 1024) / 1_000;
@@ -75,7 +75,7 @@ export class Downloads {
     return failures;
   }
 
-  /** Downloads one file, and replaces this broker's copy if there is one. Doesn't sync the file's name. */
+  /** Downloads one file, and replaces this broker's copy if there is one. Doesn't sync the directory. */
   download(lifetime: Lifetime, name: string, options: DownloadOptions): Promise<Failure | undefined> {
     let running = this.#running.get(name);
     if (running === undefined) {
@@ -106,7 +106,8 @@ export class Downloads {
     use: (peer: MirrorPeer) => Promise<T | Failure>,
   ): Promise<T | Failure> {
     if (sources.length === 1) return use(sources[0]!);
-    // Ask all at once, and use them in the order of their answers. So a paused broker delays nothing.
+    // Probe all sources in parallel and try them in the order that they answer, so that a paused broker causes no
+    // delay.
     const up = sources.filter((peer) => peer.isUp());
     const asked = new Map(
       up.map((peer) => [peer, this.#read(lifetime, peer, name, 0, 0, false).then((part) => ({ peer, part }))]),
@@ -147,7 +148,7 @@ export class Downloads {
     }
   }
 
-  /** Copies must leave room for the logs. */
+  /** Throws ENOSPC if storing `bytes` more would leave too little disk space for the logs. */
   async #needRoom(folder: string, bytes: number): Promise<void> {
     const { freeBytes, totalBytes } = await this.#runtime.files.space(folder);
     if (freeBytes - bytes < defaultMinFreeBytes(totalBytes)) throw new FileError('ENOSPC', folder);
@@ -163,7 +164,7 @@ export class Downloads {
     }
   }
 
-  /** Never rejects. The end of the lifetime makes every broker `unreachable`. */
+  /** Reads part of a file from a peer. Never rejects. Returns `unreachable` once `lifetime` has ended. */
   async #read(
     lifetime: Lifetime,
     { caller }: MirrorPeer,

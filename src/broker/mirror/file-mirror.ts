@@ -2,7 +2,7 @@
  * Keeps copies of artifacts and history blocks on all replicated brokers. These files are not in the logs, so Raft
  * doesn't copy them.
  *
- * Files never change, and a broker always downloads them itself (downloads.ts). The leader decides which files each
+ * Files are immutable. Each broker pulls the files that it lacks (downloads.ts). The leader decides which files each
  * broker needs: see artifact-mirror.ts and history-mirror.ts. This file has the part that runs on every broker.
  */
 import { transferBytesMax } from '../../base/artifact-limits.js';
@@ -43,7 +43,7 @@ export class FileMirror {
 
   /**
    * Registers the handlers. A process has one mirror, whether it leads or follows. `peers` are the other brokers.
-   * `leader` returns the leader as this broker knows it. `isMember` says whether a connection comes from one of `peers`.
+   * `leader` returns the current leader, if known. `isMember` says whether a connection comes from one of `peers`.
    */
   constructor(
     runtime: Runtime,
@@ -103,12 +103,12 @@ export class FileMirror {
     });
   }
 
-  /** Files that some broker still lacks, as far as the leader knows. Always 0 on a follower. */
+  /** Number of files that are not on all brokers yet, as far as the leader knows. Always 0 on a follower. */
   get missing(): number {
     return this.#current?.missing ?? 0;
   }
 
-  /** Begins the work of a leader. Call this before the logs are read. Throws NOT_READY if this broker doesn't lead. */
+  /** Starts a leader term. Call this before the logs are read. Throws NOT_READY if this broker isn't the leader. */
   lead(): MirrorTerm {
     const leader = this.#leader();
     if (leader?.id !== this.#parts.selfId) throw notLeader();

@@ -1,9 +1,10 @@
 /**
- * The leader's part in mirroring history blocks. No broker's folder is authoritative. The history is the union of all
- * folders, without the blocks that another block covers. A pass exchanges blocks with one follower, in both directions.
+ * The leader's side of history replication. A *block* is a file with the ended runs from one offset range of
+ * taskd.history. No broker's folder is authoritative: the history is the union of all folders, minus blocks whose range
+ * another block covers. A repair *pass* (see mirror-term.ts) exchanges blocks with one follower, in both directions.
  *
- * A broker deletes a block only when it has another block that covers the same offsets. For this, retention leaves an
- * empty block where it would otherwise leave nothing. So a leader with an incomplete folder deletes nothing, and a
+ * A broker deletes a block only when it has another block that covers the same offsets. Even when all runs of a block
+ * have expired, retention replaces it with an empty block. So a leader with an incomplete folder deletes nothing, and a
  * *gap* between two blocks always means that blocks are missing. A gap that no broker can fill is closed with an empty
  * block.
  */
@@ -12,7 +13,7 @@ import { type BlockRange, blockName, type Gap, gapsIn, parseBlockName, uncovered
 import type { MirrorPeer } from './file-mirror.js';
 import type { MirrorTerm, Repair } from './mirror-term.js';
 
-/** How long `fetchNewest` waits for the lists of the followers. */
+/** How long `fetchNewest` waits for the followers' block lists. */
 const newestListMs = 2_000;
 
 /** What the mirror needs from the store. */
@@ -51,14 +52,14 @@ export class HistoryMirror {
     for (const repair of this.#repairs) repair.request(1);
   }
 
-  /** Downloads the newest block of the followers that answer, if it ends above `end`. Never rejects. */
+  /** Downloads the newest block that any reachable follower has, if it ends above the offset `end`. Never rejects. */
   async fetchNewest(end: number): Promise<void> {
     const { peers, downloads, lifetime } = this.#mirrorTerm;
     const up = peers.filter((peer) => peer.isUp());
     const lists = await Promise.all(up.map((peer) => this.#blocksOf(peer, newestListMs).catch(() => [])));
     const newest = uncovered(lists.flat(), (range) => range).at(-1);
     if (newest === undefined || newest.end <= end) return;
-    // After a failure, a pass downloads the block.
+    // Ignore a failure, because a later pass downloads the block.
     await downloads.copy(lifetime, [blockName(newest)], { isBackground: false }).catch(() => {});
   }
 
@@ -69,7 +70,7 @@ export class HistoryMirror {
   async #pass(repair: Repair, peer: MirrorPeer): Promise<boolean> {
     const { folder, downloads, lifetime } = this.#mirrorTerm;
     const theirs = await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
-    // Read this before the folder. Otherwise a block that is written meanwhile would look like a gap.
+    // Read `writtenEnd` before listing the folder. Otherwise a block that is written meanwhile would look like a gap.
     const writtenEnd = this.#history.writtenEnd();
     const own = await folder.blocks();
     const all = uncovered([...own, ...theirs], (range) => range);
@@ -86,7 +87,7 @@ export class HistoryMirror {
     }
     await this.#history.adopt();
     const gaps = gapsIn(await folder.blocks(), writtenEnd);
-    // A gap that has appeared since `own` was listed says nothing about the follower.
+    // Ignore gaps that appeared after `own` was listed, because this pass didn't try to fill them.
     const earlier = gapsIn(own, writtenEnd);
     const unfilled = gaps.filter((gap) => earlier.some(({ base, end }) => base <= gap.base && gap.end <= end));
     this.#unfilled.set(peer, isReachable ? unfilled : []);
@@ -97,7 +98,7 @@ export class HistoryMirror {
       if ((await this.#mirrorTerm.copyTo(peer, [name])) > 0) failed++;
       else repair.missing--;
     }
-    // The follower deletes the blocks that the new ones cover.
+    // List the follower's blocks again. As a side effect, it deletes the blocks that the new ones cover.
     if (offered.length > 0) await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
     return isReachable && failed === 0 && gaps.length === 0;
   }

@@ -2,7 +2,10 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import type { FileHandle, Files } from '../../runtime/files.js';
 import { stopping } from '../artifacts/artifact-log.js';
 
-/** Lets an owner end its background work: `end` interrupts waits, and awaits work on the disk. */
+/**
+ * A cancellation scope for background work. `end` rejects all pending `wait` calls, then waits for the disk operations
+ * that were started with `run`.
+ */
 export class Lifetime {
   readonly #clock: Clock;
   readonly #interrupts = new Set<() => void>();
@@ -49,7 +52,7 @@ export class Lifetime {
     return running;
   }
 
-  /** Returns a view of `files` that changes nothing once `end` has resolved. */
+  /** Wraps `files` so that all modifying operations reject once the lifetime has ended. */
   guard(files: Files): Files {
     const guardHandle = (handle: FileHandle): FileHandle => ({
       isThrough: handle.isThrough,
