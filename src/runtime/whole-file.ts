@@ -2,9 +2,9 @@
 import { FileError, type Files } from './files.js';
 
 /**
- * Replaces the content of `path` with `parts`, or creates the file. Resolves once both the content and the directory entry are
- * durable. After a rejection, the file has either the old or the new content. Don't run two calls for the same path at
- * the same time.
+ * Replaces the content of `path` with `parts`, or creates the file. Resolves once both the content and the directory
+ * entry are durable. After a rejection, the file has either the old or the new content. Don't run two calls for the
+ * same path at the same time.
  */
 export async function replaceFile(files: Files, path: string, ...parts: readonly Uint8Array[]): Promise<void> {
   const fresh = `${path}.new`;
@@ -61,8 +61,8 @@ export async function syncParents(files: Files, folder: string): Promise<void> {
 }
 
 /**
- * Creates a folder inside a data folder. Rejects with ENOENT if its parent is missing, because a data folder that was
- * moved or deleted must not be created again. What is written there would be missing after the next start.
+ * Creates a folder inside a data folder. Rejects with ENOENT if the parent is missing. A data folder that was moved or
+ * deleted must not be recreated, because data written there would be missing after the next start.
  */
 export async function makeSubfolder(files: Files, folder: string): Promise<void> {
   if (!(await files.exists(parentOf(folder)))) throw new FileError('ENOENT', parentOf(folder));

@@ -59,13 +59,16 @@ export class AppDirectory {
     return this.#table.withId(appId);
   }
 
-  /** All extra shards that the app has ever used. Throws NOT_READY until the topic has been read to its end once. */
+  /**
+   * Returns all shards that the app has ever used besides its home shard. Throws NOT_READY until the topic has been
+   * read to its end once.
+   */
   extraShards(appId: number): number[] {
     this.#assertReady();
     return [...(this.splits.of(appId)?.used ?? [])];
   }
 
-  /** Writes an `AppSplit`. Resolves with false if the record is void. */
+  /** Writes an `AppSplit`. Resolves with false if replay ignored the record. */
   async split(change: taskd.IAppSplit): Promise<boolean> {
     const record = { type: taskd.RecordType.APP_SPLIT, value: taskd.AppSplit.encode(change).finish() };
     const [app] = await this.#runtime.write([record], BatchClass.OWNER);

@@ -1,20 +1,21 @@
 /**
- * Keeps the logs of the shards that this process owns short. Start time and disk space then depend on the state of a
- * shard, and not on its age. A *round* has these steps, each of which is durable before the next begins:
+ * Compacts the logs of the shards that this process owns. As a result, startup time and disk usage depend on the size
+ * of a shard's state, not on the shard's age. One cleaning *round* has the following steps. Each step is durable before
+ * the next begins.
  *
  * 1. Write a checkpoint: its pieces, then the Checkpoint record.
- * 2. Choose a new start of the log, the *base*. It is never above the previous checkpoint, so that the log always has two
- *    checkpoints. The round ends here if a trim would free little.
- * 3. Copy the records below the base that the state refers to, into Carry records.
- * 4. Write the ShardHead. When it is replayed, each scheduler reads those records from the copies.
+ * 2. Choose a new start of the log, the *base*. The base is never above the previous checkpoint, so the log always
+ *    keeps two checkpoints. If a trim would free too little space, the round ends here.
+ * 3. Find the records below the base that the state still refers to, and copy them into Carry records.
+ * 4. Write a ShardHead record. After replaying it, each scheduler reads the copies instead of the originals.
  * 5. At the next check, trim the log to the base.
  *
  * After a crash at any step, the records written so far are either complete or ignored. The next owner does step 5.
- * Replay ignores the records of an owner that was deposed. A late trim by such an owner is harmless, because it trims
- * only to a base that has been in force.
+ * Replay ignores the records of an owner that has lost the shard. A late trim by such an owner is harmless, because it
+ * trims only to a base whose ShardHead has already taken effect.
  *
- * A run that isn't in the history yet must be in the latest checkpoint, or in the log after it. So a round begins only
- * if the history has all runs that the shard has forgotten.
+ * Until an ended run is stored in the history, it must be recoverable from the latest checkpoint or the log after it.
+ * Checkpoints omit runs that were evicted from memory. So a round begins only if all evicted runs are in the history.
  */
 
 import { recordBytesMax } from '../base/limits.js';
@@ -36,14 +37,14 @@ export interface CleanerPace {
   readonly checkMs: number;
   /** Minimum time between the rounds of a shard. */
   readonly roundMs: number;
-  /** A round is due when a new checkpoint would let a start skip this many records or bytes. */
+  /** A round is due when a new checkpoint would save replaying this many records or bytes at startup. */
   readonly records: number;
   readonly bytes: number;
-  /** Minimum gain of a trim: see `Cut`. */
+  /** Minimum net number of bytes that a trim must free. See `Cut.gain`. */
   readonly gainBytes: number;
-  /** A trim must free this many times the bytes that it copies. */
+  /** Minimum ratio of bytes freed to bytes copied for a trim. */
   readonly freedPerCopied: number;
-  /** Size of a checkpoint's pieces, and of Carry records. Reading one copy means reading its whole Carry. */
+  /** Size of each checkpoint piece and Carry record. To read one copied record, its whole Carry must be read. */
   readonly pieceBytes: number;
 }
 
@@ -57,19 +58,22 @@ export const cleanerPace: CleanerPace = {
   pieceBytes: 64 * 1024,
 };
 
-/** A checkpoint is due when a start takes this many times as long as it would with a new checkpoint. */
+/** A checkpoint is due once it would make startup faster by this factor. */
 const startFactor = 3;
 /** Number of pieces or Carry records in one append. Decisions may have to wait for such an append. */
 const appendPieces = 16;
-/** A round waits for a pause in the shard's work, but only for so many checks. */
+/** Maximum number of checks for which a due round is postponed because the shard is busy. */
 const postponedMax = 2;
-/** A shard is in a burst of work if it has written so many records since the last check, even if none is in flight. */
+/** A shard that wrote this many records since the last check counts as busy, even if no write is in flight. */
 const burstRecords = 10_000;
-/** The wait between failed rounds doubles at most so many times. */
+/** Maximum number of times that the backoff between failed rounds doubles. */
 const backoffStepsMax = 7;
-/** Limit of the Protobuf reader. */
+/** The largest message that the Protobuf reader can decode. */
 const checkpointBytesMax = 512 * MIB - 1;
-/** A larger record wouldn't fit into a Carry. Only a refused run or job can have one, and its copy is empty. */
+/**
+ * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Only refused runs and
+ * jobs can have such records.
+ */
 const copyBytesMax = recordBytesMax - MIB;
 
 /** What the cleaner remembers about a shard, as long as the shard's epoch stays the same. */
@@ -99,7 +103,7 @@ export class Cleaner {
   #timer: Timer | undefined;
   #checks = 0;
 
-  /** `hasHistory` returns true if the history has all runs that the shard has forgotten. */
+  /** `hasHistory` returns true if all runs that the shard has evicted from memory are stored in the history. */
   constructor(
     runtime: Runtime,
     drivers: readonly ShardDriver[],
@@ -112,7 +116,7 @@ export class Cleaner {
     this.#pace = pace;
   }
 
-  /** Checks one shard at a time, so that the pauses for their checkpoints don't add up. */
+  /** Starts the periodic checks. They are staggered, because taking a checkpoint blocks the event loop. */
   start(): void {
     this.#timer = this.#runtime.clock.timer(this.#pace.checkMs / this.#drivers.length, () => {
       this.start();
@@ -142,7 +146,7 @@ export class Cleaner {
         const fields = { shard: driver.shard, error: String(error) };
         this.#runtime.logger.warn(fields, 'the log of a shard could not be cleaned; trying again');
       }
-      // A failed round may have added a checkpoint to the log, so don't repeat it at the usual pace.
+      // Back off, because each failed round may add another checkpoint to the log.
       const waitMs = this.#pace.roundMs * 2 ** Math.min(progress.failures++, backoffStepsMax);
       progress.roundAtMs = this.#runtime.clock.monotonicMs() + waitMs;
     } finally {
@@ -175,9 +179,9 @@ export class Cleaner {
     const isBusy = driver.isWriting || driver.decisionsTotal - progress.decisions >= burstRecords;
     progress.decisions = driver.decisionsTotal;
     if (this.#runtime.clock.monotonicMs() < progress.roundAtMs || !this.#hasHistory(driver)) return false;
-    // A checkpoint can't hold a series of Carry records that waits for its ShardHead.
+    // Wait until the last round's records are replayed. A checkpoint can't store Carry records without their ShardHead.
     if (driver.core.nextOffset < progress.writtenTo) return false;
-    // Other shards may need results from this one.
+    // Wait until all shards have caught up, because their jobs may still need results from this shard's log.
     if (!this.#drivers.every((each) => each.isCurrent || each.isDamaged)) return false;
     const { checkpoints, nextOffset } = driver.core;
     const { asOf = 0, weight = 0, bytes = 0, logBytes = 0 } = checkpoints.space.checkpoint ?? {};
@@ -197,12 +201,12 @@ export class Cleaner {
     const beganMs = clock.monotonicMs();
     progress.roundAtMs = beganMs + this.#pace.roundMs;
     progress.postponed = 0;
-    // Take the state and the records that it needs in one turn.
+    // Capture the state and the offsets that it refers to synchronously, so that they are consistent.
     const state = joinedState(checkpoints.save());
     const about = { epoch, asOf, bytes: state.length, weight: checkpoints.weight, logBytes: space.bytes };
     const needed = checkpoints.needed(this.#drivers.flatMap(({ core }) => core.checkpoints.inputsFrom(driver.shard)));
     const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
-    // Each checkpoint adds garbage. That alone must not cause the next round.
+    // Raise the threshold by the size of two checkpoints, so that obsolete checkpoints alone never trigger a round.
     const gainMin = gainBytes + 2 * state.length;
     const isWorthwhile = cut.gain >= gainBytes;
     const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;

@@ -28,7 +28,7 @@ export class ClusterJobs implements JobDirectory {
     return job && { shard: bound.shard, app, job };
   }
 
-  /** Wakes the jobs that run after the jobs that have succeeded in this shard since the last call. */
+  /** Wakes the downstream jobs of every job that has succeeded in this shard since the last call. */
   passSuccesses({ core: { downstream }, state }: ShardDriver): void {
     if (downstream.succeeded.size === 0 || state === 'reading' || !this.#apps.isCaughtUp) return;
     for (const driver of this.#drivers()) {
@@ -39,7 +39,7 @@ export class ClusterJobs implements JobDirectory {
     downstream.succeeded.clear();
   }
 
-  /** Returns the links of a dispatch with the results of their inputs. */
+  /** Returns a copy of `links` in which each input (an upstream run) includes its result, read from the log. */
   async withResults(links: DispatchEffect['links']): Promise<DispatchEffect['links']> {
     if (!links?.inputs?.length) return links;
     const inputs = links.inputs.map(async (input) => {

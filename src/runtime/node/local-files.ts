@@ -1,6 +1,6 @@
 /**
- * The files of the user's own machine, for uploads and downloads. Unlike `Files`, which serves data folders, this module
- * knows links, modes and modification times. Its errors are `TaskdError`s that name the path.
+ * Accesses the user's local files, for uploads and downloads. Unlike `Files`, which is for data folders, this module
+ * supports links, modes and modification times. Its errors are `TaskdError`s that name the path.
  */
 import { isUtf8 } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
@@ -27,7 +27,7 @@ export interface LocalEntry {
   readonly target: string;
 }
 
-/** A file that changed within this time may change again without getting another modification time. */
+/** Modification times are coarse: a file modified this recently could change again and keep the same timestamp. */
 const racyMs = 2_000;
 
 const reasons: Readonly<Record<string, readonly [ErrorCode, string]>> = {
@@ -46,7 +46,7 @@ function explained(what: string, cause: unknown): unknown {
   return new TaskdError(errorCode, `${what}: ${why}`, { cause });
 }
 
-/** Returns a function to await between steps of synchronous work. */
+/** Returns a function to await between steps of synchronous work. It yields to the event loop every `turnMs`. */
 export function pacer(): () => Promise<void> | undefined {
   let beganMs = performance.now();
   return () => {
@@ -131,18 +131,21 @@ export function readTextIfAny(path: string): Promise<string | undefined> {
   return fs.promises.readFile(path, 'utf8').catch(() => undefined);
 }
 
-/** A file or folder that is built under a temporary name, so that its path never shows a part of it. */
+/**
+ * A file or folder that is built under a temporary name, so that incomplete content never appears at the target path.
+ */
 export class Staged {
   readonly #target: string;
   readonly #temporary: string;
   readonly #replaced: fs.Stats | undefined;
-  /** The target is an empty folder that is filled instead of replaced. */
+  /** True if the target is an existing empty folder that must be filled in place, instead of being replaced. */
   readonly #isInside: boolean;
 
   constructor(target: string) {
     this.#target = target;
     this.#replaced = pathExists(target) ? fs.statSync(target) : undefined;
-    // A rename can't replace a mount point, and would leave a shell in a deleted working directory.
+    // Fill a mount point in place, because a rename can't replace it. Do the same for the working directory, because
+    // replacing it would leave the user's shell in a deleted folder.
     this.#isInside =
       this.#replaced?.isDirectory() === true &&
       (target === process.cwd() || this.#replaced.dev !== fs.statSync(dirname(target)).dev);
@@ -173,7 +176,7 @@ export class Staged {
     });
   }
 
-  /** Gives it its name. Returns false if a folder with entries has that name. */
+  /** Moves the staged content to the target path. Returns false if a non-empty folder is already there. */
   publish(): boolean {
     try {
       if (this.#replaced !== undefined) fs.chmodSync(this.#temporary, this.#replaced.mode);

@@ -6,7 +6,7 @@ import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createGunzip } from 'node:zlib';
 
-/** Bytes at both ends of a gzip file's content that `GzipSummary` keeps. */
+/** Number of bytes that `GzipSummary` keeps from each end of the decompressed content. */
 const endBytes = 512;
 const blockBytes = 4_096;
 const nothing = Buffer.alloc(0);
@@ -27,8 +27,8 @@ export interface LogFile {
   read(position: number, length: number): Promise<Buffer>;
   state(): { readonly size: number; readonly modifiedMs: number; readonly isDeleted: boolean };
   /**
-   * Returns the position of the first byte that is not NUL, or the size. A file begins with NULs if it was truncated
-   * while a program without O_APPEND wrote to it.
+   * Returns the position of the first non-NUL byte, or the file size if there is none. A file begins with NULs if it
+   * was truncated while a program was writing to it without O_APPEND.
    */
   start(): number;
   close(): void;
@@ -50,7 +50,7 @@ function inodeOf({ ino }: fs.Stats, exact: () => fs.BigIntStats): string {
   return String(Number.isSafeInteger(ino) ? ino : exact().ino);
 }
 
-/** Without the system call statx, Node.js reports the time of the last change as the time of birth. */
+/** True if the system reports real creation times. Without statx(2), Node.js reports ctime as `birthtime`. */
 let hasBirthTimes: boolean | undefined;
 const differsInBirth = ({ birthtimeMs, ctimeMs }: fs.Stats): boolean => birthtimeMs !== ctimeMs;
 
@@ -88,7 +88,7 @@ export function linkTarget(link: string): string | undefined {
   try {
     return realPath(resolve(realPath(dirname(link)), fs.readlinkSync(link)));
   } catch {
-    // `fileInfo` reports the problem.
+    // Ignore the error here, because `fileInfo` reports it.
     return undefined;
   }
 }
@@ -136,11 +136,11 @@ export function openPlain(info: Pick<FileInfo, 'path' | 'inode'>): LogFile | und
   };
 }
 
-/** What one pass over a gzip file has found. */
+/** The result of decompressing a whole gzip file once. */
 export interface GzipSummary {
   readonly size: number;
   readonly start: number;
-  /** The bytes from `start` on, and the last bytes. */
+  /** Cached content: `first` begins at `start`, and `last` is the end of the file. */
   readonly first: Buffer;
   readonly last: Buffer;
 }
@@ -189,7 +189,10 @@ export async function summarizeGzip(
   }
 }
 
-/** Reading is fast at both ends, and at positions that only grow. Returns undefined like `openPlain`. */
+/**
+ * Opens a gzip file. Reads are fast if they move forward, or are near either end of the file. Returns undefined if the
+ * path no longer names this inode.
+ */
 export function openGzip(info: Pick<FileInfo, 'path' | 'inode'>, summary: GzipSummary): LogFile | undefined {
   const fd = openInode(info);
   if (fd === undefined) return undefined;

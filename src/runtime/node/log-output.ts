@@ -75,8 +75,8 @@ export class LogOutput {
  * may share the original descriptor and expect it to block.
  */
 function openWithoutWaiting(): number {
-  // Without `bigint`, Node 20 would remember that the last file was a pipe, and not follow symbolic links in the next
-  // `import()`.
+  // `bigint` works around a Node 20 bug: after a plain `fstatSync` on a pipe, the next `import()` doesn't follow
+  // symbolic links.
   if (fs.fstatSync(1, { bigint: true }).isFile()) return 1;
   try {
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = fs.constants;

@@ -13,8 +13,8 @@ import { SocketQueue } from './socket-queue.js';
 const joinBytesMax = 16 * 1024;
 
 /**
- * A TLS client ends with close_notify, and sends its FIN a moment later. Node.js reports only the first. So a server
- * waits this long, or its own FIN would come first and leave TIME_WAIT on its port.
+ * How long a TLS server delays its FIN. A client sends close_notify, and its FIN a moment later, but Node.js reports
+ * the end at close_notify. Without the delay, the server would close first and leave its port in TIME_WAIT.
  */
 const tlsEndMs = 100;
 
@@ -31,7 +31,7 @@ export class NodeConnection implements Connection {
   readonly local: Address;
   readonly remote: Address;
   readonly isEncrypted: boolean;
-  /** True on the side of the server. */
+  /** True for the server's end of the connection. */
   isAccepted = false;
   readonly #socket: net.Socket;
   readonly #sender: RegionSender;
@@ -199,7 +199,7 @@ export class NodeConnection implements Connection {
   #destroy(): void {
     const { destroyed, writableEnded, writableLength, writableFinished } = this.#socket;
     if (destroyed) return;
-    // While FIN is being sent, a reset fails with EINVAL, and the socket then stays open forever.
+    // Don't reset while FIN is being sent: the reset would fail with EINVAL, and the socket would stay open forever.
     const isEnding = writableEnded && writableLength === 0 && !writableFinished;
     // Node.js can't send RST for a TLS socket. Resetting the TCP socket below it can crash the process.
     if (this.isEncrypted || isEnding) this.#socket.destroy();

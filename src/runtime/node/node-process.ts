@@ -20,8 +20,8 @@ export class NodeProcess implements Process {
   }
 
   exit(code: number): never {
-    // The library koffi syncs both outputs at the exit, and hangs if that fails, as it does on a broken disk. This
-    // listener is the last one, so all log lines are written by then.
+    // At exit, the koffi library syncs stdout and stderr, and hangs if the sync fails, for example on a broken disk. So
+    // redirect both to the null device. This exit listener runs last, after all log lines have been written.
     process.once('exit', () => {
       for (const fd of [1, 2]) discard(fd);
     });
@@ -29,7 +29,7 @@ export class NodeProcess implements Process {
   }
 }
 
-/** If the descriptor is a file, replaces it by the null device. A new descriptor gets the lowest free number. */
+/** If `fd` is a file, redirects it to the null device. This works because `open` reuses the lowest free descriptor. */
 function discard(fd: number): void {
   try {
     if (!fstatSync(fd).isFile()) return;

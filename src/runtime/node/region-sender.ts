@@ -26,7 +26,9 @@ export interface RegionSource {
   send(bytesMax: number): number;
   /** Called when the source may read from its file. The source must call `readDone` when the read has ended. */
   read(): void;
-  /** Called when queued bytes were sent, so that the source can notify its writer. Called in a later event-loop turn than `noteDrained`. */
+  /**
+   * Lets the source notify its writer that queued bytes were sent. Called in the event-loop turn after `noteDrained`.
+   */
   tellDrained(): void;
 }
 

@@ -72,7 +72,7 @@ export class SideScript {
     this.isBusy = false;
   }
 
-  /** False while a process is still starting, and has not received any message. */
+  /** False while the child process is still starting. Until it has started, no message is delivered to it. */
   get hasStarted(): boolean {
     return this.#waiting === undefined;
   }
@@ -180,15 +180,19 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
 
 function startThread(script: URL, args: readonly string[], isPlain: boolean): Thread {
   if (isPlain) return new Thread(script, { workerData: args, execArgv: [] });
-  // Let the thread inherit its options: in `execArgv`, Node.js rejects process-wide ones such as --max-old-space-size.
-  // An inherited --input-type forbids a file as the entry point, so in that case a data URL imports the file.
+  // Omit `execArgv`, so that the thread inherits our options. If they were passed explicitly, Node.js would reject
+  // process-wide ones such as --max-old-space-size. An inherited --input-type forbids a file as the entry point. In
+  // that case, start from a data URL that imports the file.
   const entry = process.execArgv.some((option) => option.startsWith('--input-type'))
     ? new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(script.href)}`)}`)
     : script;
   return new Thread(entry, { workerData: args });
 }
 
-/** Returns the Node.js options for a child process. Omits --eval and its relatives, which would run our code again. */
+/**
+ * Returns the Node.js options for a child process. Omits --eval and similar options, which would make the child run the
+ * parent's code.
+ */
 function processOptions(): string[] {
   let isOmitted = false;
   return process.execArgv.filter((word) => {
@@ -198,7 +202,7 @@ function processOptions(): string[] {
   });
 }
 
-/** Under `node --watch`, Node.js reports each file that the script loads on the channel that carries our messages. */
+/** True for a message from Node.js itself. Under `node --watch`, it uses our IPC channel to report each loaded file. */
 function isWatchReport(message: unknown): boolean {
   return typeof message === 'object' && message !== null && ('watch:import' in message || 'watch:require' in message);
 }

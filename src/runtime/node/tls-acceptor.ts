@@ -4,8 +4,8 @@
  *
  * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
- * the host with the most pending handshakes loses its oldest one. Each host is also limited to `hostConnectionsMax`
- * connections, pending or established.
+ * the server drops the oldest handshake of the host that has the most. Each host is also limited to
+ * `hostConnectionsMax` connections, pending or established.
  *
  * A handshake blocks the event loop for milliseconds. So handshakes start one at a time, round-robin by host, and
  * established connections are served between them.
@@ -170,7 +170,7 @@ export class TlsAcceptor {
     this.#isPausing = socket !== undefined;
     if (socket === undefined) return;
     if (!socket.destroyed) this.#server.emit('connection', socket);
-    // Node.js does the work after this callback has returned. Start the pause after that.
+    // Node.js runs the handshake after this callback returns, so start the pause only after `setImmediate`.
     setImmediate(() => setTimeout(this.#startHandshake, handshakePauseMs));
   };
 

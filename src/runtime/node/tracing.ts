@@ -43,7 +43,7 @@ function contextOf({ trace, ROOT_CONTEXT }: typeof OpenTelemetry, traceparent: s
   return trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId: spanId!, traceFlags, isRemote: true });
 }
 
-/** Runs `call` in a span started by another thread or process. */
+/** Runs `call` in the context of a span that another thread or process started. */
 export function inRemoteSpan(traceparent: string, call: () => unknown): unknown {
   const api = openTelemetry();
   return api === undefined ? call() : api.context.with(contextOf(api, traceparent), call);

@@ -6,10 +6,7 @@ import { KernelCalls } from './kernel-calls.js';
 import { NodeFileHandle } from './node-files.js';
 import { NodeNet } from './node-net.js';
 
-/**
- * `tryZeroCopy` sends a part of the Node.js executable. This file is large enough, and it is in the page cache because
- * it is running.
- */
+/** The test file for `tryZeroCopy`. The Node.js executable is large enough, and is already in the page cache. */
 const testedFile = process.execPath;
 const testedFrom = 4_099;
 const testedBytes = 512 * 1024 + 7;

@@ -63,7 +63,7 @@ export class SimConnection implements Connection, ResourceHolder {
   #finSent = false;
   #finReceived = false;
   #finTold = false;
-  /** An RST has arrived after the peer's FIN. As with real sockets, only the next write notices this. */
+  /** True if an RST arrived after the peer's FIN. As with real sockets, the error appears only on the next write. */
   #isResetUnseen = false;
   #isOver = false;
   #error: Error | undefined;

@@ -74,7 +74,7 @@ export class SimIncarnation implements EventOwner {
     if (this.hasDeferred) this.#loop.at(turnMs, this, () => {});
   }
 
-  /** Lets `count` more file or socket operations run. The callback is called just before the operation after those. */
+  /** Allows `count` more file or socket operations, and calls the callback just before the next one. */
   afterOperations(count: number, then: () => void): void {
     this.#operationsLeft = count;
     this.#onLastOperation = then;

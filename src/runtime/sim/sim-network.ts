@@ -16,8 +16,8 @@ export interface NetworkSpeed {
 
 /**
  * TCP retransmits lost segments at growing intervals. To simulate this, a connection stays silent for a random time
- * after its link is unblocked. The longest possible silence equals the length of the outage, but is at least
- * `retransmitMs` and at most `retransmitMsMax`.
+ * after its link is unblocked. The upper bound of that time is the length of the outage, clamped between `retransmitMs`
+ * and `retransmitMsMax`.
  */
 const retransmitMs = 200;
 const retransmitMsMax = 60_000;

@@ -13,7 +13,7 @@ import type { taskd } from '../../wire/generated/messages.js';
 export const alarmKinds = ['dead', 'slow', 'skipped', 'noWorker', 'queueLength', 'queueAge'] as const;
 export type AlarmKind = (typeof alarmKinds)[number];
 
-/** The kinds of alarm about a scheduler itself: see direct-alarm.ts. */
+/** The kinds of alarm that report a problem of the scheduler itself. See direct-alarm.ts. */
 export const directAlarmKinds = ['stalled', 'unregistered'] as const;
 export type DirectAlarmKind = (typeof directAlarmKinds)[number];
 
@@ -43,7 +43,7 @@ export interface AlarmSettings {
 export interface AlarmMessage {
   /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
-  /** Messages of the kind `test`, and those of direct-alarm.ts, have no alarms. */
+  /** For `test` messages and direct alarms (see direct-alarm.ts), `alarms` is empty. */
   readonly kind: AlarmKind | DirectAlarmKind | 'test';
   /** For a direct alarm: the node id of the scheduler that sends it. */
   readonly server?: string;

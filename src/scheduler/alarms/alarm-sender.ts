@@ -103,7 +103,7 @@ export class AlarmSender {
     const first = waiting[0]!;
     const last = waiting.at(-1)!;
     const message = {
-      // The time makes the id differ between clusters that share a receiver.
+      // Include the time, so that clusters that share a receiver don't produce the same id.
       id: `${kind}-${isOver ? 'over' : 'began'}-${first.atMs}-${first.offset}-${last.offset}`,
       kind,
       isOver,

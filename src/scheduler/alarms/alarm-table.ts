@@ -20,7 +20,10 @@ export interface WaitingChange {
   readonly atMs: number;
   readonly count: number;
   readonly change: AlarmChange;
-  /** Set only in a merged entry: the offset of `change`. `offset` is then that of the latest merged change. */
+  /**
+   * A full outbox merges further changes into its last entry, which keeps the details of only one `change`. This field
+   * is that change's offset, and `offset` is that of the newest merged change. Undefined in other entries.
+   */
   readonly changeOffset?: number;
 }
 
@@ -86,7 +89,8 @@ export class AlarmTable implements Shard<void> {
   /**
    * Returns the changes at the front of the outbox that may be sent now. An alarm's beginning and end wait in different
    * outboxes, but must be sent in order. So the result stops before the first change whose alarm has an older change in
-   * the other outbox. A merged entry may contain a change of any alarm.
+   * the other outbox. A merged entry is assumed to involve every alarm, because it doesn't list the alarms that it
+   * covers.
    */
   sendable(outbox: Outbox): WaitingChange[] {
     const idOf = ({ change: { alarm } }: WaitingChange): string => `${alarm.shard} ${alarm.key}`;
@@ -205,7 +209,10 @@ export class AlarmTable implements Shard<void> {
   }
 }
 
-/** Merged beginnings keep their first change, and merged ends their last, so that no end overtakes its beginning. */
+/**
+ * Merges two entries. For beginnings, keeps the details of the older change; for ends, those of the newer one. This
+ * ensures that an alarm's end is never sent before its beginning.
+ */
 function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
   const { change, offset, changeOffset = offset } = isOver ? newer : older;
   return { offset: newer.offset, atMs: older.atMs, count: older.count + newer.count, change, changeOffset };

@@ -20,7 +20,7 @@ const calmMs = 30_000;
 const jobsMax = 5_000;
 /** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
 const unknownAppMs = 60_000;
-/** Records in taskd.alarms that are still needed are written again at this age, before retention can delete them. */
+/** Age at which a record that is still needed is rewritten to taskd.alarms, so that retention doesn't delete it. */
 const refreshMs = 10 * 24 * 3_600_000;
 
 /** A condition that currently holds. `isDue` is true once it has held long enough to raise an alarm. */
@@ -34,8 +34,9 @@ export interface ShardView {
   readonly nextOffset: number;
   readonly nameOf: (appId: number) => string;
   /**
-   * The length and age of a split app's queue are judged in its home shard, for all its shards. `elsewhere` has the
-   * queues that this shard's apps have in extra shards, and `guests` the apps for which this is an extra shard.
+   * For an app that is split over several shards, only the home shard checks queue length and age, on behalf of all.
+   * - `elsewhere`: the queues in other shards of the apps whose home is this shard.
+   * - `guests`: the ids of the apps that use this shard but have their home in another one.
    */
   readonly elsewhere?: readonly QueueFact[];
   readonly guests?: ReadonlySet<number>;
@@ -55,7 +56,10 @@ export class AlarmWatch {
   readonly #startedMs: number;
   /** When a queue was first found to have no worker, by alarm key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
-  /** By app: since when its ready runs have due times in the future, after the clock was set back. Monotonic clock. */
+  /**
+   * Ready runs can have future due times after the clock was set back. Maps each affected app to the monotonic time at
+   * which this was first seen.
+   */
   #aheadSinceMs = new Map<number, number>();
   /** When the condition of an active alarm became false, by alarm key. Monotonic clock. */
   #calmSinceMs = new Map<string, number>();
@@ -227,7 +231,8 @@ export class AlarmWatch {
       const sinceMs = this.#unservedMs.get(alarm.key!) ?? monoMs;
       unserved.set(alarm.key!, sinceMs);
       const isDue = monoMs - sinceMs >= limit && (wallMs - oldestDueMs >= limit || oldestDueMs > wallMs);
-      // A processor has a second queue for runs whose arguments are artifacts.
+      // Combine the queues of one processor into one alarm. For example, runs with artifact arguments have their own
+      // queue.
       const other = found.get(alarm.key!);
       const first = other?.isDue === true ? other : { alarm, isDue };
       found.set(alarm.key!, {

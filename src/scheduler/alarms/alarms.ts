@@ -38,7 +38,7 @@ export interface AlarmOptions {
   readonly outlet: AlarmOutlet;
   /** Default: 5 seconds. */
   readonly checkMs?: number;
-  /** Given if the process had to wait for other servers before it started the scheduler. The scheduler stops it. */
+  /** A stall alarm that was started while the process waited for other servers. The scheduler must stop it. */
   readonly stall?: StallAlarm;
 }
 

@@ -1,14 +1,17 @@
 /**
- * An alarm about the cluster itself. Other alarms are written to a topic before they are sent, and need a rule. This one is
- * sent directly to all receivers, when a condition begins and when it ends.
+ * An alarm about the health of the cluster. It is sent directly to all receivers when its condition begins and ends.
+ * Unlike other alarms, it needs no alarm rule and isn't written to the alarms topic first.
  */
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { AlarmMessage, AlarmOutlet, DirectAlarmKind } from './alarm-rules.js';
 
-/** The condition is reported after this many checks in a row. */
+/** Consecutive bad checks needed to raise the alarm. */
 const checksMin = 6;
-/** It is over after this many good checks in a row. A full disk can accept a few records, as after a restart. */
+/**
+ * Consecutive good checks needed to clear the alarm. One isn't enough: a full disk may briefly accept records, for
+ * example after a restart.
+ */
 const goodChecksMin = 3;
 const checkMs = 5_000;
 
@@ -21,7 +24,7 @@ export class DirectAlarm {
   readonly #outlet: AlarmOutlet;
   readonly #kind: DirectAlarmKind;
   readonly #find: () => Finding;
-  /** By receiver: the message that was last delivered to it. */
+  /** The last message delivered to each receiver. */
   readonly #told = new Map<string, AlarmMessage>();
   readonly #sending = new Set<string>();
   #message: AlarmMessage | undefined;
@@ -68,7 +71,7 @@ export class DirectAlarm {
     for (const receiver of this.#outlet.settings.receivers) this.#tell(receiver);
   }
 
-  /** Sends the current message, unless the receiver knows it. After a failure, the next check tries again. */
+  /** Sends the current message, unless the receiver is already up to date. The next check retries a failed send. */
   #tell(receiver: string): void {
     const message = this.#message;
     if (message === undefined || this.#sending.has(receiver)) return;

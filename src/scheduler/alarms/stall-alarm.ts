@@ -1,7 +1,7 @@
 /**
- * Tells all receivers when this scheduler can't read or write the logs of its shards, and when it can again.
+ * Raises an alarm while this scheduler can't read or write the logs of its shards.
  *
- * The alarm starts before the scheduler has any shards, because the wait for a broker counts as a stall too.
+ * Checks begin before the scheduler has any shards, because waiting for a broker also counts as a stall.
  */
 import type { Runtime } from '../../runtime/runtime.js';
 import type { ShardDriver } from '../shard-driver.js';
@@ -15,9 +15,9 @@ export type WatchedShard = Pick<ShardDriver, 'isCurrent' | 'isDamaged' | 'isWrit
 export class StallAlarm extends DirectAlarm {
   /** Undefined until the scheduler has found its topics. */
   #shards: readonly WatchedShard[] | undefined;
-  /** By shard: the end of its log at the last check. Undefined until the shard has been up to date once. */
+  /** Each shard's `nextOffset` at the last check. Undefined until the shard has caught up with its log once. */
   #offsets: (number | undefined)[] = [];
-  /** How much the shards that are still loading had read at the last check. */
+  /** Total progress of all loading shards at the last check. Used only to detect whether loading has advanced. */
   #loaded = 0;
 
   constructor(runtime: Runtime, outlet: AlarmOutlet) {
@@ -44,7 +44,7 @@ export class StallAlarm extends DirectAlarm {
         loaded += nextOffset + loadedBatches;
       }
     });
-    // Loading shards share a connection and a thread, so the progress of one counts for all.
+    // Shards share a connection and a thread while they load. So loading is stalled only if none of them advances.
     if (isLoading && loaded === this.#loaded) isStalled = true;
     this.#loaded = loaded;
     return isStalled ? 'bad' : isLoading ? 'unknown' : 'good';

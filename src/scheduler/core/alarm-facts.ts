@@ -26,7 +26,7 @@ export interface RunFact {
   readonly isWaiting: boolean;
 }
 
-/** A summary of one ready queue. Each app has one such queue per processor. */
+/** A summary of one ready queue. An app has at least one such queue for each processor in use. */
 export interface QueueFact {
   readonly appId: number;
   readonly processor: string;
@@ -63,8 +63,8 @@ export class AlarmFacts {
   }
 
   /**
-   * Returns a dead letter's status. `dropped` means that it was evicted to make room for newer dead letters, or that
-   * the run is no longer known.
+   * Returns a dead letter's status. `dropped` means that it was discarded, was evicted to make room for newer dead
+   * letters, or is no longer known.
    */
   fateOf(run: number): 'dead' | 'replayed' | 'dropped' {
     const { runs } = this.#state;

@@ -66,7 +66,8 @@ export class AppMachine {
     app.limits = app.idempotencyKeys = undefined;
     app.calendars = new Map();
     app.isDeleted = true;
-    // Deleting a job that was only proposed has left a refusal.
+    // Set the verdict last. Deleting a job that was never accepted stores a refusal for this offset, which must be
+    // overwritten.
     this.#state.verdicts.set(offset, { accepted: true, code: 0, message: '' });
     return true;
   }

@@ -4,8 +4,8 @@ import type { ShardState } from './shard-state.js';
 const { RunState } = taskd;
 
 /**
- * What one shard has of an app, for decisions that concern all shards of a split app. Every scheduler replays every
- * shard, so these numbers are also known outside the shard's owner, with a short delay.
+ * Reports an app's usage of one shard. Used for decisions about apps that are split over several shards. Every
+ * scheduler replays every shard, so non-owners have these numbers too, after a short delay.
  */
 export class AppUsage {
   readonly #state: ShardState;
@@ -22,7 +22,7 @@ export class AppUsage {
     return counts[RunState.SCHEDULED]! + counts[RunState.READY]! + counts[RunState.RETRY_WAIT]! - leasing;
   }
 
-  /** Number of leases, including those that this process has decided but not read back. */
+  /** Number of leases, including those that this process has granted but not yet read back from the log. */
   leases(appId: number): number {
     const app = this.#state.queues.apps.get(appId);
     return app === undefined ? 0 : app.counts[RunState.RUNNING]! + app.counts[RunState.CANCELLING]! + app.leasing;
@@ -39,7 +39,7 @@ export class AppUsage {
     for (const app of this.#state.queues.apps.values()) yield [app.id, app.succeededTotal + app.failedAttemptsTotal];
   }
 
-  /** Converts a monotonic time to the clock that stamps the log's batches. */
+  /** Converts a monotonic time to log time, the clock used for the append times of batches. */
   logTimeMs(monoMs: number): number {
     const { logClock } = this.#state;
     return logClock.nowMs + monoMs - logClock.monoMs;

@@ -103,7 +103,7 @@ const submit = newSubmitFields();
 
 const fromUtf8 = new TextDecoder();
 
-/** The arguments of a run: their bytes, or the digest of the artifact that has them. */
+/** A run's arguments: either inline bytes, or the digest of the artifact that contains them. */
 export interface RunArguments {
   readonly arguments: Uint8Array;
   readonly argumentsArtifact: string;
@@ -111,7 +111,7 @@ export interface RunArguments {
 
 const noArguments: RunArguments = { arguments: noBytes, argumentsArtifact: '' };
 
-/** Returns the text of a field that has a digest. A longer text is cut, so that it can't overflow a frame. */
+/** Decodes a digest field. Truncates oversized values, so that they can't exceed the frame size limit. */
 export function digestIn(value: Uint8Array, { start, end }: Range): string {
   return start === end ? '' : fromUtf8.decode(value.subarray(start, Math.min(end, start + digestTextLength)));
 }

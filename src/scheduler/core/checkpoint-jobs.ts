@@ -41,7 +41,10 @@ export function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Proper
   };
 }
 
-/** Returns the job with one reference, which keeps a deleted job until its runs are restored. */
+/**
+ * Restores a job and adds a reference to it, so that a deleted job isn't freed before its runs are restored. The caller
+ * must release that reference.
+ */
 export function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.SavedJob): Job {
   const { jobs, wheel } = state;
   const job = jobs.ensure(saved.appId, saved.name);

@@ -23,7 +23,7 @@ const savedColumns = ['id', ...plainColumns, ...indexColumns, 'argumentsAt', 'en
 
 type Column = (typeof savedColumns)[number];
 
-/** For each column with indexes: the index in this process, by the index in the checkpoint. */
+/** For each of `indexColumns`, maps an index saved in the checkpoint to the corresponding index in this process. */
 export type IndexMaps = Record<(typeof indexColumns)[number], number[]>;
 
 /** Returns the rows of all runs, by ascending id. */
@@ -52,7 +52,7 @@ export function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): U
   });
 }
 
-/** Restores runs, with everything that follows from their columns. Due runs still need `restoreOrder`. */
+/** Restores runs and the state derived from them. Due runs aren't queued until `restoreOrder` is called. */
 export function restoreRuns(state: ShardState, maps: IndexMaps, packed: readonly Uint8Array[]): void {
   const { runs, relations } = state;
   const column = (name: Column): Float64Array => unpackNumbers(packed[savedColumns.indexOf(name)]!);
@@ -102,8 +102,8 @@ function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
 }
 
 /**
- * Lists the due runs so that queueing them in this order rebuilds each queue. Runs that had a permit come before those at
- * the gate, and so get the permits again.
+ * Saves the order of due, dead and ended runs. Enqueuing the due runs in the saved order rebuilds each queue. Runs that
+ * held a permit (see gates.ts) are listed before runs that waited for one, so the same runs get the permits again.
  */
 export function savedOrder({ runs, deadLetters, ended }: ShardState, rows: Uint32Array): taskd.SavedOrder.$Properties {
   const stages: number[][] = [[], [], [], []];

@@ -2,8 +2,9 @@
  * Saves the state of a shard as a *checkpoint*, and loads it. The format is `SavedState` in proto/checkpoint.proto.
  *
  * Loading a checkpoint and replaying the records after it must give the same state as replaying the whole log. So
- * **everything that replay changes must be saved here**. What only the owner knows, such as sessions and pending
- * decisions, is not saved. Nor are the arguments and results of runs: the state refers to them by offset (`needed`).
+ * **everything that replay changes must be saved here**. The owner's in-memory state, such as sessions and pending
+ * decisions, is not saved. The arguments and results of runs aren't saved either: the state refers to their log records
+ * by offset (see `needed`).
  */
 
 import type { ByteInterner } from '../../base/byte-interner.js';
@@ -31,13 +32,15 @@ import type { ShardState } from './shard-state.js';
 
 type StatePart = taskd.SavedState.$Properties;
 
-/** A part has at most so many runs, or so many other entries. This limits the memory for encoding and decoding it. */
+/**
+ * The state is encoded in parts, to limit memory use. These are the maximum numbers of runs and other entries per part.
+ */
 const partRunsMax = 32_768;
 const partEntriesMax = 256;
-/** Loading a job takes about as long as replaying so many records. */
+/** Loading one job takes about as long as replaying this many records. */
 const jobWeight = 4;
 
-/** The tables of shared values: their field in `SavedState`, and their column in the run table. */
+/** The tables of interned values. Each pair is a table's field in `SavedState` and its column in the run table. */
 const tables = [
   ['queues', 'queue'],
   ['specs', 'spec'],
@@ -61,7 +64,7 @@ export class Checkpoints {
     return this.#state.nextOffset;
   }
 
-  /** See `Checkpoint.weight`. */
+  /** Estimated cost of loading this state, as an equivalent number of replayed records. See `Checkpoint.weight`. */
   get weight(): number {
     const { runs, jobs, queues, requests } = this.#state;
     let weight = runs.size + runs.policies.size + requests.size;
@@ -70,12 +73,12 @@ export class Checkpoints {
     return weight;
   }
 
-  /** Returns the state in parts. Joined, they are a `SavedStates` message. */
+  /** Encodes the state in parts. Their concatenation is a `SavedStates` message. */
   save(): Uint8Array[] {
     return Array.from(this.#parts(), (part) => taskd.SavedStates.encode({ parts: [part] }).finish());
   }
 
-  /** Loads the joined parts of `save` into an empty state. If this throws, the state is unusable. */
+  /** Loads the concatenated output of `save` into an empty state. If this throws, the state is unusable. */
   load(bytes: Uint8Array, monoMs: number): void {
     const maps: IndexMaps = { queue: [0], spec: [0], policy: [0], worker: [0], job: [0] };
     const jobs: Job[] = [];
@@ -96,8 +99,8 @@ export class Checkpoints {
   }
 
   /**
-   * Returns the offsets of the records that may still be read for this state, sorted and without repeats. `more` are
-   * further offsets to include.
+   * Returns the offsets of all log records that this state still refers to, plus the offsets in `more`. The result is
+   * sorted and has no duplicates.
    */
   needed(more: readonly number[]): Float64Array {
     const { runs, jobs, relations } = this.#state;
@@ -119,7 +122,10 @@ export class Checkpoints {
     return sortedSet(offsets);
   }
 
-  /** Returns the offsets of the results in the log of `shard` that jobs and runs of this shard have as inputs. */
+  /**
+   * Jobs and runs of this shard can use results from any shard as inputs. Returns the offsets of those stored in
+   * `shard`.
+   */
   inputsFrom(shard: number): number[] {
     const { jobs, relations } = this.#state;
     const offsets: number[] = [];
@@ -226,7 +232,7 @@ export class Checkpoints {
   }
 }
 
-/** A decoded `SavedState`. Its nested messages are instances of their classes, which the generated type doesn't say. */
+/** A decoded `SavedState`. Unlike the generated type, this one declares nested messages as class instances. */
 interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly shard: taskd.SavedShard | null;
   readonly apps: taskd.SavedApp[];

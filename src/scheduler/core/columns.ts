@@ -6,9 +6,11 @@
 const chunkShift = 13;
 export const chunkRows: number = 1 << chunkShift;
 const rowMask = chunkRows - 1;
-/** Stand in for chunks that contain only zeros, and are never written. Waiting runs leave several columns at zero. */
+/**
+ * A shared, read-only placeholder for all-zero chunks. It saves memory, since waiting runs leave several columns at 0.
+ */
 const noDoubles = new Float64Array(chunkRows);
-/** The same for -1. */
+/** A shared, read-only placeholder for chunks in which every value is -1. */
 export const minusOnes: Float64Array = new Float64Array(chunkRows).fill(-1);
 const noWords = new Uint32Array(chunkRows);
 
@@ -16,7 +18,7 @@ export class DoubleColumn {
   readonly #chunks: Float64Array[] = [];
   readonly #blank: Float64Array;
 
-  /** `blank` has the column's usual value. Chunks with only that value take no memory. */
+  /** `blank` is a chunk filled with the column's default value. A chunk is allocated only when another value is set. */
   constructor(blank: Float64Array = noDoubles) {
     this.#blank = blank;
   }
@@ -46,7 +48,7 @@ export class DoubleColumn {
   }
 }
 
-/** Like a map from rows to numbers other than -1, with a fifth of the memory. It grows by itself. */
+/** Maps rows to numbers, using a fifth of the memory of a `Map`. Grows automatically. Can't store -1. */
 export class OptionalColumn {
   readonly #values = new DoubleColumn(minusOnes);
   #rows = 0;

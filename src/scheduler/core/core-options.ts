@@ -14,10 +14,10 @@ export interface ShardCoreOptions {
    * from the log.
    */
   readonly argumentsBytesMax?: number;
-  /** Finds the jobs that jobs run after. Without it, a job with `after` is never accepted. */
+  /** Looks up the upstream jobs named in a job's `after`. If omitted, a job with `after` is never accepted. */
   readonly directory?: JobDirectory;
-  /** Without it, runs with the strategy `round-robin`, `random` or that of a plugin never start. */
+  /** Creates load-balancing strategies. If omitted, runs that use `round-robin`, `random` or a plugin never start. */
   readonly pickers?: PickerSource;
-  /** Without it, only the limits in this shard's own log apply. */
+  /** Applies an app's limits across shards. If omitted, only the limits in this shard's own log apply. */
   readonly allowance?: Allowance;
 }

@@ -21,12 +21,18 @@ const { Outcome, RecordType, RunState } = taskd;
 
 /** Maximum number of records per call of `decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
-/** Fires have a higher limit, so that many due jobs are on disk before the runs of other shards take up the time. */
+/**
+ * A higher limit for job fires. When many jobs are due at once, this gets their fires on disk before the process
+ * becomes busy with the runs of other shards.
+ */
 const firesMax = 4 * decisionsMax;
 /** Delay before rechecking a lease that can't be ended yet because a decision or report is pending. */
 const checkAgainMs = 250;
 
-/** Returns how many leases the app may get now, in view of its leases in other shards. See split/shared-limits.ts. */
+/**
+ * Returns how many leases the app may get now, taking into account its leases in other shards. See
+ * split/shared-limits.ts.
+ */
 export type Allowance = (appId: number) => number;
 
 /**
@@ -43,7 +49,7 @@ export class Decider implements JobDecisions, RunDecisions {
   readonly #splitter: Splitter;
   readonly #allowance: Allowance;
   readonly #writer: HotWriter = new HotWriter();
-  /** When the rate of an app allows its next lease. Monotonic clock. */
+  /** The earliest time at which a rate-limited app may get another lease. Monotonic clock. */
   #rateDueMs: number = Number.POSITIVE_INFINITY;
   #records: NewRecord[] = [];
   #hasMore = false;
@@ -118,7 +124,7 @@ export class Decider implements JobDecisions, RunDecisions {
     return this.#isFull ? 0 : decisionsMax - this.#records.length;
   }
 
-  /** Like `room`, for the fires of schedules. */
+  /** Like `room`, but for the fires of scheduled jobs, which have a higher limit. */
   get fireRoom(): number {
     if (this.#records.length >= firesMax) this.#hasMore = true;
     return firesMax - this.#records.length;
@@ -225,7 +231,10 @@ export class Decider implements JobDecisions, RunDecisions {
     }
   }
 
-  /** Sets the timers of detached leases. A new owner allows some time for the callbacks that an outage has delayed. */
+  /**
+   * Sets the timeout timers of detached leases (see detached-leases.ts). After a takeover or an outage, adds a grace
+   * period for delayed callbacks.
+   */
   #planDetached(): void {
     const { runs, specs, detached, logClock } = this.#state;
     const { wheel, activeSinceMs } = this.#owner;
@@ -346,7 +355,8 @@ export class Decider implements JobDecisions, RunDecisions {
   }
 
   /**
-   * Gives each suspect run a worker to itself. This protects other runs if the suspect crashes its worker again.
+   * Leases each suspect (a run that may have crashed its workers, see `isSuspect`) to an otherwise idle worker. If the
+   * worker crashes again, no other runs are affected.
    */
   #leaseAlone(app: App): void {
     for (const queue of app.suspectQueues) {
@@ -394,7 +404,7 @@ export class Decider implements JobDecisions, RunDecisions {
   #isLimited(app: App): boolean {
     const { nowMs } = this.#state.logClock;
     const limit = app.limitReached(nowMs);
-    // The window is empty if all leases that count are still pending.
+    // `waitMs` is undefined if the rate is used up only by pending leases, because those aren't in the window yet.
     const waitMs = limit === 'rate' ? app.window.waitMs(nowMs) : undefined;
     if (waitMs !== undefined) this.#rateDueMs = Math.min(this.#rateDueMs, this.#monoMs + Math.ceil(waitMs));
     return limit !== undefined || app.allowance <= 0;

@@ -15,7 +15,7 @@ export class DecisionsInFlight {
     return this.#runs.length - this.#first;
   }
 
-  /** If the decision is a RunLeased, `session` is the worker session that gets the lease, and `queue` the run's. */
+  /** For a RunLeased, pass the worker session that gets the lease, and the run's ready queue. */
   add(run: number, session: Session | undefined, queue: ReadyQueue | undefined): void {
     this.#runs.push(run);
     this.#sessions.push(session);
@@ -27,7 +27,9 @@ export class DecisionsInFlight {
     return this.#first < this.#runs.length && this.#runs[this.#first] === run;
   }
 
-  /** The queue of the oldest decision. Its run may have been cancelled and evicted since. */
+  /**
+   * The ready queue of the oldest decision's run. Stored here because the run may be cancelled and evicted meanwhile.
+   */
   get nextQueue(): ReadyQueue | undefined {
     return this.#queues[this.#first];
   }

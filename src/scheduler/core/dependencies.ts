@@ -1,9 +1,11 @@
 /**
- * Decides when a job with `after` fires. Such a job is *downstream* of the jobs that it lists. It fires when each of
- * them has succeeded since its own last fire, and none is behind (see rounds.ts).
+ * Decides when a job with `after` fires. That job is *downstream*, and the jobs listed in `after` are *upstream*. The
+ * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind* (still
+ * missing the latest result of a shared ancestor; see rounds.ts).
  *
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner looks the job up in its own
- * copy of that shard. The record of the fire names the successes that it has used, so replay needs no other shard.
+ * copy of that shard. The fire's record lists the upstream successes that it consumed, so replay doesn't depend on
+ * other shards.
  */
 
 import { formatRunId } from '../../client/run-id.js';
@@ -39,9 +41,11 @@ export class Dependencies {
   }
 
   /**
-   * Checks a new version of a job. Returns the problem, or the successes that must not make the job fire because they
-   * came before it. Returns 'unknown' if the answer must wait. With `keepsInputs`, successes that the job has not used
-   * yet still count.
+   * Validates the dependencies of a new job version. Returns one of:
+   * - The upstream successes to mark as consumed. They predate this version, so they must not trigger a fire. If
+   *   `keepsInputs` is true, unconsumed successes of the job's existing upstream jobs stay unconsumed.
+   * - A problem, if the version must be refused.
+   * - 'unknown', if the app list or an upstream shard is still being read.
    */
   judge(job: Job, put: taskd.JobPut, keepsInputs: boolean): taskd.Input[] | { problem: string } | 'unknown' {
     const references = jobPolicyOf(put).after as taskd.JobReference[];
@@ -56,7 +60,7 @@ export class Dependencies {
       if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
       const used = usedBy(job, reference);
       const latest = known.has(referenceName(reference)) ? undefined : inputOf(reference, upstream);
-      // This process's copy of the upstream shard may be older than the copy of the owner that fired the job last.
+      // Never move backwards: our copy of the upstream shard may lag behind the copy used for the job's last fire.
       const input = latest !== undefined && latest.cause > (used?.cause ?? -1) ? latest : used;
       if (input !== undefined) inputs.push(input);
     }
@@ -65,14 +69,14 @@ export class Dependencies {
   }
 
   /**
-   * Returns the successes with which the job fires now, or undefined if it must wait for another success. Returns
-   * 'unknown' while the shard of an upstream job is being read. `logMs` is the time by the `LogClock`.
+   * If the job can fire now, returns the upstream successes that the fire consumes. Returns undefined if the job must
+   * wait for another success, and 'unknown' while an upstream shard is being read. `logMs` is the `LogClock` time.
    */
   inputs(job: Job, logMs: number): taskd.Input[] | 'unknown' | undefined {
     const app = this.#directory.nameOf(job.appId);
     if (job.policy.after.some((each) => this.#directory.find(each.app || app, each.job!) === 'unknown'))
       return 'unknown';
-    // Walk the graph only when nothing else is missing.
+    // Do the cheap check first. `#behind` walks the dependency graph.
     const found = this.#look(job, logMs, noJobs);
     if (found.some((each) => typeof each === 'string')) return undefined;
     const behind = this.#behind(job);
@@ -113,7 +117,9 @@ export class Dependencies {
     });
   }
 
-  /** The inputs of the job that are behind. Returns 'unknown' while the shard of a job before them is being read. */
+  /**
+   * Returns the upstream jobs that are behind (see rounds.ts), or 'unknown' while an ancestor's shard is being read.
+   */
   #behind(job: Job): ReadonlySet<Job> | 'unknown' {
     if (job.policy.after.length < 2) return noJobs;
     const reader = this.#directory.nameOf(job.appId);
@@ -132,7 +138,7 @@ export class Dependencies {
     return isUnknown ? 'unknown' : behind;
   }
 
-  /** Returns the problem if the job would run after itself, or an empty string. */
+  /** Returns an error message if the dependencies form a cycle or exceed `graphJobsMax`, otherwise an empty string. */
   #circle(app: string, name: string, references: readonly taskd.JobReference[]): string {
     const seen = new Set<Job>();
     const open = references.map((reference) => ({ app: reference.app || app, job: reference.job, path: name }));
@@ -159,7 +165,7 @@ function usedBy(job: Job, reference: taskd.JobReference): taskd.Input | undefine
   return job.inputs.find(({ of }) => (of?.app ?? '') === reference.app && of?.job === reference.job);
 }
 
-/** True if `upstream` has a success with which `job` has not fired yet. */
+/** True if the upstream job has a success that no fire of `job` has consumed yet. */
 function hasUnused(job: Job, reference: taskd.JobReference, { success }: Job): boolean {
   return success !== undefined && success.cause > (usedBy(job, reference)?.cause ?? -1);
 }

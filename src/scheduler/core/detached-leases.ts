@@ -4,9 +4,10 @@ import { Mark, type RunTable, Trait } from './run-table.js';
 /**
  * The leases whose attempts continue outside any worker, for example in an HTTP service that has answered 202.
  *
- * A report with OUTCOME_DETACHED moves a lease here. The run stays RUNNING, and counts for the limits of its job, key
- * and app. The lease needs no heartbeats, and can't be lost. It ends with the next report that has its token. A worker
- * appends that report when the service calls back. After a cancel or the run's timeout, the owner appends it.
+ * A report with OUTCOME_DETACHED moves a lease here. The run stays RUNNING, and counts towards the limits of its job,
+ * key and app. The lease needs no heartbeats, and can't be lost. It ends with the next report that carries its token.
+ * Normally, a worker appends that report when the external service calls back. If the run is cancelled or times out,
+ * the owner appends the report instead.
  */
 export class DetachedLeases {
   readonly #runs: RunTable;

@@ -69,7 +69,7 @@ export interface DispatchEffect {
   readonly guarded: boolean;
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
-  /** The driver reads the results of the inputs before it sends the dispatch. */
+  /** The run's parent, key and inputs. The driver adds each input's result from the log before sending the dispatch. */
   readonly links: taskd.RunLinks.$Properties | null;
   /**
    * Undefined if the core no longer has the arguments. The driver then reads the record at the offset `argumentsAt`,

@@ -36,7 +36,8 @@ export function rememberEnded(state: ShardState, row: number): void {
   for (let i = 0; i < 2 && ended.excess > 0; i++) {
     const { oldest } = ended;
     const cause = runs.cause.get(oldest);
-    // One record can end several runs, so the history may have only some runs with the cause `keptAfter`.
+    // Use `>=`, because one record can end several runs. Some runs that ended at offset `keptAfter` may not be in the
+    // history yet.
     if (cause >= keptAfter && (state.keepsAll || !ended.isDouble)) return;
     if (cause >= evicted.cause) {
       evicted.run = cause > evicted.cause ? runs.id.get(oldest) : Math.max(evicted.run, runs.id.get(oldest));

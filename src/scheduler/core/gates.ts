@@ -1,11 +1,11 @@
 /**
- * Enforces the limits `concurrency` and `rate` of keys and jobs. Each key or job with limits has a *gate*. A run that is
- * READY enters its ready queue only with a *permit* of its gate. Until then it waits at the gate, in order of arrival.
- * It keeps the permit until it ends or must wait for a retry.
+ * Enforces the `concurrency` and `rate` limits of keys and jobs. Each key or job with limits has a *gate*, which hands
+ * out *permits*. A READY run needs a permit to enter its ready queue. Runs without a permit wait at the gate in FIFO
+ * order. A run keeps its permit until the run ends or has to wait for a retry.
  *
- * The log doesn't say which runs have permits. A process that only replays the log may have given them to other runs
- * than the owner did. It then gives an extra permit when it reads a RunLeased. So the owner checks the limits once more
- * before each lease (`mayLease`).
+ * Permits aren't recorded in the log, so a non-owner may give them to different runs than the owner did. If it then
+ * replays a RunLeased for a run without a permit, it issues an extra one. A gate can therefore have too many permits
+ * out after a takeover, so the owner rechecks the limits before each lease (`mayLease`).
  */
 
 import { TimingWheel } from '../../timer/timing-wheel.js';
@@ -76,7 +76,10 @@ export class Gates {
     this.#admit(gate);
   }
 
-  /** The owner calls this for a run in a ready queue. If false, the run has gone back to the front of its gate. */
+  /**
+   * Rechecks the limits of a run in a ready queue, just before the owner leases it. If they forbid the lease, moves the
+   * run back to the front of its gate's waiting list and returns false.
+   */
   mayLease(row: number): boolean {
     const { runs, queues } = this.#state;
     if (!runs.hasPlace(row, Place.PERMIT)) return true;
@@ -91,7 +94,10 @@ export class Gates {
     return false;
   }
 
-  /** `appendMs` is undefined for a lease from a checkpoint, which the gate's window contains already. */
+  /**
+   * Counts a lease against the run's gate. `appendMs` is undefined if the lease is restored from a checkpoint, because
+   * the restored rate window already includes it.
+   */
   leased(row: number, appendMs: number | undefined): void {
     const { runs } = this.#state;
     const gate = this.#of(row);
@@ -108,7 +114,7 @@ export class Gates {
     if (this.#state.runs.hasPlace(row, Place.PERMIT)) this.#of(row)!.leased--;
   }
 
-  /** Says what holds back a run that waits at its gate. */
+  /** Describes the limit that blocks a run at its gate. */
   waitsFor(row: number): string {
     const { runs } = this.#state;
     const gate = this.#of(row)!;
@@ -179,7 +185,7 @@ export class Gates {
     return gate;
   }
 
-  /** Looks at the next few gates, and removes those that no run uses and whose leases no longer count for a rate. */
+  /** Checks the next few gates, and removes each one that has no runs and an empty rate window. */
   #sweep(): void {
     for (let i = 0; i < 3; i++) {
       const { done, value: gate } = this.#cursor.next() as IteratorResult<Gate, undefined>;
@@ -190,7 +196,10 @@ export class Gates {
     }
   }
 
-  /** True if the run's limits allow it beside `permits` other runs. Those without a lease will count for the rate. */
+  /**
+   * True if the limits allow this run while `permits` other runs hold a permit. Permit holders that have no lease yet
+   * count against the rate in advance.
+   */
   #allows(gate: Gate, row: number, permits: number): boolean {
     const { concurrency, rate } = this.#state.runs.policyOf(row)!;
     if (concurrency > 0 && permits >= concurrency) return false;
@@ -218,7 +227,7 @@ export class Gates {
 
 /**
  * Counts a replayed lease against the limits of the run and of its app. Rates use the append time, not the time of the
- * decision. Otherwise leases that were decided during an outage of the log would all start together after it.
+ * decision. Otherwise, leases granted during a log outage would all start at once when the outage ends.
  */
 export function countLease({ runs, queues, gates }: ShardState, row: number, appendMs: number): void {
   const { limits, window } = queues.at(runs.queue.get(row)).app;

@@ -15,12 +15,15 @@ const none: number[] = [];
 export class HandledTimes {
   /** The start and the end of each period, in ascending order. Plain numbers take half the memory of objects. */
   #bounds: number[] = none;
-  /** Where the period that the next fire extends begins in `#bounds`. If -1, the next fire starts a new period. */
+  /**
+   * Index in `#bounds` of the current period, which the next fire extends. If -1, the next fire starts a new period.
+   */
   #current = -1;
 
   /**
-   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. The next
-   * fire starts a new period: `atMs` is by the broker's clock, and the scheduler's clock may be years ahead of it.
+   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. The next fire
+   * starts a new period instead of extending this one. The reason is that `atMs` comes from the broker's clock, and the
+   * scheduler's clock may be years ahead.
    */
   planned(atMs: number): void {
     this.#begin(atMs);
@@ -32,7 +35,7 @@ export class HandledTimes {
     if (this.#current < 0) this.#begin(fireMs);
     const bounds = this.#bounds;
     // Extend the last period that starts at or before `fireMs`. Extending an earlier period could cover unhandled
-    // fires. If there is none, extend the current period back to `fireMs`.
+    // fires. If no period starts that early, extend the current period back to `fireMs`.
     const found = this.#lastFrom(fireMs);
     const first = Math.max(0, found);
     const last = found < 0 ? this.#current : found;

@@ -2,9 +2,9 @@ import type { taskd } from '../../wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from './packed-numbers.js';
 import type { RunTable } from './run-table.js';
 
-/** Maximum number of keys per app. Never change it, because replay refuses the runs beyond it. */
+/** Maximum number of keys per app. Never change it: replay refuses runs above this limit, so old logs depend on it. */
 export const idempotencyKeysMax = 2_000_000;
-/** At least this many of the latest duplicates are remembered for the clients that wrote them. */
+/** Minimum number of recent duplicates to remember, so that their clients can look up the original run. */
 const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
 const savedKeysMax = 8_192;
@@ -15,7 +15,7 @@ interface Holder {
   readonly untilMs: number;
 }
 
-/** The idempotency keys of one app. A run holds its key while it is unfinished, and until the key's period ends. */
+/** The idempotency keys of one app. A key becomes free once its run has ended and the key's period has expired. */
 export class IdempotencyKeys {
   readonly #runs: RunTable;
   readonly #holders = new Map<string, Holder>();
@@ -39,7 +39,7 @@ export class IdempotencyKeys {
 
   /** Gives a free key to a run. Returns false if the app has too many keys. */
   add(key: string, run: number, appendMs: number, periodMs: number): boolean {
-    // Only records remove expired keys, so every process has the same keys.
+    // Sweep a few expired keys. Doing this during replay, not on a timer, keeps the keys identical in every process.
     for (let i = 0; i < 4; i++) {
       const { done, value } = this.#cursor.next() as IteratorResult<[string, Holder], undefined>;
       if (done) {
@@ -82,7 +82,7 @@ export class IdempotencyKeys {
   }
 }
 
-/** For recent records that repeated an earlier one: the run that the earlier record has created. */
+/** Maps the offset of each recent duplicate record to the id of the run that the original record created. */
 export class Duplicates {
   #newer = new Map<number, number>();
   #older = new Map<number, number>();

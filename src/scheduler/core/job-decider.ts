@@ -15,7 +15,7 @@ const { RecordType, Missed, Overlap, SkipReason } = taskd;
 /** With `missed: 'all'`, a job is catching up once a fire is later than this. */
 const catchUpMs = 1_000;
 
-/** How the `Decider` takes a decision about a job. */
+/** The part of `Decider` that collects decision records about jobs. */
 export interface JobDecisions {
   readonly room: number;
   readonly fireRoom: number;
@@ -32,7 +32,10 @@ export class JobDecider {
   readonly #review: PlanReview;
   /** Jobs whose planned fire is due. */
   readonly #dueJobs: Set<number> = new Set<number>();
-  /** Jobs that are catching up. Their fires wait for room instead of being skipped, until one finds the job idle. */
+  /**
+   * Jobs that are catching up on missed fires. If such a job has too many runs (see `overlaps`), its fire is delayed
+   * instead of skipped. A job leaves this set when a fire is on time and the job has no active run.
+   */
   readonly #catchingUp = new WeakSet<Job>();
   readonly #fields = new FieldWriter();
   #wallMs = 0;
@@ -174,7 +177,8 @@ export class JobDecider {
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
       if (job.isPending || job.proposals.length > 0) continue;
-      // Wait for room. No later fire may come, so a skipped one could leave the job with old results.
+      // Delay the fire until the job may have another run. If it were skipped, the upstream jobs might never trigger
+      // another fire, and their latest results would go unprocessed.
       if (overlaps(job) && job.policy.overlap !== Overlap.OVERLAP_SKIP) {
         woken.delete(job);
         blocked.add(job);
@@ -211,8 +215,8 @@ export class JobDecider {
   }
 
   /**
-   * Returns the result of `plan`, or undefined if this process can't compute when the job fires next. The job then waits
-   * for a new owner that can evaluate the schedule.
+   * Returns the result of `plan`, or undefined if this process can't compute when the job fires next. The job then
+   * waits for a new owner that can evaluate the schedule.
    */
   #planned<T>(job: Job, plan: () => T): T | undefined {
     try {

@@ -28,8 +28,9 @@ const accepted = { accepted: true, code: 0, message: '' };
 export const liveRunsMax = 100_000;
 
 /**
- * The overlap rule. Returns true if the job has too many runs to create another. A run is *active* while it is leased
- * or waiting for its first attempt. Runs that wait for a retry, and waiting backfills, count only towards `liveRunsMax`.
+ * The overlap rule. Returns true if the job has too many runs to create another. The limit applies to *active* runs. A
+ * run is active while it is leased or waiting for its first attempt. Runs that wait for a retry, and waiting backfills,
+ * count only towards `liveRunsMax`.
  */
 export function overlaps(job: Job): boolean {
   return job.occupancy >= activeMax(job.policy) || job.liveCount >= liveRunsMax;
@@ -117,7 +118,7 @@ export class JobMachine {
     job.problem = '';
     job.inputs = message.inputs.length === 0 ? noInputs : (message.inputs as taskd.Input[]);
     if (job.policy.after.length > 0) this.#state.jobs.woken.add(job);
-    // The job's last run or one of its calendars may have changed since the owner has made this plan.
+    // Request a new plan, because the job's last run or a calendar may have changed since the owner made this one.
     const { afterEndMs, calendars } = job.policy;
     if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
     this.#plan(job, message.nextFireMs ?? undefined, appendMs);
@@ -199,7 +200,10 @@ export class JobMachine {
     return job?.proposals[0]?.offset === version ? job : undefined;
   }
 
-  /** Returns the job if the fire is its planned one. A fire with inputs consumes them instead. */
+  /**
+   * Returns the job if the record matches its version and planned fire. A fire triggered by upstream jobs has no
+   * planned time, so only the version is checked, and the record's inputs are marked as consumed.
+   */
   #firing({ job: generation, version, fireMs, inputs }: taskd.RunScheduled | taskd.FireSkipped): Job | undefined {
     const job = this.#state.jobs.byGeneration(generation);
     if (job?.version !== version) return undefined;
@@ -231,7 +235,7 @@ export class JobMachine {
     job.spec = spec;
     job.runPolicy = runPolicy;
     jobs.define(job, put, version);
-    // The new version may share the job's last success with further apps.
+    // Wake downstream jobs, because the new version's `sharedWith` may let more apps see the job's last success.
     if (job.success !== undefined && job.policy.sharedWith.length > 0) jobs.succeeded.add(job);
     queues.at(queue).app.isDeleted = false;
     if (this.#state.rules === replayRulesFirst) job.isHeld = false;

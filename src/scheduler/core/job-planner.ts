@@ -55,7 +55,7 @@ const olderScheduler =
 export class JobPlanner {
   readonly #planner: Planner;
   readonly #plans: Map<string, ReturnType<Planner>> = new Map<string, ReturnType<Planner>>();
-  /** Jobs that fire together often share their `put`. */
+  /** Caches the last lookup, because jobs that fire together often share the same `put` object. */
   #last: { readonly put: taskd.JobPut; readonly dialect: taskd.CronDialect; readonly plan: Schedule } | undefined;
   readonly #state: ShardState;
 
@@ -74,7 +74,7 @@ export class JobPlanner {
     if (!plan.accepted || !job.isInForce || proposal.kind === 'pause' || proposal.put?.paused === true) return plan;
     const isSame = isSameSchedule(put!, job.put!);
     if (job.nextFireMs === undefined || job.nextFireMs > wallMs || jobPolicyOf(put!).afterEndMs > 0) return plan;
-    // A fire is due, but hasn't created its run yet, for example after an outage. Keep it if the new schedule has it.
+    // The planned fire is overdue, for example after an outage. Keep it if the new schedule includes the same time.
     const hasFire = (fireMs: number): boolean =>
       isSame || this.#schedule(job, put!, plan.dialect)?.next(fireMs - 1) === fireMs;
     return hasFire(job.nextFireMs) ? { ...plan, nextFireMs: job.nextFireMs } : plan;
@@ -121,7 +121,7 @@ export class JobPlanner {
     return { fireMs, nextFireMs, merged, skip: isTooLate ? SkipReason.SKIP_MISSED : undefined };
   }
 
-  /** Returns the next fire for a FirePlanned. Throws like `due`. */
+  /** Computes the next fire time for a FirePlanned record. Throws the same errors as `due`. */
   replanned(job: Job, wallMs: number): number | undefined {
     const schedule = this.#schedule(job, job.put!, job.dialect);
     const { nextFireMs, policy } = job;

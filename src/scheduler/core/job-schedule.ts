@@ -12,7 +12,7 @@ export interface Schedule {
 }
 
 const daySec = 86_400;
-/** A schedule has no next fire if this many of its days in a row are excluded. */
+/** The search for the next fire gives up after this many consecutive scheduled days that calendars exclude. */
 const excludedDaysMax = 4_000;
 
 export const noJobPolicy: taskd.JobPolicy = new taskd.JobPolicy();
@@ -31,8 +31,8 @@ export function isSameSchedule(a: taskd.JobPut, b: taskd.JobPut): boolean {
 }
 
 /**
- * Returns the schedule of a job, or undefined if it has none. `cron` is the schedule of its cron expression. The schedule
- * of a job with `afterEndMs` contains every millisecond at which the job may fire.
+ * Returns the schedule of a job, or undefined if it has none. `cron` is the schedule of its cron expression. A job with
+ * `afterEndMs` has no fixed times, so its schedule matches every millisecond that its start, end and calendars allow.
  */
 export function scheduleOf(
   put: taskd.JobPut,
@@ -61,7 +61,7 @@ export function scheduleOf(
   };
 }
 
-/** Remembers the last answer of `schedule`, because jobs that fire together all ask the same. */
+/** Memoizes the last call of `schedule.next`, because jobs that fire together pass the same argument. */
 export function remembering(schedule: Schedule): Schedule {
   let askedMs = Number.NaN;
   let nextMs: number | undefined;
@@ -74,7 +74,10 @@ export function remembering(schedule: Schedule): Schedule {
   };
 }
 
-/** Returns `atMs` unless its day is excluded. Otherwise returns the next midnight, or the next change of the clocks. */
+/**
+ * Returns `atMs` unless a calendar excludes its day. In that case, returns the next local midnight or the next change
+ * of the zone's UTC offset, whichever comes first.
+ */
 function firstAllowed(atMs: number, zone: Zone, excluded: readonly ReadonlySet<number>[]): number {
   const sec = Math.floor(atMs / 1_000);
   const { offsetSec, endSec } = zone.segmentAt(sec);

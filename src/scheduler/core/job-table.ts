@@ -36,7 +36,7 @@ export class Job {
   version: number;
   /** The JobPut in force, without app, name, arguments and expected version. Other jobs may share it. */
   put: taskd.JobPut | undefined;
-  /** One character for each byte. A string takes 200 bytes less than a byte array. */
+  /** The arguments as a Latin-1 string, which takes 200 bytes less memory than a byte array. */
   #arguments = '';
   /** The `jobPolicy` of `put`. */
   policy: taskd.JobPolicy = noJobPolicy;
@@ -62,17 +62,19 @@ export class Job {
   success: { readonly run: number; readonly cause: number; readonly endedMs: number } | undefined;
   /** The id of the run that was created last, or -1. */
   newestRun: number;
-  /** For a job with `after`: the latest success of each upstream job that can't make this job fire any more. */
+  /**
+   * For a job with `after`: the last consumed success of each upstream job. Only newer successes can trigger a fire.
+   */
   inputs: readonly taskd.Input[] = none;
   /** The ids of unfinished backfills, by the time of their fire. */
   backfills: Map<number, number> | undefined;
-  /** Number of events after which the owner had to plan the next fire again. See `JobTable.replan`. */
+  /** Counts the calls of `JobTable.replan`. A FirePlanned includes this count, so replay can tell if it is outdated. */
   events = 0;
   /** Planned time of the latest fire, if that fire was skipped or had missed fires merged into it. Otherwise 0. */
   missedMs: number;
   refusal = '';
   refusedVersion: number | undefined;
-  /** The id of its only unfinished run, or -1. A set exists only while there are several, to save memory. */
+  /** The ids of the job's unfinished runs. To save memory, a single id is stored as a number, and -1 means none. */
   #live: number | Set<number> = -1;
   /** A job's runs take turns to execute (see job-turns.ts). This is the id of the run whose turn it is, or -1. */
   turn: number;
@@ -85,7 +87,7 @@ export class Job {
    * (`overlaps` in job-machine.ts).
    */
   occupancy = 0;
-  /** The append time at which `occupancy` has last dropped to 0, or undefined. */
+  /** The append time at which `occupancy` last dropped to 0, or undefined. */
   idleSinceMs: number | undefined;
   proposals: readonly Proposal[] = none;
   isDeleted = false;
@@ -100,7 +102,8 @@ export class Job {
     this.index = index;
     this.appId = appId;
     this.name = name;
-    // These fields may get doubles later. If they began as small integers, V8 would then convert each job at its next use.
+    // Assign these fields here so that V8 doesn't type them as small integers. They may hold doubles later, and V8
+    // would then have to migrate every existing job object.
     this.generation = this.version = this.newestRun = this.turn = -1;
     this.timer = this.missedMs = 0;
   }
@@ -142,7 +145,7 @@ export class Job {
     return isFound;
   }
 
-  /** When the next fire is due, including its jitter. The jitter is a hash, so all processes compute the same. */
+  /** When the next fire is due, including its jitter. The jitter is a hash, so it is equal in all processes. */
   get nextDueMs(): number {
     const fireMs = this.nextFireMs!;
     const { jitterMs, endMs } = this.policy;
@@ -179,15 +182,15 @@ export class JobTable {
   readonly missed: Set<Job> = new Set<Job>();
   /** Jobs for which the owner must write a FirePlanned. */
   readonly unplanned: Set<Job> = new Set<Job>();
-  /** Jobs with `after`, by the name of each job that they list. */
+  /** Maps the name of an upstream job to the jobs that list it in `after`. */
   readonly #downstream: Map<string, Set<Job>> = new Map<string, Set<Job>>();
-  /** Jobs that have succeeded since the driver has last emptied this set. */
+  /** Jobs that have succeeded since the driver last cleared this set. */
   readonly succeeded: Set<Job> = new Set<Job>();
   /** Jobs with `after` that may be able to fire. */
   readonly woken: Set<Job> = new Set<Job>();
-  /** Jobs whose fire waits for room (see `overlaps`). The owner doesn't check them until `freed` is called. */
+  /** Jobs whose fire is delayed because they have too many runs (see `overlaps`). Not checked again until `freed`. */
   readonly blocked: Set<Job> = new Set<Job>();
-  /** Jobs that were blocked, and may have room now. */
+  /** Jobs that `freed` has removed from `blocked`. The owner must try their fires again. */
   readonly unblocked: Set<Job> = new Set<Job>();
   /** Offsets of all waiting proposals. */
   readonly #proposals: Set<number> = new Set<number>();
@@ -332,7 +335,7 @@ export class JobTable {
     for (const job of this.#byIndex) if (job !== undefined) yield job;
   }
 
-  /** Returns `put` without the fields of one job. Jobs with the same settings get the same object, to save memory. */
+  /** Returns `put` without its job-specific fields. Jobs with equal settings share the result, to save memory. */
   #shared({
     appId: _app,
     name: _name,

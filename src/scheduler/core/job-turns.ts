@@ -6,7 +6,8 @@
  * when that try is due. In logs written under the oldest replay rules (`replayRulesFirst`), the run keeps the turn
  * while it waits.
  *
- * Parts don't take turns, because their parent has the turn. Neither do runs of a job that allows overlaps.
+ * Two kinds of run don't need the turn: parts (see part-group.ts), because their parent holds it, and runs of a job
+ * that allows overlaps.
  *
  * The log doesn't say when a run became due, because the owner's clock decides this. So a process that only replays the
  * log may give the turn to a different run than the owner did. `take` corrects this when a RunLeased shows which run

@@ -1,6 +1,6 @@
 /**
- * What a shard knows about its own log: its size, its latest checkpoint, and where the copies of deleted records are.
- * ../cleaner.ts explains the steps that this class takes part in.
+ * Tracks a shard's log for cleaning: its size, its latest checkpoint, and the Carry records, which hold copies of
+ * trimmed records that are still needed. ../cleaner.ts explains the cleaning steps.
  */
 
 import type { StoredRecord } from '../../batch/record.js';
@@ -8,22 +8,22 @@ import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from './packed-numbers.js';
 
-/** About what a record needs in the log beside its value, and a batch beside its records. */
+/** Approximate storage overhead of each record and each batch. */
 const recordOverheadBytes = 6;
 const batchOverheadBytes = 64;
-/** The distance between two points is at least this share of the log. */
+/** Minimum distance between two sample points (see `#pointOffsets`), as a fraction of the log's size. */
 const pointShare = 1 / 256;
 
 /** A series of Carry records. */
 class Carries {
   offsets: number[] = [];
-  /** The offset of the first copy in each of them. */
+  /** For each Carry, the original offset of the first record copied into it. */
   firsts: number[] = [];
   records = 0;
   bytes = 0;
 }
 
-/** A possible start of the log. `gain`: the bytes that it frees, minus a multiple of the bytes that must be copied. */
+/** A candidate for the log's new start. `gain` is the bytes freed, minus `freedPerCopied` times the bytes copied. */
 export interface Cut {
   readonly base: number;
   readonly gain: number;
@@ -32,14 +32,16 @@ export interface Cut {
 export class LogSpace {
   /** Approximate size of all records since the log was created. */
   bytes = 0;
-  /** Records below this offset exist only as copies, and only if the state referred to them. */
+  /** Records below this offset are trimmed, or will be. Those that were still needed have copies in Carry records. */
   base = 0;
   checkpoint: taskd.Checkpoint | undefined;
-  /** *Points* are the offsets of some batches from `base` on, with the value that `bytes` had before each of them. */
+  /**
+   * Sample *points* from `base` on. Each point is the offset of a batch, and the value of `bytes` before that batch.
+   */
   #pointOffsets: number[] = [0];
   #pointBytes: number[] = [0];
   #carries: Carries = new Carries();
-  /** The Carry records that wait for their ShardHead. */
+  /** The latest series of Carry records, which takes effect only when its ShardHead is replayed. */
   #next: Carries = new Carries();
 
   /** Approximate size of the records from `base` on. */
@@ -58,7 +60,7 @@ export class LogSpace {
     this.bytes += bytes;
   }
 
-  /** Carry: takes effect if it begins a series, or is the next record of the series. */
+  /** Applies a Carry record. Returns false unless it starts a new series or continues the current one. */
   carried(carry: taskd.Carry, { offset, value }: StoredRecord): boolean {
     const [first] = unpackNumbers(carry.offsets);
     if (carry.index === 0) this.#next = new Carries();
@@ -71,7 +73,7 @@ export class LogSpace {
     return true;
   }
 
-  /** ShardHead: puts the latest series of Carry records in force. */
+  /** Applies a ShardHead record: advances `base`, and switches to the latest series of Carry records. */
   headed({ base, carries }: taskd.ShardHead): boolean {
     const next = carries === 0 ? new Carries() : this.#next;
     if (next.offsets.length !== carries || base <= this.base || base > (this.checkpoint?.asOf ?? 0)) return false;
@@ -84,7 +86,10 @@ export class LogSpace {
     return true;
   }
 
-  /** Returns the offset of the record that contains the record `offset`: itself, or a Carry. -1 if there is none. */
+  /**
+   * Returns where to read the record at `offset`: at `offset` itself, or at the offset of the Carry that would hold its
+   * copy. Returns -1 if there is no such Carry.
+   */
   placeOf(offset: number): number {
     if (offset >= this.base) return offset;
     return this.#carries.offsets[lastAtMost(this.#carries.firsts, offset)] ?? -1;

@@ -1,6 +1,6 @@
 /**
- * The owner's state that is only in memory: pending decisions, and workers' sessions with their leases and credit (room
- * for more leases). This state is dropped when this process loses the shard or acquires it again.
+ * The in-memory state of a shard's owner: pending decisions, and worker sessions with their leases and credit (how many
+ * leases a worker may hold). This state is dropped when this process loses the shard or acquires it again.
  *
  * When the shard gets a new owner, the old owner may not know it yet. The following rules keep the two from executing
  * the same run concurrently. test/scheduler/core/simulation.test.ts tests each rule.
@@ -114,7 +114,7 @@ export class Owner implements Observer {
 
   #resume(monoMs: number): void {
     this.activeSinceMs = monoMs;
-    // The first owner of a shard has no workers to wait for.
+    // Give workers time to reconnect, unless this is the shard's first owner and no worker has connected yet.
     this.router.settledMs =
       this.#state.ownership.generation === 1 && this.sessions.version === 0 ? 0 : monoMs + reconnectMs;
   }

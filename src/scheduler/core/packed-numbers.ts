@@ -1,13 +1,13 @@
 /**
  * A compact format for lists of numbers whose neighbours are similar, such as offsets and times.
  *
- * The list begins with its length. Each token after that gives the difference to the previous number, which is 0 at the
- * start. Lengths, tokens and counts are Protobuf varints.
+ * The list begins with its length. Tokens follow, each encoding the difference from the previous number. The first
+ * difference is relative to 0. Lengths, tokens and counts are Protobuf varints.
  *
  * | token                      | meaning                                                    |
  * | -------------------------- | ---------------------------------------------------------- |
  * | 4 × zigzag(difference)     | one number                                                 |
- * | 4 × zigzag(difference) + 2 | a count follows; so many numbers have this difference each |
+ * | 4 × zigzag(difference) + 2 | a count follows: how many times the difference repeats     |
  * | 1                          | the number itself follows, as a little-endian double       |
  */
 
@@ -49,10 +49,10 @@ function writeVarint(at: number, value: number): number {
   return at + 1;
 }
 
-/** No list of a shard is longer. */
+/** Sanity limit. A shard never has a longer list. */
 const lengthMax = 2 ** 27;
 
-/** Throws a RangeError if the bytes are malformed. No bytes are an empty list. */
+/** Throws a RangeError if the bytes are malformed. Empty input decodes to an empty list. */
 export function unpackNumbers(bytes: Uint8Array): Float64Array {
   let at = 0;
   const varint = (): number => {

@@ -1,6 +1,6 @@
 /**
- * A run with `parts`, `broadcast` or `map` is a *parent*. It doesn't go to a worker itself. Its parts are runs of their
- * own, and its `PartGroup` remembers how each of them has ended.
+ * A run with `parts`, `broadcast` or `map` is a *parent*. The parent isn't sent to a worker. It is split into *parts*,
+ * which are separate runs. The parent's `PartGroup` records the outcome of each part.
  *
  * ```
  * parent is due ─RunSplit─▶ RunPart for each part ─┐
@@ -41,7 +41,7 @@ export class PartGroup {
   readonly parts: (Part | undefined)[] = [];
   /** The parts that wait for their RunPart record. */
   readonly unborn: Set<Part> = new Set<Part>();
-  /** Number of parts that have a run, and how many of these runs have ended. */
+  /** Number of parts whose run has been created, has succeeded, and has failed. */
   created = 0;
   succeeded = 0;
   failed = 0;
@@ -93,7 +93,7 @@ export class PartGroup {
   }
 }
 
-/** What connects runs with other runs. All keys are rows of the run table. */
+/** Relations between runs, such as parents, parts and inputs. All keys are rows of the run table. */
 export class RunRelations {
   /** The group of each parent that has been split. */
   readonly groups: Map<number, PartGroup> = new Map<number, PartGroup>();
@@ -102,13 +102,13 @@ export class RunRelations {
   readonly undecided: Set<number> = new Set<number>();
   /** Unfinished parts of broadcasts. */
   readonly pinned: Set<number> = new Set<number>();
-  /** For a run of a job that runs after other jobs: the runs of these jobs. */
+  /** For each run of a job with `after`: the upstream runs that triggered it. */
   readonly inputs: Map<number, readonly taskd.Input[]> = new Map<number, readonly taskd.Input[]>();
 
-  /** For a run of a job's schedule: the time of its fire. The run's due time changes with each retry. */
+  /** For each scheduled run: the time of its fire. Stored separately, because the due time changes with each retry. */
   readonly fireMs: OptionalColumn = new OptionalColumn();
 
-  /** Makes the run `row` with this id the current run of a part. */
+  /** Sets the part's current run, given by its `row` and `id`. */
   start(part: Part, row: number, id: number): void {
     part.group.started(part, id);
     this.parts.set(row, part);
@@ -123,7 +123,7 @@ export class RunRelations {
     this.fireMs.delete(row);
   }
 
-  /** Gives the run `to` the inputs and the fire of the run `from`. */
+  /** Copies the inputs and the fire time from row `from` to row `to`. */
   copy(from: number, to: number): void {
     const fireMs = this.fireMs.get(from);
     if (fireMs !== undefined) this.fireMs.set(to, fireMs);

@@ -60,7 +60,7 @@ export class PlanReview {
         break;
       }
       this.#unchecked.delete(job);
-      // A schedule may seem to have ended only because the clock was past its end.
+      // Also review jobs without a next fire. A clock that was ahead may have made their schedule look finished.
       const { nextFireMs: plannedMs = Number.POSITIVE_INFINITY } = job;
       if (!job.isInForce || job.paused || plannedMs <= wallMs + soonMs) continue;
       checked++;

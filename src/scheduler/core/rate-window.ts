@@ -2,12 +2,12 @@ import type { taskd } from '../../wire/generated/messages.js';
 
 import { packNumbers, unpackNumbers } from './packed-numbers.js';
 
-/** A step of the log's clock by more than this means that the broker's clock was set back. */
+/** If append times jump back by more than this, assume that the broker's clock was set back. */
 const setBackMs = 5_000;
 
 /**
- * The time by the clock that stamps the log's batches, estimated from the batches that were read. Rates are measured
- * with it, so that a new owner can continue them from the log.
+ * Estimates the broker's current time from the append times of the batches read so far. Rate limits use this clock, so
+ * that a new owner can rebuild their state from the log.
  */
 export class LogClock {
   #offsetMs: number = Number.NEGATIVE_INFINITY;
@@ -15,7 +15,8 @@ export class LogClock {
 
   batchRead(appendMs: number, monoMs: number): void {
     this.monoMs = monoMs;
-    // Each batch is read with some delay. The largest offset has the shortest delay.
+    // Keep the largest clock difference. It comes from the batch with the shortest read delay, so it is the most
+    // accurate.
     const offsetMs = appendMs - monoMs;
     if (offsetMs > this.#offsetMs || offsetMs < this.#offsetMs - setBackMs) this.#offsetMs = offsetMs;
   }
@@ -29,7 +30,7 @@ export class LogClock {
 export class RateWindow {
   #times: number[] = [];
   #first = 0;
-  /** The period that was given last. */
+  /** The window length from the latest call of `add` or `room`. */
   #perMs = 0;
 
   get isEmpty(): boolean {
@@ -67,7 +68,8 @@ export class RateWindow {
 
   #expire(nowMs: number): void {
     const times = this.#times;
-    // After the clock was set back, times in the future would block the rate until they are reached again.
+    // If the clock was set back, clamp future times to now. Otherwise they would use up the rate until the clock caught
+    // up.
     if ((times.at(-1) ?? 0) > nowMs + setBackMs) {
       for (let i = times.length - 1; i >= this.#first && times[i]! > nowMs; i--) times[i] = nowMs;
     }

@@ -13,14 +13,14 @@ const { RunState } = taskd;
 export const priorityMax = 9;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
-/** Limits the search for the place of a returned run. */
+/** Maximum number of list entries to scan when reinserting a run whose lease was returned. */
 const insertStepsMax = 1_024;
 const noCalendars: App['calendars'] = new Map();
 
 /**
  * A run is a *suspect* after two of its workers have disappeared. The run itself may be crashing them, so it gets a
- * worker to itself. A worker that was stopped counts half: this is usually a deployment, but some programs also stop
- * their worker after an uncaught error.
+ * worker to itself. A worker that was stopped, as opposed to one that vanished, counts as half a loss. A stop usually
+ * means a deployment, but some programs also stop their worker after an uncaught error.
  */
 export function isSuspect(runs: RunTable, row: number): boolean {
   return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
@@ -53,11 +53,13 @@ export class App {
   readonly suspectQueues: Set<ReadyQueue> = new Set<ReadyQueue>();
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
-  /** When a suspect last got a worker to itself; undefined if `SessionTable.limitIsolation` has nothing to do. */
+  /**
+   * When a suspect run was last isolated on a worker. `SessionTable.limitIsolation` clears it once none is isolated.
+   */
   isolatedMs: number | undefined;
   /**
-   * For load balancing, each worker session has a numeric key, and the lowest key gets the next run. This is the key at
-   * which the latest session was chosen. See `SessionTable.useCredit`.
+   * The virtual time of weighted fair queuing: the `Session.key` at which the app's latest lease was granted. See
+   * `SessionTable.useCredit`.
    */
   pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
@@ -99,24 +101,27 @@ export class App {
 
 /** The ready runs with one key and one priority. */
 interface KeyLine {
-  /** Number of these runs in the list of their priority. */
+  /** Number of these runs that are in the priority's main list. The others wait in `behind`. */
   listed: number;
   readonly behind: RunList;
 }
 
 /**
- * The ready runs of one app for one processor and one route. Each has its own queue, so that runs without a suitable
- * worker don't block other runs. Suspects have their own list.
+ * The ready runs of one combination of app, processor and route. Separate queues keep runs without a suitable worker
+ * from blocking other runs. Suspects (see `isSuspect`) are in a separate list.
  *
- * Each priority has two FIFO lists, which take turns: one for runs without a key, and one for runs with a key. A key has
- * only as many runs in the list as its share says. When one of them leaves, the key's next run goes to the end of the
- * list. So keys take turns too, and a key with many runs doesn't delay the others.
+ * Each priority has two FIFO lists, which are served alternately: one for runs without a key, and one for runs with a
+ * key. Each key may have at most `policy.share` runs in the list. When one of them leaves, the key's next run is
+ * appended. So keys are served round-robin, and a key with many runs doesn't delay the others.
  */
 export class ReadyQueue {
   readonly index: number;
   readonly app: App;
   readonly processor: string;
-  /** True if the arguments of these runs are artifacts. Not every worker can read those, so they have their own queue. */
+  /**
+   * True if the arguments of these runs are artifacts. Such runs need their own queue, because not every worker can
+   * read artifacts.
+   */
   readonly needsArtifacts: boolean;
   /** Undefined if any worker with the processor may get the runs. */
   readonly route: Route | undefined;
@@ -256,7 +261,10 @@ const toUtf8 = new TextEncoder();
 /** All ready queues and apps. A queue exists as long as a run, a job or a session refers to it. */
 export class ReadyQueues {
   readonly apps: Map<number, App> = new Map<number, App>();
-  /** A queue's bytes are its processor. If it has a route or needs artifacts, they are JSON and its key is negative. */
+  /**
+   * Interns the queues. A plain queue is identified by its processor name (`bytes`) and app id (`key`). For a queue
+   * with a route or artifact arguments, `bytes` is JSON and `key` is `-appId - 1`.
+   */
   readonly table: ByteInterner<ReadyQueue> = new ByteInterner((bytes, key, index) => {
     const text = fromUtf8.decode(bytes);
     if (key >= 0) return new ReadyQueue(index, this.app(key), text);

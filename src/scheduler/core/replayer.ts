@@ -153,7 +153,7 @@ export class Replayer {
         const put = decode(taskd.JobPut, value);
         if (put === undefined) return this.#malformed(offset);
         if (!isJobName(put.name)) return this.#misnamed(offset, put.name);
-        // A copy, so that the job doesn't keep the whole batch in memory.
+        // Copy the arguments, so that the job doesn't keep the whole batch in memory.
         put.arguments = put.arguments.slice();
         put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
         if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;

@@ -1,18 +1,22 @@
 /**
- * Keeps a job with several inputs from combining results of different rounds. A *source* is a job from which more than
- * one of its inputs descend, and a *round* is one success of a source. An input is *behind* if the latest round is still
- * on its way to it, or has failed on that way. Its last success is then from an earlier round.
+ * Prevents a job with several upstream jobs (its *inputs*) from combining results of different rounds.
+ * - A *source* is a common ancestor of two or more inputs.
+ * - A *round* is one success of a source, with the downstream runs that it triggers.
+ * - An input is *behind* if the latest round hasn't reached it yet, or failed on the way. The input's last success then
+ *   belongs to an earlier round.
  */
 import type { Job } from './job-table.js';
 
-/** A job that another job lists in its `after`. */
+/** A dependency: `job` is an upstream job, listed in a downstream job's `after`. */
 export interface Edge {
   readonly job: Job;
-  /** True if `job` has a success with which the other job has not fired yet. */
+  /** True if `job` has a success that the downstream job hasn't consumed yet. */
   readonly isUnused: boolean;
 }
 
-/** Returns the edges of a job. An entry is undefined if that job doesn't exist or may not be seen. */
+/**
+ * Returns a job's dependencies. An entry is undefined if the upstream job doesn't exist or isn't shared with the app.
+ */
 export type EdgesOf = (job: Job) => readonly (Edge | undefined)[];
 
 /** Returns the inputs that are behind. */
@@ -25,10 +29,11 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
   const isBehind = (job: Job): boolean => {
     if (sources.has(job)) return false;
     if (known.has(job)) return known.get(job)!;
-    // Two clients may have closed a circle at the same time.
+    // Guard against infinite recursion. Concurrent changes by two clients can create a dependency cycle.
     known.set(job, false);
     const edges = edgesOf(job);
-    // A job that also waits for a job with another schedule may not fire in this round.
+    // Expect a fire only if every upstream job has a new success or is behind. An upstream job on an unrelated schedule
+    // might not run in this round.
     const willFire = edges.length > 0 && edges.every((edge) => edge && (edge.isUnused || isBehind(edge.job)));
     known.set(job, willFire || job.newestRun > (job.success?.run ?? -1));
     return known.get(job)!;
@@ -36,7 +41,7 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
   return new Set(inputs.filter((input, i) => [...lineages[i]!].some((job) => sources.has(job)) && isBehind(input)));
 }
 
-/** The job, and all jobs that it runs after, directly or through others. */
+/** Returns the job and all its direct and indirect upstream jobs. */
 function lineageOf(first: Job, edgesOf: EdgesOf): Set<Job> {
   const lineage = new Set([first]);
   for (const job of lineage) for (const edge of edgesOf(job)) if (edge !== undefined) lineage.add(edge.job);

@@ -23,8 +23,8 @@ export interface Route {
 }
 
 /**
- * Returns the route of a run, or undefined if any worker with its processor may get it. `job` stands in for a missing
- * key. `worker` replaces the worker of the policy.
+ * Returns the route of a run, or undefined if any worker with its processor may get it. If the policy has no key, the
+ * job name `job` is hashed instead. `worker`, if given, overrides `policy.worker`.
  */
 export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker?: string): Route | undefined {
   if (policy === undefined) return undefined;
@@ -37,7 +37,7 @@ export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker
   return { strategy, tags: tags.toSorted(), worker, zone, bucket };
 }
 
-/** Describes the workers that may get the runs of a queue: "a processor send and the tag gpu". */
+/** Describes what a worker needs to serve a queue, for example "a processor send and the tag gpu". */
 export function needsText({ processor, route }: ReadyQueue): string {
   const tags = route?.tags.map((tag) => ` and the tag ${tag}`).join('') ?? '';
   return `a processor ${processor}${tags}${route?.worker ? ` and the id ${route.worker}` : ''}`;

@@ -25,13 +25,15 @@ interface Choice {
 /**
  * Chooses the worker for a run whose ready queue has a route. Other queues use `SessionTable.pick`.
  *
- * `consistent-hash` and `failover` are *sticky*: a run waits for the first worker in their order while that worker is
- * busy. Other strategies choose among the workers with room. Workers in the route's zone come first.
+ * `consistent-hash` and `failover` are *sticky*: they rank the workers, and a run waits for the top-ranked one even if
+ * it is busy. Other strategies choose among the workers with room. Workers in the route's zone come first.
  */
 export class Router {
   readonly #sessions: SessionTable;
   readonly #pickers: PickerSource;
-  /** By app, processor and strategy, so that all buckets of keys share a picker. */
+  /**
+   * Cached pickers, by app, processor and route. The route's bucket is ignored, so that all buckets share one picker.
+   */
   readonly #made = new Map<string, Picker | undefined>();
   /** Sticky strategies and broadcasts wait until this time, so that all workers can reconnect to a new owner. */
   settledMs = 0;
@@ -142,7 +144,10 @@ export class Router {
 
 const isSticky = ({ strategy }: Route): boolean => strategy === 'consistent-hash' || strategy === 'failover';
 
-/** Lower is better. `consistent-hash` uses rendezvous hashing, so a worker that comes or goes moves only its own keys. */
+/**
+ * Ranks a worker for a route; lower is better. `consistent-hash` uses rendezvous hashing, so when a worker joins or
+ * leaves, only that worker's keys move.
+ */
 function rankOf({ info }: Session, route: Route | undefined): number {
   const zoneRank = route?.zone && info.zone !== route.zone ? 2 ** 33 : 0;
   if (route?.strategy !== 'consistent-hash') return zoneRank;

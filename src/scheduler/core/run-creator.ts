@@ -131,7 +131,7 @@ export class RunCreator {
     return true;
   }
 
-  /** RunSplit: gives a parent its group. */
+  /** RunSplit: creates the `PartGroup` of a parent run. */
   split({ run, workers }: taskd.RunSplit, appendMs: number): boolean {
     const { runs, queues, relations } = this.#state;
     const row = this.#parentRow(run);
@@ -160,7 +160,7 @@ export class RunCreator {
     return true;
   }
 
-  /** RunJoined: ends a parent, or lets its summary run. */
+  /** RunJoined: all parts have ended. Ends the parent, or queues it for its summary processor if it has one. */
   joined(run: number, offset: number, appendMs: number): boolean {
     const { runs, relations } = this.#state;
     const row = this.#parentRow(run);
@@ -317,7 +317,7 @@ export class RunCreator {
     this.#route(row, queues.at(runs.queue.get(row)).processor);
   }
 
-  /** Gives a run that is in no list the ready queue for `processor` and the run's policy. */
+  /** Selects the run's ready queue from `processor` and the run's policy. The run must not be in any list yet. */
   #route(row: number, processor: string): void {
     const { runs, queues } = this.#state;
     const before = queues.at(runs.queue.get(row));
@@ -341,7 +341,7 @@ export class RunCreator {
     runs.started.set(row, appendMs);
   }
 
-  /** Gives the group of a dead parent to its replay. The failed parts will run again. */
+  /** Transfers a dead parent's `PartGroup` to the new run that replays the parent. The failed parts will run again. */
   #resume(group: PartGroup, row: number, appendMs: number): void {
     const { runs } = this.#state;
     this.#adopt(group, row, appendMs);

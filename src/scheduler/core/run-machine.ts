@@ -236,7 +236,7 @@ export class RunMachine {
     else observer.cancelling(row);
   }
 
-  /** Without a timeout, a detached lease might never end. */
+  /** Only runs with a timeout may detach. Otherwise the lease might never end. */
   #mayDetach(row: number): boolean {
     const { runs, specs, rules } = this.#state;
     return rules >= replayRulesDetached && specs.at(runs.spec.get(row)).timeoutMs > 0;
@@ -321,7 +321,7 @@ export class RunMachine {
     }
   }
 
-  /** Puts a run that neither waits nor has a lease any more into a final state. */
+  /** Moves a run to a final state. The caller must first end the run's wait or lease. */
   end(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
@@ -362,7 +362,10 @@ export class RunMachine {
     }
   }
 
-  /** Cancels the parts of a parent. The parent itself ends when they have, so it keeps its job's turn until then. */
+  /**
+   * Cancels the parts of a parent. The parent ends only after all its parts have ended, and keeps its job's turn until
+   * then.
+   */
   #cancelParts(row: number, offset: number, appendMs: number): boolean {
     const { groups, undecided } = this.#state.relations;
     const group = groups.get(row)!;

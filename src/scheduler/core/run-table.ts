@@ -18,7 +18,7 @@ export const Flag = {
   REPLAYED: 8,
   /** Created by a RunReplay. */
   IS_REPLAY: 16,
-  /** The run was a dead letter and was dropped to make room for newer ones. */
+  /** The run was a dead letter, and was discarded or dropped to make room for newer ones. */
   DROPPED: 32,
   /** REPLAYED | DROPPED: the run is no longer in the list of dead letters. */
   UNLISTED: 40,
@@ -28,7 +28,7 @@ export const Flag = {
   UNBEGUN: 128,
 } as const;
 
-/** More properties like `Flag`. */
+/** More replay-computed properties. They are separate from `Flag` because its byte is full. */
 export const Trait = {
   /** The run is a part of another run. See part-group.ts. */
   PART: 1,
@@ -50,7 +50,7 @@ export const Place = {
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
-  /** The run is a parent that is due and has its job's turn. */
+  /** The run is a parent that is due, holds its job's turn, and is waiting for its parts. */
   HELD: 8,
 } as const;
 

@@ -6,8 +6,8 @@ import { runPayload, type ShardState } from './shard-state.js';
 const { RunState } = taskd;
 
 /**
- * Moves a waiting run from one thing that it waits for to the next: its time, its job's turn (job-turns.ts), its parts
- * (part-group.ts), its gate (gates.ts), and finally a worker (ready-queue.ts).
+ * Moves a run through the stages of waiting. In order, a run waits for its due time, its job's turn (job-turns.ts), its
+ * parts (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
  */
 export class RunWaiting {
   readonly turns: JobTurns;
@@ -24,7 +24,10 @@ export class RunWaiting {
     if (this.turns.request(row)) this.#makeReady(row);
   }
 
-  /** Ends the wait of a run that the log shows to be due and to have its job's turn, whatever this process assumed. */
+  /**
+   * Ends a run's wait because a replayed record shows that the run was due and had its job's turn. If this process had
+   * given the turn to another run, that run is parked again.
+   */
   proceed(row: number): void {
     this.stopWaiting(row);
     const queued = this.turns.take(row);
@@ -42,7 +45,7 @@ export class RunWaiting {
     this.#state.relations.undecided.add(row);
   }
 
-  /** Makes a run READY that was parked behind another run of its job. `next` is the run's row, or 0 for no run. */
+  /** Makes a formerly parked run READY, now that it has its job's turn. `next` is the run's row, or 0 for no run. */
   scheduleNext(next: number): void {
     if (next !== 0) this.startSoon(next, this.#state.runs.due.get(next));
   }

@@ -43,8 +43,8 @@ export class SessionHeap {
   }
 
   /**
-   * Returns the lowest-rank session that satisfies `mayLease`. Sessions rejected along the way are removed from the heap
-   * and passed to the `left` callback.
+   * Returns the lowest-rank session that satisfies `mayLease`. Sessions rejected along the way are removed from the
+   * heap and passed to the `left` callback.
    */
   pick(mayLease: (session: Session) => boolean, left: (session: Session) => void): Session | undefined {
     while (this.#sessions.length > 0) {

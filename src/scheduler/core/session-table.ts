@@ -10,7 +10,9 @@ export const weightDefault = 100;
  * doesn't know whether this process still owns the shard, and would return the leases.
  */
 const answeredWithinMs = 4_000;
-/** The pause after a reservation that has reached its time limit, as a multiple of that limit. */
+/**
+ * After a reservation times out (see `pickIdle`), the session isn't reserved again for this multiple of the timeout.
+ */
 const pausesPerReservation = 4;
 const soleIsolationMs = 10_000;
 const toUtf8 = new TextEncoder();
@@ -162,10 +164,11 @@ export class SessionTable {
   }
 
   /**
-   * Counts a lease against the session's limit, and raises the session's key (the lowest key gets the next run). The
-   * increase starts from at least `app.pickedKey`, the key that the app's last chosen session had when it was chosen.
-   * Otherwise a new or idle session would have a far lower key than the others, and would get every run until it caught
-   * up.
+   * Counts a lease against the session's limit, and advances the session's position in weighted fair queuing.
+   *
+   * `session.key` is the session's virtual finish time: the lowest key gets the next run, and each lease raises the key
+   * by 1 / weight. The key is first raised to the app's virtual time, `app.pickedKey`. Otherwise a new or idle session
+   * would have a far lower key than the others, and would get every run until it caught up.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
     const { app } = queue;
@@ -190,14 +193,15 @@ export class SessionTable {
   }
 
   /**
-   * Returns an idle session, to isolate a run that may be crashing its workers. If no session is idle, returns
-   * undefined and reserves the least busy one, which gets no new leases until it is idle. No more sessions are reserved
-   * once half of the app's responsive sessions are set aside for such runs. If there is only one responsive session, it
-   * may still be reserved.
+   * Returns an idle session on which to isolate a *suspect*: a run that may be crashing its workers (see `isSuspect`).
+   * If no session is idle, returns undefined and reserves the least busy one. A reserved session gets no new leases
+   * until it is idle. At most half of the app's responsive sessions are reserved or running suspects, but one is always
+   * allowed.
    *
-   * Two rules keep suspects from blocking other runs. A session alternates between suspects and other runs. And if a
-   * long attempt keeps a reserved session busy, the reservation ends after a time limit. The next reservation begins
-   * after a pause and has twice the limit, so the suspect runs eventually.
+   * Two rules keep suspects from blocking other runs:
+   * - A session alternates between suspects and other runs.
+   * - A reservation times out if a long attempt keeps the session busy. After a pause, the session can be reserved
+   *   again with twice the timeout, so the suspect runs eventually.
    */
   pickIdle(queue: ReadyQueue, monoMs: number): Session | undefined {
     let responsive = 0;
@@ -236,8 +240,8 @@ export class SessionTable {
   }
 
   /**
-   * Lets an app's only worker take other runs again, if a suspect has run there for `soleIsolationMs`. Otherwise one
-   * long suspect would stop the whole app. Other suspects still wait until the worker is idle.
+   * Ends the isolation of a suspect run after `soleIsolationMs` if it occupies the app's only worker. Otherwise one
+   * long-running suspect would block the whole app. Other suspects still wait until the worker is idle.
    */
   limitIsolation(app: App, monoMs: number): void {
     if (app.isolatedMs === undefined || monoMs - app.isolatedMs < soleIsolationMs) return;

@@ -71,7 +71,7 @@ export const reservationMsMin = 5_000;
 
 /** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
 const numbersMax = 2 ** 24;
-/** More than any difference between the keys of an app's sessions. */
+/** Added to the rank of a full worker. It exceeds any difference between keys, so full workers rank last. */
 const fullRank = 2 ** 32;
 
 /**
@@ -118,7 +118,7 @@ export class Session {
   isReserved = false;
   /** True while the worker executes a run suspected of crashing workers. The session gets no other runs meanwhile. */
   isAlone = false;
-  /** True from the end of such a run until the session's next lease. */
+  /** True if the session's last run was a suspected one that ran alone. Cleared by the next lease. */
   wasAlone = false;
   /** When the last reservation began, and how long a reservation may hold up other runs. Monotonic clock. */
   reservedMs: number = Number.NEGATIVE_INFINITY;
@@ -143,7 +143,7 @@ export class Session {
    */
   readonly #dispatched: Uint32Array;
   #dispatchedTotal = 0;
-  /** Each lease raises the key by 1 / weight. See `rank`. */
+  /** The session's virtual finish time in weighted fair queuing. Each lease adds 1 / weight. See `rank`. */
   key = 0;
   /** See `SessionPingRequest.is_full`. */
   #isFull = false;

@@ -144,10 +144,11 @@ export class ShardCore {
   }
 
   /**
-   * Applies a batch that is still being written, if it only submits runs (see `LogReader.preview`). Their leases can
-   * then be synced together with them. Such a batch has no effects, a lease takes effect only when it is read back,
-   * and queries don't show the runs before they are committed. Records with a request id (their key) are excluded: a
-   * retry would be told that the run is stored before it is on disk.
+   * Applies an uncommitted batch if it only submits runs, so that one sync covers the runs and their leases too.
+   *
+   * This is safe: the batch causes no effects, leases take effect only when read back, and queries hide uncommitted
+   * runs. Records with a request id (their key) are excluded, because a client's retry could be acknowledged before the
+   * original is on disk. See `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
@@ -324,10 +325,7 @@ export class ShardCore {
     return records;
   }
 
-  /**
-   * The worker returned dispatches without starting them. The next `decide` ends their leases, and doesn't count them
-   * as attempts.
-   */
+  /** The worker returned unstarted dispatches. The next `decide` ends their leases without counting an attempt. */
   returned(sessionId: number, runs: readonly number[], tokens: readonly number[]): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined || !this.#owner.isActive) return;
@@ -377,10 +375,7 @@ export class ShardCore {
     this.#effects.drain(perform);
   }
 
-  /**
-   * When this run ends, the core will add the effect `ended`. If the run has already ended or is unknown, adds the
-   * effect now.
-   */
+  /** Adds the effect `ended` when this run ends, or immediately if the run has already ended or is unknown. */
   watchRun(run: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);
