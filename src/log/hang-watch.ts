@@ -3,10 +3,10 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import type { Device } from './device.js';
 
 const checkMs = 1_000;
-/** A disk hangs if syncs have been running at so many checks in a row, and none has ended. */
+/** The disk counts as hanging after this many consecutive checks with syncs running but none completing. */
 const checksMin = 3;
 
-/** Notices a disk that neither completes writes nor fails them. Without it, nothing would name the cause. */
+/** Logs a warning when the disk neither completes nor fails writes. Such a hang produces no other error. */
 export class HangWatch {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -25,7 +25,7 @@ export class HangWatch {
     return this.#checks >= checksMin;
   }
 
-  /** Call this when a sync begins. The checks end when no sync is running. */
+  /** Call this when a sync begins. Starts the periodic checks, which stop once no sync is running. */
   watch(): void {
     this.#timer ??= this.#clock.timer(checkMs, () => this.#check());
   }

@@ -13,7 +13,7 @@
  * 12 u32 generation
  * 16 u32 number      within the generation, from 0
  * 20 u32 flushStart  number of the first record of its flush; a flush is written and synced together
- * 24 u16 kind        1 start of a generation, 2 state of a replica, 3 replica removed (all fields but its id are 0)
+ * 24 u16 kind        1 start of a generation, 2 state of a replica, 3 replica removed (only replicaId is set)
  * 26 u16 0
  *    kind 1                                kind 2
  * 28 u32 snapshotRecords, this included   28 u32 partition

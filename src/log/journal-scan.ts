@@ -12,7 +12,7 @@ export interface JournalGeneration {
   readonly states: readonly ReplicaState[];
   /** The highest replica id that was ever used. */
   readonly lastReplicaId: number;
-  /** Position after the last valid record, in the generation's file. */
+  /** Byte position in the generation's file after the last valid record. */
   readonly end: number;
 }
 

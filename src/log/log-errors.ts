@@ -9,7 +9,7 @@ interface LogEnds {
   readonly logEnd: number;
 }
 
-/** What to do when a log can't be written any more. */
+/** Advice to the operator, for error messages about a log that can no longer be written. */
 export const remedy: string = 'repair the disk and start taskd again: acknowledged records are kept';
 
 export const closed = (name: string): TaskdError => new TaskdError(ErrorCode.DRAINING, `${name} is closed`);

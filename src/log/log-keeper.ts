@@ -106,8 +106,9 @@ export class LogKeeper {
   }
 
   /**
-   * A follower's snapshot may be ahead of its log. Call this when such a log continues without its cluster, because
-   * other records will then take those offsets. Durable after the next flush of the journal.
+   * Discards the snapshot if it covers offsets above `end`, which is possible on a Raft follower. Call this when the
+   * log leaves its cluster: different records will then be written at those offsets. Durable after the next flush of
+   * the journal.
    */
   forgetSnapshotAbove(end: number): void {
     const state = this.#state;
@@ -156,8 +157,8 @@ export class LogKeeper {
    * The last segment is never removed. `isLastOld` is true if all earlier segments have expired and the last one is
    * older than `retentionMs`. The caller can then begin a new segment, which makes the old one removable.
    *
-   * Timestamps may come from a clock that was wrong. A segment dated in the future expires together with the next
-   * segment. A segment is never treated as older than the segments before it.
+   * Timestamps may come from a clock that was wrong. A segment with future timestamps expires when the next segment
+   * does. A segment is never treated as older than the segments before it.
    */
   async expired(): Promise<{ readonly start: number; readonly isLastOld: boolean }> {
     const { retentionMs, retentionBytes } = this.#retention;
@@ -303,7 +304,7 @@ export class LogKeeper {
    * before the log's start offset or after `syncedEnd`.
    */
   loadSnapshot(syncedEnd: number): Promise<LogSnapshot | undefined> {
-    // A save removes the previous snapshot, so none may run meanwhile.
+    // Don't load while a save is running, because a save deletes the previous snapshot.
     const load = this.#saving.then(() => this.#load(syncedEnd));
     this.#saving = load.catch(() => {});
     return load;

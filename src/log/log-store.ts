@@ -22,12 +22,12 @@ import { TailCacheBudget } from './tail-cache.js';
 import { Trash } from './trash.js';
 
 const tailCacheBytesMax = 128 * 1024 * 1024;
-/** Internal topics need less, because their readers stay close to the end. */
+/** Internal topics need a smaller cache, because their readers stay close to the end of the log. */
 const internalTailCacheBytesMax = 24 * 1024 * 1024;
 /** Maximum number of segment files open for reading. Each log also has its last segment open for writing. */
 const readHandlesMax = 256;
 /**
- * How long after a sync the recovery points are persisted. A log's *recovery point* is the offset below which
+ * Delay between a sync and persisting the recovery points. A log's *recovery point* is the offset below which
  * everything is known to be on disk. Crash recovery reads and rewrites only the batches after it.
  */
 const recoveryPointMs = 1_000;
@@ -53,7 +53,7 @@ export interface ReplicaInfo {
   readonly replicaId: number;
 }
 
-/** What a new log begins with, in a cluster of several brokers. */
+/** Initial term, Raft state and snapshot of a new log on a replicated broker. */
 export interface LogSeed extends Partial<Pick<ReplicaState, 'term' | 'raft'>> {
   readonly snapshot?: Pick<LogSnapshot, 'end' | 'bytes'> | undefined;
 }
@@ -110,7 +110,7 @@ export class LogStore {
     space.onLow = (isLow) => {
       if (isLow) void this.#trash.empty(true);
     };
-    // Writes to the open files would still succeed, but the next start would not find their records.
+    // Fail the store. Writes to open files would still succeed, but taskd would not find those records after a restart.
     space.onGone = (cause) => {
       const remedy = 'put it back, or start taskd with its new path; move a data folder only while taskd is stopped';
       this.#fail(storageFailed(`the data folder ${folder} was moved or deleted`, remedy, cause));
@@ -180,8 +180,8 @@ export class LogStore {
   }
 
   /**
-   * Creates an empty log that begins at `logStart`. It is durable when the promise resolves. Rejects with ALREADY_EXISTS if the store already has
-   * a replica of this partition.
+   * Creates an empty log that begins at `logStart`. The log is durable when the promise resolves. Rejects with
+   * ALREADY_EXISTS if the store already has a replica of this partition.
    */
   create(topicId: number, partition: number, logStart = 0, seed: LogSeed = {}): Promise<PartitionLog> {
     const name = `${topicId}/${partition}`;
@@ -193,8 +193,8 @@ export class LogStore {
   }
 
   /**
-   * Closes a log, and replaces it by an empty one that begins at `logStart`. After a crash, the store has one of the
-   * two. The old files go to the trash.
+   * Closes a log, and replaces it by an empty one that begins at `logStart`. After a crash, the store has either the
+   * old log or the new one. The old files go to the trash.
    */
   replace(log: PartitionLog, logStart: number, seed: LogSeed): Promise<PartitionLog> {
     const { topicId, partition } = log;
@@ -249,7 +249,7 @@ export class LogStore {
     await this.#journal.flush();
   }
 
-  /** Finishes each `remove` that a crash has interrupted after the topic's folder was moved. */
+  /** Completes any `remove` that a crash interrupted after the topic's folder was moved to the trash. */
   async finishRemovals(): Promise<void> {
     for (const topicId of new Set(this.replicas().map((replica) => replica.topicId)))
       if (await this.#trash.has(topicId)) await this.remove(topicId);
@@ -424,7 +424,7 @@ export class LogStore {
     if (this.#isClosed) return;
     let moved = false;
     for (const log of this.#open) moved = log.moveRecoveryPoint() || moved;
-    // The journal reports a failure through its `onFailed`.
+    // Ignore the rejection: the journal also reports failures through `onFailed`.
     if (moved) this.#journal.flush().catch(() => {});
   }
 

@@ -20,7 +20,7 @@ const magicAt = 12;
 const magic = Buffer.alloc(4);
 magic.writeUInt32BE(batchMagic);
 
-/** The localCheck of a batch is computed from these values and the position of the batch. */
+/** A batch's `localCheck` is computed from these values and the batch's file position. */
 export interface SegmentIdentity {
   readonly salt: number;
   readonly segmentBase: number;

@@ -34,7 +34,7 @@ const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
  * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. Both end offsets are exclusive and lie at batch boundaries. With
- * one replica, everything below `syncedEnd` is committed. With several, see `committedEnd`.
+ * one replica, everything below `syncedEnd` is committed. For a replicated log, see `committedEnd`.
  */
 export class PartitionLog {
   readonly topicId: number;
@@ -75,7 +75,7 @@ export class PartitionLog {
   #bytesSincePoint = 0;
   /** The log's new end during a truncation. Caps the offset that is passed to `onSynced`. */
   #truncationEnd = Number.POSITIVE_INFINITY;
-  /** Where the last synced batch lies; undefined when unknown. */
+  /** File position of the last synced batch; undefined when unknown. */
   #lastSynced: SegmentPosition | undefined;
   /** The error that `append` throws now. */
   #refusal: TaskdError | undefined;
@@ -196,8 +196,9 @@ export class PartitionLog {
 
   /**
    * Appends a copy of one batch that the caller has checked with `readBatch`, and returns its base offset. The batch is
-   * durable when `onSynced` reports an end at or above the batch's end. The copy gets its offset, term and append
-   * timestamp. `keptTimeMs` and `term` are those of a batch that comes from another log.
+   * durable when `onSynced` reports an end at or above the batch's end. The offset, term and append timestamp are
+   * written into the copy. When replicating a batch from another log, pass its original timestamp and term as
+   * `keptTimeMs` and `term`.
    *
    * If it throws, nothing was appended:
    * - STORAGE_FAILED, final: a write or sync has failed, or the log has a `problem`.
@@ -243,7 +244,7 @@ export class PartitionLog {
     return baseOffset;
   }
 
-  /** Syncs all appended batches now, before the flush interval ends. */
+  /** Syncs all appended batches now, without waiting for the flush interval. */
   flush(): void {
     this.#writer.flush();
   }
@@ -480,7 +481,7 @@ export class PartitionLog {
   #full(shortage: Shortage | undefined): void {
     const fields = { topicId: this.topicId, partition: this.partition };
     if (this.#isClosed && shortage !== undefined) {
-      // Don't wait for room. Batches that are not on disk were never acknowledged, so they may be lost.
+      // Don't wait for disk space while closing. Unwritten batches were never acknowledged, so they can be dropped.
       this.#writer.stop();
       this.runtime.logger.warn(fields, `${shortage}: the log was not closed cleanly`);
     }

@@ -9,8 +9,8 @@ interface Opening {
 }
 
 /**
- * Segment files that are open for reading, shared by all logs of a store. They stay open because opening a file for
- * each read would cost a trip through the thread pool. If too many are open, the least recently used file is closed.
+ * Segment files that are open for reading, shared by all logs of a store. They stay open to save a thread-pool round
+ * trip on each read. If too many are open, the least recently used file is closed.
  *
  * Callers must hold a reference to the segment (`Segment.acquire`) while they use its handle. The reference keeps the
  * handle from being evicted.

@@ -156,7 +156,7 @@ class Recovery {
     this.#gaps.add({ from: logStart, to: first.base, segmentBase: logStart, position: 0, resume: undefined });
   }
 
-  /** Finishes a truncation that a crash interrupted. Whatever the files hold from offset `end` on can't be trusted. */
+  /** Finishes a truncation that a crash interrupted. Data at or above offset `end` can't be trusted. */
   async #finishTruncation(end: number): Promise<void> {
     const point = await findTruncationPoint(this.#files, this.#segments, end);
     if (point === undefined)
@@ -191,7 +191,8 @@ class Recovery {
     const segments = this.#segments;
     // Begin in a segment whose base is strictly below the recovery point. A segment that begins at the recovery point
     // may be empty, and the scan needs at least one batch to learn the last term and timestamp. But never begin in a
-    // trimmed segment: a power loss may undo its removal, and not that of the next one.
+    // trimmed segment. A power loss may restore that segment while the next one stays deleted, which would look like
+    // lost data.
     let at = segments.length - 1;
     while (at > 0 && segments[at]!.base >= Math.max(recoveryPoint, logStart + 1)) at--;
     this.#point = await this.#startIn(segments[at]!);
@@ -208,7 +209,7 @@ class Recovery {
     for (const range of unsyncedRanges) await this.#rewrite(range);
   }
 
-  /** Scans a segment from `position` on and skips gaps. Afterwards, `#point` is where the log continues. */
+  /** Scans a segment from `position`, skipping gaps. Leaves `#point` at the position and offset of the next batch. */
   async #scanWhole(
     segment: Segment,
     next: Segment | undefined,

@@ -1,6 +1,6 @@
 /**
- * Repairs a log with lost records, in the way that an operator has chosen. No byte is deleted. If a repair removes a
- * whole segment from the log, the segment's file gets the suffix `.cut`.
+ * Repairs a log that has lost records, according to the operator's `Decision`. No byte is deleted. If a repair removes
+ * a whole segment from the log, the segment's file gets the suffix `.cut`.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Files } from '../runtime/files.js';
@@ -15,9 +15,8 @@ export type Decision = 'keep' | 'cut';
 
 /**
  * Number of offsets that a repair skips when the end of the log is lost. Offsets must never be reused, but the repair
- * can't know which offset was acknowledged last. It does know where the log ended up to a second earlier, because the
- * state journal records the synced end every second. No log receives a million records per second, so skipping a
- * million offsets is enough.
+ * can't know which offset was acknowledged last. The state journal records the synced end every second, so at most one
+ * second of offsets is unknown. No log receives a million records per second, so skipping a million offsets is enough.
  */
 export const unknownEndOffsets = 1_000_000;
 

@@ -30,7 +30,7 @@ export interface ReplicaState {
    * finish an interrupted truncation. It is cleared before the next append.
    */
   truncationEnd: number | undefined;
-  /** Only in a cluster of several brokers. */
+  /** Set only on a replicated broker. */
   raft?: RaftState;
 }
 
@@ -38,13 +38,16 @@ export interface ReplicaState {
 export interface RaftState {
   /** Identifies the cluster of brokers in which this state is valid. See `BrokersFile.founding`. */
   readonly founding: number;
-  /** The broker that got the vote in this term, or 0. */
+  /** Id of the broker that this replica voted for in the current term, or 0. */
   readonly vote: number;
   /** See `HardState.isDamaged`. */
   readonly isDamaged: boolean;
-  /** The voters as of the recovery point or later. Bit 1 is broker 1. All other brokers are learners. */
+  /**
+   * Bit mask of the voters, at least as recent as the recovery point. Bit N stands for broker N. All other brokers are
+   * learners.
+   */
   readonly voters: number;
-  /** The base offset of the batch that holds the log's start, and the term of the batch before it. */
+  /** `startOffset`: base offset of the batch that contains `logStart`. `startTerm`: term of the preceding batch. */
   readonly startOffset: number;
   readonly startTerm: number;
 }

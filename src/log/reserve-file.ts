@@ -8,7 +8,7 @@ const blockBytes = 4 * 1024;
 const sampleBytes = 64;
 
 /**
- * A file that only takes up disk space. On a full disk, taskd deletes it to make room for its own writes.
+ * A file that reserves disk space. On a full disk, taskd deletes it to make room for its own writes.
  *
  * It holds random bytes. btrfs and ZFS can store zeros in almost no space, so deleting a file of zeros would free
  * nothing. Older versions of taskd wrote zeros; `grow` replaces such a file.
@@ -55,7 +55,7 @@ export class ReserveFile {
     return this.#bytes >= bytes && !this.#hasZeros;
   }
 
-  /** Grows the file to `bytes`. On a full disk, keeps the part that fits. */
+  /** Grows the file to `bytes`. If the disk fills up, the file keeps the size that it has reached. */
   grow(bytes: number): Promise<void> {
     this.#growing ??= this.#grow(bytes).finally(() => {
       this.#growing = undefined;

@@ -12,7 +12,7 @@ import { SegmentIndexes } from './segment-indexes.js';
 import { readRange } from './segment-scan.js';
 import { describe, restore } from './storage-error.js';
 
-/** Extra bytes to read, because the index may point to a place before the requested batch. */
+/** Extra bytes to read, because the index is sparse and may point to an earlier batch than the requested one. */
 const slackBytes = 8 * 1024;
 
 /** Reads synced batches from segment files. Holds a reference to a segment while it reads the file. */
@@ -135,8 +135,8 @@ export class SegmentReader {
     const { clock } = this.#runtime;
     const nowMs = clock.wallMs();
     if (timestampMs > nowMs) return undefined;
-    // A segment dated in the future can't be judged by its timestamps. Skip it if the monotonic clock shows that its
-    // last write was before `timestampMs`.
+    // Future timestamps are unreliable. Skip a segment that has them if the monotonic clock shows that its last write
+    // was before `timestampMs`.
     const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
     const lastOlder = this.#segments.findLastIndex(
       ({ lastTimestampMs = 0, syncedAtMs }) =>
@@ -165,7 +165,7 @@ export class SegmentReader {
     const segments = this.#segments.slice(Math.max(0, this.#indexOf(offset)));
     for (const segment of segments) {
       if (segment.synced === 0) continue;
-      // Clients wait for these reads, so they must not be paced.
+      // Clients wait for these reads, so don't throttle them as background reads.
       await this.#withOwnFile(segment, 'read', async (handle) => {
         const known = start?.segmentBase === segment.base ? start.position : 0;
         const isRight = await startsAt(handle, known, segment.synced, offset);
@@ -255,7 +255,8 @@ export class SegmentReader {
   }
 
   async #firstIn(segments: readonly Segment[], timestampMs: number): Promise<number | undefined> {
-    // The result lies in the last segment that begins before `timestampMs`, or it is the beginning of the next segment.
+    // Binary search for the last segment that begins before `timestampMs`. The result is in that segment, or is the
+    // first batch of the next one.
     let low = 0;
     let high = segments.length;
     while (low < high) {
@@ -269,7 +270,8 @@ export class SegmentReader {
     const nextBase = segments.slice(low).find(({ synced }) => synced > 0)?.base;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
-    // If the clock was corrected before `timestampMs`, future-dated batches are really too old to match. Skip them.
+    // If the clock was set back before `timestampMs`, batches with future timestamps were written before that
+    // correction. They are too old to match, so skip them.
     const backMs = await this.#beganMs(segments, low);
     const isSetBack = backMs !== undefined && backMs <= timestampMs;
     const latestMs = isSetBack ? this.#runtime.clock.wallMs() + setBackMsMax : Number.POSITIVE_INFINITY;
@@ -289,8 +291,8 @@ export class SegmentReader {
    * Base offset of the segment's first batch whose append time is between `timestampMs` and `latestMs`, inclusive.
    * Returns undefined if there is none, and the string 'index' if the index doesn't match the segment.
    *
-   * Skips gaps. But if a gap may hide that batch and its loss was not accepted, returns the gap's first offset, so that
-   * the reader learns of the loss.
+   * Skips gaps. Exception: if the matching batch may be in a gap that no operator has accepted, returns the gap's first
+   * offset. The reader then learns of the loss.
    */
   async #firstSince(
     segment: Segment,
@@ -322,7 +324,8 @@ export class SegmentReader {
 
   /**
    * Append time of the first batch in `segments[at]`; undefined if that segment is empty. If that time is in the
-   * future, or all batches are lost, tries the following segments, and finally falls back to the current time.
+   * future, or all of the segment's batches are lost, uses the next segment instead. Returns the current time if no
+   * segment is left.
    */
   async #beganMs(segments: readonly Segment[], at: number): Promise<number | undefined> {
     const nowMs = this.#runtime.clock.wallMs();

@@ -46,7 +46,7 @@ export class Segment {
   syncedAtMs: number = Number.NEGATIVE_INFINITY;
   /** Position of the last batch; meaningless in an empty segment. */
   lastPosition = 0;
-  /** The next batch begins a new segment, even if there is room in this one. */
+  /** If true, the next batch begins a new segment, even if this segment has room. */
   isFull = false;
   /** The file exists. A new segment is only in memory until its first write. */
   isOnDisk: boolean;

@@ -17,7 +17,7 @@
  *
  * When taskd starts, the newest generation might be only in the page cache. So taskd first writes that generation again
  * to the same place and syncs it. Only then does it write and sync a new generation in the other file. Without the
- * first step, the other file might hold the only generation that is on disk, and taskd would overwrite it.
+ * rewrite, taskd could overwrite the only generation that is really on disk.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -83,7 +83,7 @@ function journalFileLost(folder: string, file: number, how: 'missing' | 'empty')
 export class StateJournal {
   /** Called on a full disk. Resolves with true if it freed some space. The write is then tried again immediately. */
   makeRoom: () => Promise<boolean> = () => Promise.resolve(false);
-  /** Called after the sync of a write that first found the disk full. */
+  /** Called after a write that failed on a full disk has been retried and synced. */
   onRoomUsed: () => void = () => {};
   /** If true, a write on a full disk waits for space instead of failing. */
   waitsForSpace = false;

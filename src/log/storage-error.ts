@@ -32,7 +32,7 @@ export function storageFailed(what: string, remedy: string, cause?: unknown): Ta
 /** How long to wait before the next try on a full disk. */
 export const fullRetryMs = 1_000;
 
-/** The error for users' records while disk space is low. */
+/** Returns the error that rejects appends to user topics while disk space is low. */
 export function storageLow(what: string, leftBytes: number, minFreeBytes: number): TaskdError {
   const left = `${mib(leftBytes)} of the disk are free, and users' records are accepted only above ${mib(minFreeBytes)}`;
   const message = `${what}: ${left}; ${remedyOf('the disk is full')} or delete topics; writing resumes automatically`;

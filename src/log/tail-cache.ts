@@ -11,7 +11,7 @@ import { above } from './sparse-index.js';
 
 const slabBytesMin = 16 * 1024;
 const slabBytesMax = 1024 * 1024;
-/** Slabs kept for reuse, over all logs. */
+/** Maximum number of slabs kept for reuse, per `TailCacheBudget`. */
 const spareSlabsMax = 8;
 /** Memory limit of one log, not counting batches that aren't synced yet. */
 const tailCacheBytesMax = 8 * 1024 * 1024;
@@ -95,7 +95,9 @@ export class TailCache {
   #syncedEnd: number;
   #nextSlabBytes = slabBytesMin;
 
-  /** `budget` is called once, at the first use. A replica may learn only later that its topic is internal. */
+  /**
+   * `budget` is called lazily, once. The budget depends on whether the topic is internal, which may not be known yet.
+   */
   constructor(budget: () => TailCacheBudget, syncedEnd: number) {
     let chosen: TailCacheBudget | undefined;
     this.#budget = () => (chosen ??= budget());
@@ -124,7 +126,7 @@ export class TailCache {
     this.#budget().trim();
   }
 
-  /** After a truncation: drops all slabs. The rest of the log, up to `end`, is in its files. */
+  /** After a truncation: drops all slabs. The remaining records, below `end`, are read from disk. */
   clear(end: number): void {
     this.#syncedEnd = end;
     for (const slab of this.#slabs) this.#budget().release(slab);

@@ -27,8 +27,8 @@ export class Trash {
   }
 
   /**
-   * Moves a topic's folder to the trash, or only the folder `inner` of one of its replicas. Durable when it resolves.
-   * Does nothing when the folder doesn't exist.
+   * Moves a topic's folder to the trash. To move only one replica, pass its folder as `inner`. The move is durable when
+   * the promise resolves. Does nothing when the folder doesn't exist.
    */
   async take(topicId: number, inner = `data/${topicId}`): Promise<void> {
     const { files } = this.#runtime;

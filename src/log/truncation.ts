@@ -21,11 +21,11 @@ import { readRange } from './segment-scan.js';
 export interface TruncationPoint {
   /** The segment that becomes the last one. */
   readonly segment: Segment;
-  /** Number of the segment's bytes that stay. */
+  /** Size of the segment after the truncation, in bytes. */
   readonly position: number;
-  /** Position of the last batch that stays; 0 when none stays. */
+  /** Position of the segment's last remaining batch; 0 if the segment becomes empty. */
   readonly lastPosition: number;
-  /** Header of that batch; undefined when none stays. */
+  /** Header of that batch; undefined if the segment becomes empty. */
   readonly lastHeader: BatchHeader | undefined;
 }
 

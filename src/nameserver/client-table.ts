@@ -31,7 +31,7 @@ export class ClientTable {
     return this.#clients.get(id)?.peer;
   }
 
-  /** Counts a write. Throws QUOTA if there were too many. */
+  /** Counts a write. Throws QUOTA if the connection has exceeded its rate limit. */
   write(peer: Peer, nowMs: number): void {
     if (this.#of(peer).writes.take(nowMs)) return;
     throw new TaskdError(

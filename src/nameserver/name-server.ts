@@ -58,7 +58,9 @@ export interface NameServerOptions {
   readonly folder: string;
   /** Addresses of the other name servers of the cluster. */
   readonly peers: readonly Address[];
-  /** Used to connect to the peers. Required if the peers listen beyond loopback, because they then demand a token. */
+  /**
+   * Used to connect to the peers. Required if the peers listen on non-loopback addresses, where they require a token.
+   */
   readonly credentials?: Credentials | undefined;
   /**
    * What happens to the peer's instances while the peer is unreachable: `freeze` keeps them, and `expire` removes them
@@ -314,8 +316,7 @@ export class NameServer {
   }
 
   /**
-   * From now on, notifies the core when this client sends a frame or disconnects. Called when the client registers an
-   * instance.
+   * Starts reporting this client's frames and its disconnect to the core. Called when the client registers an instance.
    */
   #track(peer: Peer): void {
     if (this.#tracked.has(peer.id)) return;

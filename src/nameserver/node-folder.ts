@@ -23,7 +23,7 @@ import { IncarnationFile } from './incarnation-file.js';
 import { overrideFrom, overrideMessage } from './override-message.js';
 import type { Override } from './overrides.js';
 
-/** Twice the size of the largest possible set of overrides. */
+/** Size limit of the `overrides` file: twice the largest possible set of overrides. */
 const overridesBytesMax = 32 * 1024 * 1024;
 const overridesMagic = 0x544b_4f31;
 const overridesHeadBytes = 8;

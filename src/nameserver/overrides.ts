@@ -7,9 +7,9 @@
  * the latest value wins. If two values were set at the same time, the one from the higher node id wins. All copies
  * therefore converge, regardless of the order in which the entries arrive.
  *
- * An override ends when the instance is enabled and has its registered weight again. The entry is still kept, because
- * otherwise an old copy from another name server would restore the override. If there are too many entries, those with
- * the oldest changes are dropped.
+ * An override ends when its mode is reset to `enabled` and its weight to the registered weight. The entry is still
+ * kept, because otherwise an old copy from another name server would restore the override. If there are too many
+ * entries, those with the oldest changes are dropped.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { murmur2 } from '../base/murmur2.js';

@@ -12,8 +12,8 @@ const forgottenMs = 600_000;
 const senderPattern = /^[\x21-\x7e]{1,128}$/;
 
 /**
- * Accepts or refuses frames from other name servers. The sender in a frame must be the node id from the connection's
- * hello, and each sender has a rate limit.
+ * Accepts or refuses frames from other name servers. A frame's sender must match the node id in the connection's
+ * handshake (the hello). Each sender is also rate-limited.
  */
 export class PeerGate {
   /** Number of refused frames. */
@@ -40,7 +40,7 @@ export class PeerGate {
    * Compares the frame's connection with the sender's newest one. The caller must give each new connection a higher
    * `connection` number.
    * - `old`: the sender has since reconnected. Drop the frame, because it may be stale (rule `oldLink` in README.md).
-   *   Beat and digest frames have no sequence numbers, so only their connection shows that they are old.
+   *   Beat and digest frames have no sequence numbers, so this is the only way to detect stale ones.
    * - `new`: this is the first frame after a reconnect.
    */
   orderOf(sender: string, connection: number): 'old' | 'same' | 'new' {

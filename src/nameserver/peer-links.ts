@@ -36,7 +36,7 @@ import { registryPeer } from '../wire/methods.js';
 const firstWaitMs = 50;
 const waitMsMax = 1_000;
 /**
- * Maximum backoff when the peer keeps closing new connections within `lastedMs`. A peer closes them if it was started
+ * Maximum backoff when the peer keeps closing new connections within `lastedMs`. This happens if the peer was started
  * with an empty `--name-servers`. A frame from the peer cancels the backoff.
  */
 const refusedWaitMsMax = 60_000;
@@ -164,8 +164,8 @@ export class PeerLinks {
   }
 
   /**
-   * Call this when a peer reports that it has heard nothing from this node for `forMs`. A link that was up during that
-   * time must be broken, so it is replaced. For example, the link may date from before the peer restarted.
+   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If the link was up during that
+   * time, it is broken and gets replaced. This can happen after the peer has restarted.
    */
   unheard(nodeId: string, forMs: number, nowMs: number): void {
     if (forMs < silentMs) return;

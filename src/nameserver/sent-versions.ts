@@ -7,9 +7,9 @@ type ServiceName = Pick<InstanceKey, 'namespace' | 'group' | 'service'>;
  * The highest version of each instance that this name server has sent to watchers. Versions are kept only for watched
  * services, and only until the instance is removed.
  *
- * They are needed while this name server may be missing changes. Its *tombstone* for an instance, the record that the
- * instance has ended, could then refer to an older registration. So it reports the removal only if the tombstone's
- * version is at least the version that watchers have received.
+ * The versions are needed while this name server may be missing changes. An instance's *tombstone* (the record that it
+ * has ended) could then refer to an older registration. So a removal is reported only if the tombstone's version is at
+ * least the version that watchers have received.
  */
 export class SentVersions {
   readonly #services = new Map<string, ServiceName & { readonly versions: Map<string, InstanceVersion> }>();
@@ -39,8 +39,8 @@ export class SentVersions {
   }
 
   /**
-   * Call this when the last watcher of a service has ended. If that watcher watched all services of a group, `service`
-   * is ''. `isWatched` takes a `serviceKey` and returns whether that service still has watchers.
+   * Call this when the last watcher of a service has ended. For a watch on a whole group, `service` is ''. `isWatched`
+   * takes a `serviceKey` and returns whether that service still has watchers.
    */
   forgetUnwatched({ namespace, group, service }: ServiceName, isWatched: (key: string) => boolean): void {
     const key = serviceKey(namespace, group, service);

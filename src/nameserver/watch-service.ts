@@ -1,7 +1,7 @@
 /**
- * Serves the streams of watchers, checks their limits, and decides when events are sent. A change is sent at the end of
- * the current turn if no events were sent in the last 20 ms. Otherwise it waits until these 20 ms are over, and is sent
- * together with later changes.
+ * Serves watch streams, enforces the limits on watchers, and batches events. A change is sent at the end of the current
+ * turn if no events were sent in the last 20 ms. Otherwise it is sent 20 ms after the previous events, together with
+ * any later changes.
  */
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -73,9 +73,9 @@ export class WatchService {
   }
 
   /**
-   * If a client has seen newer data than this node has, its watcher waits for its first list of instances. The wait
-   * ends when this node has caught up, or after `behindMs`. This method starts the lists of the watchers whose wait has
-   * ended. Call it at every tick of the name server.
+   * Starts sending the initial instance list to watchers that have finished waiting. A watcher waits if its client has
+   * seen newer data than this node. The wait ends when this node has caught up, or after `behindMs`. Call it at every
+   * tick of the name server.
    */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;

@@ -5,9 +5,9 @@
  *
  * All watchers of a service share one journal with the names of the changed instances. Each watcher has its own
  * position in the journal. An instance's state is read only when it is sent, so a slow watcher skips older states and
- * gets the latest one. If a watcher falls too far behind, it gets the whole list again: after a list of N instances,
- * the limit is N + 1,024 pending changes. Memory use therefore depends on the number of watched instances, not on the
- * number of changes.
+ * gets the latest one. A watcher gets the whole list again if it has more than N + 1,024 pending changes, where N is
+ * the length of its last list. Memory use therefore depends on the number of watched instances, not on the number of
+ * changes.
  *
  * This node's view of the registry can be incomplete, for example just after startup or during a network partition. An
  * instance missing from such a view may still be alive, so clients keep it. Once the view is complete, the whole list
@@ -79,8 +79,8 @@ export class WatchSet {
   /** Watchers that have pending events and aren't blocked. A watcher is blocked while its client can't take events. */
   readonly #dirty = new Set<Watcher>();
   /**
-   * Watchers whose clients are ahead of this node. Such a client has seen positions in the registry's logs, for example
-   * at another name server, that this node hasn't reached yet.
+   * Watchers whose clients are ahead of this node. Such a client has seen log positions that this node hasn't reached
+   * yet, for example at another name server.
    */
   readonly #uncovered = new Set<Watcher>();
   /**
@@ -227,7 +227,7 @@ export class WatchSet {
     this.#changed.clear();
     this.#state = this.#view.viewState();
     let budget = flushInstancesMax;
-    // A watcher that still has events after its turn goes to the end of the set, so this loop visits it again.
+    // Round-robin: a watcher with more events is re-added at the end of the set, so this loop visits it again.
     for (const watcher of this.#dirty) {
       if (budget <= 0) break;
       this.#dirty.delete(watcher);

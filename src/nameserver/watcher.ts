@@ -27,7 +27,10 @@ export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
  * README.md).
  */
 export const behindMs = 500;
-/** `isBehind` is cleared after this long, provided that this node knows all live instances (rule `behindEnd`). */
+/**
+ * Stop marking a watcher as behind after this long, even if the client's log positions were never reached. Applies only
+ * while this node knows all live instances (rule `behindEnd`).
+ */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
 
@@ -56,8 +59,8 @@ export class Watcher {
   /** True if the view's state (such as whether it is complete) must be sent, even if no instance has changed. */
   isStateDue = false;
   /**
-   * True if the client needs a new list once the view is complete. Set when an incomplete list is sent. Also set when
-   * an instance disappears from the view but may still be alive, because no removal is sent in that case.
+   * True if the client needs a new list once the view is complete. Set when an incomplete list is sent. Also set when a
+   * removal is withheld, because the instance has left the view but may still be alive.
    */
   needsCompleteList = false;
   /** The names of the instances that were sent to the client. Only used with a selector. */

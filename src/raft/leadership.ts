@@ -1,12 +1,13 @@
 /**
- * What a leader knows about the other replicas during one term, and what it sends to them.
+ * A leader's replication state for one term. Tracks each follower's progress and sends it entries.
  *
  * ```
  *  probing ──an append is accepted──▶ streaming ──an append is rejected, or the follower has restarted──▶ probing
  * ```
  *
- * - *probing*: the leader looks for the end up to which both logs are the same, with one empty append at a time. If that
- *   end is below the start of its log, it tells the follower to restart its log there.
+ * - *probing*: the leader sends one empty append at a time, to find the offset up to which both logs match. If the
+ *   leader has already trimmed that offset, it tells the follower to discard its log and continue at the leader's log
+ *   start.
  * - *streaming*: the leader sends entries without waiting for replies, up to `inFlightMax` appends.
  */
 import type { Accepted, Body, Entry, Rejected } from './messages.js';
@@ -14,18 +15,18 @@ import type { RaftLog } from './raft-log.js';
 
 const inFlightMax = 8;
 
-/** Returns some entries from `offset` on, including unsynced ones. May return none if they must be read from disk first. */
+/** Returns some entries from `offset` on, including unsynced ones. May return none if they aren't in memory yet. */
 export type ReadEntries<T> = (offset: number) => readonly Entry<T>[];
 
 interface Follower {
-  /** The follower has the leader's log on disk up to here. */
+  /** Offset up to which the follower's log is synced and matches the leader's (Raft's `matchIndex`). */
   matchedEnd: number;
   /** Where the next append begins. */
   nextOffset: number;
   isProbing: boolean;
-  /** The ends of the appends that have no reply yet. */
+  /** End offsets of the unacknowledged appends. */
   inFlight: number[];
-  /** True if the follower has replied since the last check of the quorum. */
+  /** True if the follower has replied since the last quorum check. */
   hasReplied: boolean;
   /** See `Append.boot`. -1 until the first reply. */
   boot: number;
@@ -39,7 +40,7 @@ export class Leadership<T> {
   readonly #read: ReadEntries<T>;
   readonly #send: (to: number, body: Body<T>) => void;
   readonly #followers = new Map<number, Follower>();
-  /** The leader's own log is on disk up to here. */
+  /** Offset up to which the leader's own log is synced. */
   #syncedEnd = 0;
 
   constructor(
@@ -57,7 +58,7 @@ export class Leadership<T> {
     this.membershipChanged();
   }
 
-  /** True once an entry of this term is committed. Only then does the leader know all that is committed. */
+  /** True once an entry of this term is committed. Until then, the leader's `committedEnd` may be too low. */
   get isEstablished(): boolean {
     return this.#log.termAt(this.#log.committedEnd) === this.#term;
   }
@@ -79,12 +80,12 @@ export class Leadership<T> {
     }
   }
 
-  /** An empty append also finds out whether earlier ones were lost. */
+  /** Sends an empty append to each follower. A follower that has missed earlier appends rejects it. */
   heartbeat(): void {
     for (const [replica, follower] of this.#followers) this.#sendAppend(replica, follower, []);
   }
 
-  /** Sends the entries that the followers have room for. */
+  /** Sends new entries to each streaming follower, with at most `inFlightMax` unacknowledged appends. */
   stream(): void {
     for (const [replica, follower] of this.#followers) {
       while (!follower.isProbing && follower.nextOffset < this.#log.end && follower.inFlight.length < inFlightMax) {
@@ -101,7 +102,7 @@ export class Leadership<T> {
     }
   }
 
-  /** Handles a reply of this term. */
+  /** Handles a reply to an append of the current term. */
   replied(from: number, reply: Accepted | Rejected): void {
     const follower = this.#followers.get(from);
     if (from === this.#self && reply.kind === 'accepted') this.#syncedEnd = Math.max(this.#syncedEnd, reply.end);
@@ -109,7 +110,7 @@ export class Leadership<T> {
     else {
       follower.hasReplied = true;
       if (reply.boot > follower.boot) {
-        // The follower may have found its log damaged at its start, and cut it off.
+        // The follower has restarted and may have truncated a damaged log, so reset `matchedEnd`.
         Object.assign(follower, { boot: reply.boot, endAtBoot: this.#log.end, matchedEnd: 0 });
       }
       if (reply.kind === 'accepted') accept(follower, reply.end);
@@ -138,7 +139,8 @@ export class Leadership<T> {
     const { voters } = this.#log.membership;
     const ends = voters.map((replica) => this.matchedEnd(replica)).sort((a, b) => b - a);
     const majorityEnd = ends[Math.floor(ends.length / 2)]!;
-    // An entry of an earlier term can still be replaced although a majority has it. It is committed with a later one.
+    // Commit only up to an entry of the current term. An entry of an earlier term can be overwritten even if a majority
+    // has it, so it is only committed together with a later entry.
     if (this.#log.termAt(majorityEnd) === this.#term) this.#log.commit(majorityEnd);
   }
 

@@ -1,11 +1,13 @@
 /**
- * What the replicas of a Raft group send to each other, and what they store.
+ * The messages and the persistent state of a Raft group's replicas.
  *
  * The Raft log is a partition's log. An *entry* is a batch, so it takes up one or more offsets. A position in the log is
  * an *end*: the offset after an entry. `T` is the content of a batch, which Raft never looks at.
  */
 
-/** The replicas of a group, by their ids. An id is never used again, so a replica with an empty disk has a new one. */
+/**
+ * The replicas of a group, by their ids. Ids are never reused: a replica that starts with an empty disk gets a new id.
+ */
 export interface Membership {
   readonly voters: readonly number[];
   /** Learners get the log, but don't count for elections or commits. */
@@ -18,7 +20,7 @@ export interface Entry<T> {
   readonly term: number;
   /** Undefined in the entries that Raft itself appends. */
   readonly data?: T;
-  /** In force from the moment that the entry is appended, whether or not it is committed. */
+  /** A new membership. It takes effect as soon as the entry is appended, even before it is committed. */
   readonly membership?: Membership;
 }
 
@@ -30,16 +32,16 @@ export interface LogStart {
   readonly membership: Membership;
 }
 
-/** What a replica must remember besides its log. */
+/** State that a replica must persist besides its log. */
 export interface HardState {
   readonly term: number;
-  /** The replica that got the vote in this term. */
+  /** The candidate that this replica voted for in this term. */
   readonly vote: number | undefined;
-  /** Set from a loss of synced entries until a leader has replaced them. The replica doesn't vote meanwhile. */
+  /** True if this replica has lost synced entries. It doesn't vote until a leader has replaced them. */
   readonly isDamaged: boolean;
 }
 
-/** A crash may lose the last writes, but must not reorder them. */
+/** A disk write for the driver to perform. A crash may lose the last writes, but must not reorder them. */
 export type Write<T> =
   | { readonly kind: 'state'; readonly state: HardState }
   | { readonly kind: 'append'; readonly entry: Entry<T> }
@@ -47,12 +49,12 @@ export type Write<T> =
   /** Replaces the whole log by an empty one. */
   | { readonly kind: 'restart'; readonly start: LogStart };
 
-/** Asks for a vote. A pre-vote changes nothing: its term is the one in which the sender would like to campaign. */
+/** Asks for a vote. A pre-vote changes no state, and carries the term that the sender would use in a real election. */
 export interface VoteRequest {
   readonly kind: 'vote' | 'preVote';
   readonly lastTerm: number;
   readonly logEnd: number;
-  /** The leader has asked for this election, so it goes ahead although the leader is alive. */
+  /** True for a forced election, such as a leadership transfer. Replicas then vote even if the leader is alive. */
   readonly isTransfer: boolean;
 }
 
@@ -61,25 +63,28 @@ export interface VoteReply {
   readonly isGranted: boolean;
 }
 
-/** Without entries, it is a heartbeat, or a probe for the end up to which the logs are the same. */
+/** Raft's AppendEntries. An empty append is a heartbeat, or a probe for the offset up to which the logs match. */
 export interface Append<T> {
   readonly kind: 'append';
   readonly prevEnd: number;
   readonly prevTerm: number;
   readonly entries: readonly Entry<T>[];
   readonly committedEnd: number;
-  /** The latest `boot` of the receiver that the leader knows, and the end of the leader's log when it learned of it. */
+  /**
+   * `boot`: the receiver's latest `Accepted.boot`, as known to the leader. `endAtBoot`: the leader's log end when it
+   * first saw that value. A damaged follower may vote again once it has caught up to `endAtBoot`.
+   */
   readonly boot: number;
   readonly endAtBoot: number;
 }
 
-/** For a follower that needs entries which the leader has trimmed. */
+/** Tells a follower to restart its log at `start`, because the leader has trimmed the entries that it needs. */
 export interface Restart {
   readonly kind: 'restart';
   readonly start: LogStart;
 }
 
-/** The sender's log is on disk and the same as the leader's, up to `end`. */
+/** Reports that the sender's log is synced and matches the leader's up to `end`. */
 export interface Accepted {
   readonly kind: 'accepted';
   readonly end: number;
@@ -87,7 +92,10 @@ export interface Accepted {
   readonly boot: number;
 }
 
-/** The sender's log differs at `prevEnd`. The logs can only be the same up to `hintEnd`, and up to `hintTerm`. */
+/**
+ * Reports that the sender's log doesn't match the leader's at `prevEnd`. The last matching position is at most
+ * `hintEnd`, and its term is at most `hintTerm`.
+ */
 export interface Rejected {
   readonly kind: 'rejected';
   readonly prevEnd: number;
@@ -96,7 +104,7 @@ export interface Rejected {
   readonly boot: number;
 }
 
-/** `takeOver`: the receiver shall campaign now. `resign`: the leader has stopped. */
+/** `takeOver`: the receiver must start an election now. `resign`: the leader has stepped down. */
 export interface Handover {
   readonly kind: 'takeOver' | 'resign';
 }

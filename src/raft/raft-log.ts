@@ -1,10 +1,10 @@
 import { assert } from '../base/errors.js';
 import type { Entry, LogStart, Membership } from './messages.js';
 
-/** What Raft must know about a log: where its terms end, and its memberships. It doesn't keep the entries. */
+/** Raft's metadata for a log: where each term ends, and the membership changes. It doesn't store the entries. */
 export class RaftLog {
   #start: LogStart;
-  /** The end of each term that has entries after the start, ascending. */
+  /** End offset of each term that has entries after `#start`, in ascending order. */
   #terms: { readonly term: number; end: number }[] = [];
   #memberships: { readonly membership: Membership; readonly end: number }[] = [];
   #committedEnd: number;
@@ -26,7 +26,7 @@ export class RaftLog {
     return this.#terms.at(-1)?.term ?? this.#start.term;
   }
 
-  /** Never decreases. After a start of the process it may lag, until a leader has committed an entry of its own. */
+  /** Never decreases. After a process restart, it may be too low until a leader commits an entry of its own term. */
   get committedEnd(): number {
     return this.#committedEnd;
   }
@@ -35,12 +35,12 @@ export class RaftLog {
     return this.membershipAt(this.end);
   }
 
-  /** True if the membership in force is not known to be committed. */
+  /** True if the latest membership change is not yet known to be committed. */
   get isChanging(): boolean {
     return (this.#memberships.at(-1)?.end ?? 0) > this.#committedEnd;
   }
 
-  /** The membership before the one in force, if this log still knows it. */
+  /** The membership before the latest change. Equals the current membership if that change was trimmed. */
   get formerMembership(): Membership {
     return this.#memberships.at(-2)?.membership ?? this.#start.membership;
   }
@@ -49,19 +49,19 @@ export class RaftLog {
     return this.#memberships.findLast((each) => each.end <= end)?.membership ?? this.#start.membership;
   }
 
-  /** Returns the term of the offset before `end`. Undefined if `end` is outside the log. */
+  /** Returns the term of the record at offset `end - 1`. Undefined if `end` is outside the log. */
   termAt(end: number): number | undefined {
     if (end <= this.#start.offset) return end === this.#start.offset ? this.#start.term : undefined;
     return this.#terms.find((each) => each.end >= end)?.term;
   }
 
-  /** Returns the highest position up to `end` whose term is at most `term`. Undefined if it is below the start. */
+  /** Returns the highest position up to `end` whose term is at most `term`. Undefined if that position was trimmed. */
   lastUpTo(end: number, term: number): number | undefined {
     if (end < this.#start.offset || term < this.#start.term) return undefined;
     return Math.min(end, this.#terms.findLast((each) => each.term <= term)?.end ?? this.#start.offset);
   }
 
-  /** True if a log with this last term and end may lack entries that this one has committed. */
+  /** Raft's election check: true if this log is more up to date than a log with the given last term and end. */
   isAheadOf(lastTerm: number, end: number): boolean {
     return this.lastTerm > lastTerm || (this.lastTerm === lastTerm && this.end > end);
   }

@@ -1,6 +1,6 @@
 /**
  * One replica of a Raft group, as a pure state machine. It follows Ongaro's dissertation, with pre-vote, check-quorum,
- * learners, leadership transfer, and changes of one replica at a time.
+ * learners, leadership transfer, and single-replica membership changes.
  *
  * ```
  *  follower ──timeout──▶ precandidate ──majority──▶ candidate ──majority──▶ leader
@@ -8,14 +8,14 @@
  *     └───────────── a higher term, no quorum, or its own removal ─────────────┘
  * ```
  *
- * Inputs are `step`, `tick` and the commands of a leader. After them, the driver takes a `Ready`, and handles each `Ready`
- * in this order:
+ * The inputs are `step`, `tick` and the leader commands, such as `propose`. After an input, the caller (the *driver*)
+ * calls `ready()` to get the pending writes and messages. It must handle each `Ready` in this order:
  * 1. Send `sendNow`.
  * 2. Perform `writes` and sync them, after the writes of all earlier `Ready`s.
  * 3. Send `sendAfterSync`. Messages to this replica itself go to its own `step`.
  *
- * So a replica promises nothing before it is on disk, and counts its own vote and its own log only after that. A leader
- * syncs at the same time as its followers.
+ * This order ensures that votes and acknowledgements are durable before they are sent or counted, including a replica's
+ * own. It also lets a leader sync in parallel with its followers.
  */
 import { assert } from '../base/errors.js';
 import type { Random } from '../runtime/random.js';
@@ -37,7 +37,7 @@ import { RaftLog } from './raft-log.js';
 /** The driver calls `tick` at this interval. */
 export const tickMs = 50;
 const heartbeatTicks = 2;
-/** A follower campaigns after one to two times this many ticks without a leader. */
+/** Minimum election timeout, in ticks. The actual timeout is random, up to twice this value. */
 const electionTicks = 10;
 
 export type Role = 'follower' | 'precandidate' | 'candidate' | 'leader' | 'stopped';
@@ -48,7 +48,7 @@ export interface Ready<T> {
   readonly sendAfterSync: Message<T>[];
 }
 
-/** What a replica has found on its disk. All of it must be synced. */
+/** The state that a replica loads from disk at startup. All of it must already be synced. */
 export interface Stored {
   readonly state: HardState;
   /** A replica that joins an existing group begins with an empty membership. */
@@ -82,17 +82,19 @@ export class Raft<T> {
   #role: Role = 'follower';
   #leader: number | undefined;
   #leadership: Leadership<T> | undefined;
-  /** The replicas that have granted the present vote or pre-vote. */
+  /** The replicas that have granted their vote or pre-vote in the current campaign. */
   readonly #votes = new Set<number>();
-  /** Ticks since a leader was heard, a campaign began, or a leader has checked its quorum. */
+  /**
+   * Ticks since the last message from the leader, or since the campaign began. On a leader: ticks since its election.
+   */
   #ticks = 0;
   #timeoutTicks = 0;
-  /** True if the present campaign may depose a leader that is alive. */
+  /** True if the current campaign may depose a live leader. */
   #isForced = false;
   #transfer: { readonly to: number; ticksLeft: number } | undefined;
   #ready: Ready<T> = { writes: [], sendNow: [], sendAfterSync: [] };
 
-  /** `read` must return the entries of all `Ready`s that were taken. */
+  /** `read` must be able to return every entry that `ready()` has handed out, even if it isn't synced yet. */
   constructor(id: number, { state, start, entries, boot }: Stored, random: Random, read: ReadEntries<T>) {
     this.id = id;
     this.#boot = boot;
@@ -112,12 +114,12 @@ export class Raft<T> {
     return this.#state.term;
   }
 
-  /** The leader of the present term, if it is known. */
+  /** The leader of the current term, if it is known. */
   get leader(): number | undefined {
     return this.#leader;
   }
 
-  /** The replica that got this one's vote in the present term. */
+  /** The candidate that this replica voted for in the current term. */
   get vote(): number | undefined {
     return this.#state.vote;
   }
@@ -127,9 +129,9 @@ export class Raft<T> {
   }
 
   /**
-   * True if this replica leads and has committed an entry of its own term. Only then may it report the end of the log.
-   * An entry that it has appended is committed if `committedEnd` passes it in the same term. Otherwise the outcome is
-   * unknown.
+   * True if this replica is the leader and has committed an entry of its own term. Only then may it report the log's
+   * end to clients. An entry proposed by this leader is committed if `committedEnd` passes the entry before the term
+   * changes. Otherwise the entry's outcome is unknown.
    */
   get isEstablished(): boolean {
     return this.#leadership?.isEstablished === true;
@@ -142,7 +144,10 @@ export class Raft<T> {
     return ready;
   }
 
-  /** `isLate`: this process was paused. A follower then waits a full timeout, because it couldn't hear its leader. */
+  /**
+   * `isLate`: this process was paused. A follower then restarts its election timer, because it couldn't receive
+   * heartbeats during the pause.
+   */
   tick(isLate = false): void {
     if (this.#role === 'stopped') return;
     const leadership = this.#leadership;
@@ -195,19 +200,21 @@ export class Raft<T> {
     if (this.#role !== 'leader' && this.#role !== 'stopped') this.#campaign('vote', true);
   }
 
-  /** Like `campaign`, but begins with a pre-vote. So a replica that can't win leaves the leader in place. */
+  /** Like `campaign`, but begins with a pre-vote. If this replica can't win, the current leader is not disturbed. */
   challenge(): void {
     if (this.#role === 'follower') this.#campaign('preVote', true);
   }
 
-  // Commands of a leader.
+  // Leader commands.
 
-  /** The end up to which a replica is known to have this leader's log on disk. */
+  /** Offset up to which a replica's log is known to be synced and to match this leader's. */
   matchedEnd(replica: number): number {
     return this.#leadership?.matchedEnd(replica) ?? 0;
   }
 
-  /** Counts a replica as alive for the next check of the quorum, because a shared heartbeat came from its broker. */
+  /**
+   * Counts a replica as alive in the next quorum check. Call this when a broker-level heartbeat shows that it is up.
+   */
   heard(replica: number): void {
     this.#leadership?.heard(replica);
   }
@@ -225,7 +232,8 @@ export class Raft<T> {
   change({ kind, replica }: Change): Entry<T> | Refusal {
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
-    // Otherwise this change and an uncommitted one of an earlier leader could form majorities that don't overlap.
+    // Wait until an entry of this term is committed. Otherwise this change and an earlier leader's uncommitted change
+    // could form disjoint majorities.
     if (!this.isEstablished) return 'not established';
     if (this.#log.isChanging) return 'change in flight';
     const membership = changed(this.#log.membership, kind, replica);
@@ -236,7 +244,10 @@ export class Raft<T> {
     return entry;
   }
 
-  /** Asks a voter to take over, once it has the whole log. Refuses other commands for up to an election timeout. */
+  /**
+   * Transfers leadership to the voter `to` once it has the whole log. Meanwhile, other commands are refused, for at
+   * most one election timeout.
+   */
   transfer(to: number): Refusal | undefined {
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
@@ -254,7 +265,10 @@ export class Raft<T> {
     return this.#log.start;
   }
 
-  /** Call this if a write or a sync has failed. Send `sendNow` of the next `Ready`, and no message that waits for a sync. */
+  /**
+   * Call this if a write or a sync has failed. Afterwards, send the next `Ready`'s `sendNow` messages, but drop all
+   * `sendAfterSync` messages.
+   */
   stop(): void {
     if (this.#role === 'leader') this.resign();
     this.#role = 'stopped';
@@ -273,7 +287,7 @@ export class Raft<T> {
       return false;
     }
     if (kind === 'vote' || kind === 'preVote') {
-      // A replica that is cut off, or was removed, must not depose a leader that the others still hear.
+      // Ignore vote requests while the leader is alive, so that a partitioned or removed replica can't depose it.
       const hasLeader = this.#role === 'leader' || (this.#leader !== undefined && this.#ticks < electionTicks);
       if (hasLeader && !message.isTransfer) return false;
     }
@@ -285,7 +299,7 @@ export class Raft<T> {
   #follow(term: number, leader: number | undefined): void {
     assert(leader === undefined || this.#role !== 'leader', 'a term has one leader');
     if (term > this.term) this.#store({ term, vote: undefined });
-    // A higher term alone doesn't postpone a follower's campaign. Its sender may have no chance to win.
+    // A follower doesn't reset its election timer just for a higher term, because the sender may be unable to win.
     if (this.#role !== 'follower') this.#resetTimer();
     else if (leader !== undefined) this.#ticks = 0;
     this.#role = 'follower';
@@ -302,7 +316,8 @@ export class Raft<T> {
     const log = this.#log;
     this.#resetTimer();
     this.#leader = undefined;
-    // A replica whose removal is not committed may have the only log that can win.
+    // A replica may campaign until its removal is committed, because it may be the only one whose log is recent enough
+    // to win.
     const isVoter =
       log.membership.voters.includes(this.id) || (log.isChanging && log.formerMembership.voters.includes(this.id));
     if (!isVoter || this.#state.isDamaged) return;
@@ -318,7 +333,10 @@ export class Raft<T> {
     }
   }
 
-  /** A replica votes whatever its own membership says, because it may not know yet that it has become a voter. */
+  /**
+   * A replica votes even if it isn't a voter in its own membership, because it may not have learned of its promotion
+   * yet.
+   */
   #vote({ kind, from, term, lastTerm, logEnd }: Message<T> & VoteRequest): void {
     const { vote, isDamaged } = this.#state;
     const isFree = term > this.term || vote === undefined || vote === from;
@@ -352,14 +370,14 @@ export class Raft<T> {
     this.#leader = this.id;
     this.#ticks = 0;
     const read: ReadEntries<T> = (offset) => {
-      // The driver doesn't have the entries of the next `Ready` yet.
+      // Read the newest entries from the pending `Ready`, because the driver hasn't received them yet.
       const fresh = this.#ready.writes.flatMap((write) => (write.kind === 'append' ? [write.entry] : []));
       return offset >= (fresh[0]?.offset ?? Number.POSITIVE_INFINITY)
         ? fresh.filter((entry) => entry.offset >= offset)
         : this.#read(offset);
     };
     this.#leadership = new Leadership(this.id, this.term, this.#log, read, (to, body) => this.#send(to, body));
-    // The entries of earlier terms are committed together with this one.
+    // Append a no-op entry. Committing it also commits the entries of earlier terms.
     this.#appendOwn(1, {});
   }
 
@@ -384,7 +402,7 @@ export class Raft<T> {
       this.#send(from, { kind: 'takeOver' });
   }
 
-  /** Stops leading, and lets the others campaign soon. */
+  /** Steps down, and tells the other voters to start an election without waiting for their full timeout. */
   resign(): void {
     for (const to of this.#log.membership.voters) if (to !== this.id) this.#send(to, { kind: 'resign' });
     this.#follow(this.term, undefined);
@@ -399,7 +417,7 @@ export class Raft<T> {
       return;
     }
     for (const entry of entries) {
-      // A late or repeated append must not cut off the entries after it.
+      // Skip entries that this log already has, so that a late or duplicate append doesn't truncate newer entries.
       if (entry.end <= log.start.offset || log.termAt(entry.end) === entry.term) continue;
       if (entry.offset < log.end) {
         log.truncate(entry.offset);
@@ -407,16 +425,18 @@ export class Raft<T> {
       }
       this.#append(entry);
     }
-    // Entries after this end may be left from an earlier leader.
+    // Commit only up to `matchedEnd`. Later entries may come from an earlier leader and not match.
     const matchedEnd = Math.max(entries.at(-1)?.end ?? prevEnd, log.committedEnd);
     log.commit(Math.min(committedEnd, matchedEnd));
-    // The leader's log at `endAtBoot` includes every committed entry that this replica can have had before its start.
+    // A damaged replica is repaired once it matches the leader up to `endAtBoot`. That range includes every committed
+    // entry that the replica could have held before it restarted.
     if (this.#state.isDamaged && boot === this.#boot && matchedEnd >= endAtBoot) this.#store({ isDamaged: false });
     this.#accept(from, matchedEnd);
   }
 
   #restart(start: LogStart, leader: number): void {
-    // Keep a log that has this position. Its later entries may have been counted for a commit.
+    // Keep the log if it already matches at `start`, because the leader may have counted its later entries towards a
+    // commit.
     if (start.offset > this.#log.committedEnd && this.#log.termAt(start.offset) !== start.term) {
       this.#log = new RaftLog(start);
       this.#ready.writes.push({ kind: 'restart', start });
@@ -447,7 +467,7 @@ export class Raft<T> {
   }
 
   #send(to: number, body: Body<T>, term: number = this.term): void {
-    // The spread comes last, because V8 is slow to add fields after one.
+    // The spread comes last, because V8 is slow at adding fields after a spread.
     this.#ready.sendNow.push({ from: this.id, to, term, ...body });
   }
 

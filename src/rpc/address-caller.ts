@@ -124,8 +124,8 @@ export class AddressCaller implements Caller {
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
   /**
-   * Resets the connections and fails all calls. The next dial would probably hang too. So new calls fail immediately,
-   * until a dial succeeds or the time for one is over.
+   * Resets the connections and fails all calls. Use this when the server is unresponsive. The next dial would probably
+   * hang too. So new calls fail immediately, until a dial succeeds or `dialTimeoutMs` has passed.
    */
   abandon(): void {
     this.#abandonedUntilMs = this.#runtime.clock.monotonicMs() + dialTimeoutMs;

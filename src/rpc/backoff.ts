@@ -1,12 +1,13 @@
 import type { Random } from '../runtime/random.js';
 
-/** A failover or a restart takes a second or two. For about that long, pauses stay at this limit. */
+/** The backoff stays at this limit for a second or two, the typical length of a failover or a restart. */
 const plateauMs = 160;
 const plateauFailures = 20;
 
 /**
- * The longest pause after `failures` earlier failures. It begins at `firstMs` and doubles with each failure, up to
- * `maxMs`. It stays at `plateauMs` for a while, so that the end of a short outage is noticed soon.
+ * Returns the maximum backoff after `failures` earlier failures. The limit begins at `firstMs` and doubles with each
+ * failure, up to `maxMs`. On the way, it stays at `plateauMs` for a while, so that callers recover quickly from a short
+ * outage.
  */
 export function pauseLimitMs(firstMs: number, maxMs: number, failures: number): number {
   const doubled = (times: number): number => firstMs * 2 ** Math.min(30, times);

@@ -51,7 +51,7 @@ export interface ClientStream {
  */
 export interface Caller {
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>>;
-  /** Sends a oneway: a message without an answer. Without a connection, the message is silently dropped. */
+  /** Sends a one-way message, which gets no answer. Without a connection, the message is silently dropped. */
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void;
   /**
    * Opens a stream on which the server may initially push `credit` messages. If opening fails, `events.end` receives

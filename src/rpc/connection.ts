@@ -110,7 +110,7 @@ export class RpcConnection implements OwnConnection {
     return this.#correlator.queued;
   }
 
-  /** Grows each time something arrives. */
+  /** Number of reads from the socket. A change shows that the server has sent data. */
   get reads(): number {
     return this.#heartbeat.reads;
   }

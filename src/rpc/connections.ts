@@ -51,7 +51,10 @@ export class Connections {
     return caller;
   }
 
-  /** Without TLS, shared connections apply this test to a server that has replaced another one at its address. */
+  /**
+   * Sets the check that runs when a shared connection finds a new node id at a known address. The check rejects servers
+   * of other clusters. It isn't used with TLS, where the certificate proves cluster membership.
+   */
   refuseStrangers(isStranger: StrangerTest): void {
     if (this.#self.credentials === undefined) this.#met.isStranger = isStranger;
   }
@@ -63,8 +66,8 @@ export class Connections {
   }
 
   /**
-   * A number that changes when something arrives on the shared connections to `address`. Undefined if no call or stream
-   * waits for that server.
+   * Returns the total read count of the shared connections to `address`. An unchanged count means that the server was
+   * silent. Returns undefined if no call or stream is waiting for that server.
    */
   readsWhileWaiting(address: Address): number | undefined {
     const callers = this.#callersOf(address);
@@ -72,7 +75,7 @@ export class Connections {
     return callers.flatMap(({ connections }) => [...connections]).reduce((sum, { reads }) => sum + reads, 0);
   }
 
-  /** Fails the calls on the shared connections to a server that is paused or cut off. */
+  /** Fails all calls on the shared connections to `address`. Use this when the server is paused or unreachable. */
   abandon(address: Address): void {
     for (const caller of this.#callersOf(address)) caller.abandon();
   }

@@ -39,7 +39,7 @@ const spareCredits = 1_000;
 /** Rate limit for a peer's invalid requests. */
 const faultBurst = 200;
 const faultsPerSecond = 7;
-/** To save time, the clock is read only once per this many requests, and again for each new chunk of input. */
+/** Number of requests between two clock reads, which are slow. The clock is also read for each new chunk of input. */
 const requestsPerClockRead = 32;
 const busyRetryMs = 100;
 const tooMuchUnread =
@@ -245,7 +245,7 @@ export class Dispatcher extends Handler {
       return;
     }
     const before = this.#slots[slot];
-    // A correlation contains a slot number, which the client uses for one call at a time. If the slot is still
+    // A correlation id contains a slot number, which the client uses for one call at a time. If the slot is still
     // occupied, the client has abandoned the previous call. Treat that as a CANCEL.
     if (before !== undefined) {
       this.#countCancel();

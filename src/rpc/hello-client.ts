@@ -23,7 +23,7 @@ import { fromErrorInfo } from './error-info.js';
 /** The software name and version sent to the peer. */
 export const software = 'taskd-node/0.1';
 
-/** The heartbeat interval and the limit on calls in flight, which the server sends, are clamped to these bounds. */
+/** Bounds for the heartbeat interval and the in-flight limit in the server's answer. Other values are clamped. */
 const heartbeatMsMin = 100;
 const heartbeatMsMax = 60_000;
 const slotsMax = 0xffff;

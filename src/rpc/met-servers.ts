@@ -1,6 +1,7 @@
 /**
  * Remembers which server answered at each address. After containers restart, a cached address can belong to a server of
- * another cluster. That must count as an outage of the address, so that callers look the server up again.
+ * another cluster. Such a server is a *stranger*. Its address is treated as unreachable, so that callers look up the
+ * intended server again.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
@@ -19,7 +20,10 @@ export class MetServers {
     this.#ids.set(formatAddress(address), nodeId);
   }
 
-  /** Returns undefined if the server can be used at once. Otherwise the promise rejects if it is a stranger. */
+  /**
+   * Runs `isStranger` if the node id at this address has changed, and rejects if the server is a stranger. Returns
+   * undefined if no check is needed.
+   */
   check(address: Address, nodeId: string): Promise<void> | undefined {
     const before = this.#ids.get(formatAddress(address)) ?? nodeId;
     if (before === nodeId) return undefined;
@@ -30,7 +34,10 @@ export class MetServers {
     });
   }
 
-  /** Makes the error for an unverified server retriable if an earlier connection has shown that our settings work. */
+  /**
+   * Makes a certificate verification error retriable if any earlier connection has succeeded. That success shows that
+   * our TLS settings are correct, so the address probably belongs to a stranger now.
+   */
   dialError(error: Error): Error {
     if (this.#ids.size === 0 || !isUnverifiedServer(error)) return error;
     const { code, message, hint } = error as TaskdError;

@@ -30,7 +30,10 @@ const wrongProtocolLogMs = 60_000;
 /** Maximum number of hosts for which the time of the last wrong-protocol warning is remembered. */
 const guessPeersMax = 1_024;
 
-/** The only listener of a process. Each role registers its handlers before `listen`. */
+/**
+ * The single RPC listener of a process. Each server role (broker, scheduler, name server) registers its handlers before
+ * `listen`.
+ */
 export class RpcServer implements ServiceRegistry {
   readonly stats: RpcStats = new RpcStats();
   readonly #connectionsMax: number;
@@ -140,7 +143,7 @@ export class RpcServer implements ServiceRegistry {
     for (const channel of [...this.#pending, ...this.#open.keys()]) channel.close('reset', 'the server is closed');
   }
 
-  /** Answers `connection.list`. */
+  /** Handles the RPC method `connection.list`, which lists this server's open connections. */
   list({ principal }: Peer): taskd.IListConnectionsResponse {
     if (principal?.isServer === false && !principal.rights.includes('view')) {
       throw principal.forbidden('listing the connections', 'view');

@@ -4,7 +4,7 @@ import type { Encoded } from '../wire/encoded.js';
 import type { Method } from '../wire/methods.js';
 import type { Principal } from './access.js';
 
-/** The client of a connection, as the server's handlers see it. */
+/** A connected client, as the server's handlers see it. */
 export interface Peer {
   /** Never reused within a process. */
   readonly id: number;
@@ -69,9 +69,9 @@ export interface ServerStream<A> {
 }
 
 /**
- * Components register their handlers here. If a handler throws, the call fails. A payload is a view of the receive
- * buffer, which is reused, and so are the bytes in a message for `onSend`. If you need them later, copy them before the
- * handler returns.
+ * Components register their handlers here. If a handler throws, the call fails. Payloads are views of the receive
+ * buffer, which is reused. The same applies to byte fields in `onSend` messages. To keep such bytes, copy them before
+ * the handler returns.
  */
 export interface ServiceRegistry {
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void;

@@ -1,7 +1,7 @@
 /**
  * How to open a file:
  * - `read`: an existing file, for reading.
- * - `background`: like `read`, for reads that are not urgent. These reads are slowed down while they would delay syncs;
+ * - `background`: like `read`, for reads that are not urgent. These reads are throttled so that they don't delay syncs;
  *   see `read-pace.ts`.
  * - `write`: an existing file, for reading and writing.
  * - `create`: a new file, for reading and writing. Fails if the file exists.
@@ -46,7 +46,10 @@ export interface BackgroundReadStats {
   readonly waiting: number;
   /** Total time that reads have waited before they began. */
   readonly waitedMs: number;
-  /** Current rate limit for all background reads together. 0 means no limit: there were no recent syncs to protect. */
+  /**
+   * Current rate limit for all background reads together. 0 means no limit, which applies when there were no recent
+   * syncs.
+   */
   readonly bytesPerSecondMax: number;
 }
 

@@ -98,7 +98,7 @@ export interface TlsTrust {
    */
   readonly authority: string | undefined;
   /**
-   * The key hash of the cluster's authority, as a server sent it in the most recent RPC handshake (the hello).
+   * The key hash of the cluster's authority, as received in the most recent RPC handshake (the hello).
    * Certificates signed by this authority are also accepted.
    */
   clusterAuthority?: string;

@@ -14,8 +14,8 @@ const supersededMax = sessionInstancesMax;
 
 /**
  * Thresholds for a mass disconnect (rules `massHold` and `silentMass` in ../README.md). A session is *lost* when it
- * closes or falls silent. In a mass disconnect, at least `massMin` sessions are lost within `massMs`. They must also
- * make up more than the fraction `massPart` of all sessions. Only sessions that hold instances are counted.
+ * closes or falls silent. In a mass disconnect, at least `massMin` sessions are lost within `massMs`. The lost sessions
+ * must also exceed the fraction `massPart` of all sessions. Only sessions that hold instances are counted.
  */
 const massPart = 0.2;
 const massMin = 3;

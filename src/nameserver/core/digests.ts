@@ -27,7 +27,7 @@ export interface LaggingLog {
  * ago each name server was last heard from (rule `ages` in ../README.md).
  *
  * Each name server is the *owner* of one log, which the others replicate. A digest also says how far its sender has
- * replicated each log. This node has "caught up" with a digest once it has replicated every log at least as far.
+ * replicated each log. This node has "caught up" with a digest once it has reached every log position in that digest.
  *
  * Each beat contains a time stamp. In its digest, a peer echoes the stamp of the last beat that it received from this
  * node. So this node knows that the digest was made after that beat was sent, however long the digest was in flight
@@ -42,7 +42,7 @@ export class Digests {
   readonly #boot: number;
   #nextBeatMs: number;
   #nextDigestMs: number;
-  /** How often a copy of a log differed from the original at the same position. */
+  /** Number of times that this node's copy of a log had different checksums than the owner's, at the same position. */
   mismatches = 0;
 
   constructor(time: LiveTime, logs: LogTable, owners: Owners, readiness: Readiness, random: Random, boot: number) {
@@ -94,13 +94,16 @@ export class Digests {
     return { owners, echoes, ready: this.#readiness.isSource, coldLeftMs: wireMs(this.#readiness.coldLeftMs) };
   }
 
-  /** Reads a beat of the peer `from`: the ages, and the stamp that the next digest must echo. */
+  /**
+   * Handles a beat from the peer `from`. Records when each name server was last heard from, and the stamp to echo in
+   * the next digest.
+   */
   takeBeat(from: Owner, beat: taskd.PeerBeat.$Properties): void {
     from.stamp = Math.max(from.stamp, beat.stamp ?? 0);
     for (const { owner, ageMs } of beat.ages ?? []) this.#learnAge(from, owner ?? '', ageMs ?? 0);
   }
 
-  /** Reads a digest of the peer `from`. Returns the logs in which this node is behind. */
+  /** Handles a digest from the peer `from`. Returns the logs in which this node is behind. */
   takeDigest(from: Owner, digest: taskd.Digest.$Properties): LaggingLog[] {
     const behind: LaggingLog[] = [];
     const madeAfterMs = this.#echoed(digest.echoes ?? []);

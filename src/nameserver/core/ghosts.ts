@@ -10,8 +10,8 @@ export const ghostsMax = 200_000;
  * - A newer claim has replaced it, but may not have arrived at this node yet.
  *
  * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`
- * in ../README.md). This applies even if the new claim is hidden from clients. Otherwise a restart could later remove
- * the hidden claim from its log, and the stale ghost would become visible again.
+ * in ../README.md). This applies even if the new claim is hidden from clients. Otherwise the stale ghost would reappear
+ * when the hidden claim's name server restarts and drops that claim.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;

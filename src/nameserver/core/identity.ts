@@ -5,9 +5,9 @@ import type { OwnerLog } from './owner-log.js';
 import { allPeers, type PeerMessage, type RegistryEffect } from './registry-effect.js';
 
 /**
- * The identity of this node: its id, its incarnation, and `boot`. `boot` is a random number that distinguishes this
- * process from others with the same id. A new incarnation is higher than all earlier ones that the peers know. If
- * another live process has the same id, one of the two must stop.
+ * The identity of this node: its id, its incarnation (a number that increases with each start), and a random number,
+ * `boot`, that distinguishes processes with the same id. A new incarnation is higher than all earlier ones that the
+ * peers know. If another live process has the same id, one of the two must stop.
  */
 export class Identity {
   readonly nodeId: string;
@@ -41,9 +41,9 @@ export class Identity {
   }
 
   /**
-   * Does nothing once this process has chosen an incarnation. Until then, asks the peers for this node's earlier
-   * incarnations. When the peers have answered, the next call chooses a higher incarnation. If `wallMs` is 0, the
-   * caller doesn't know the time, and no incarnation is chosen.
+   * Chooses this process's first incarnation; call it repeatedly. It asks the peers for this node's earlier
+   * incarnations, and picks a higher one once they have answered or `askMs` has passed. After that, it does nothing. If
+   * `wallMs` is 0, the caller doesn't know the time, and no incarnation is chosen.
    */
   start(wallMs: number): void {
     if (!this.#incarnation.isAsking) return;
@@ -82,7 +82,7 @@ export class Identity {
 
   /**
    * Handles a frame whose sender has this node's id. The sender is either this process itself, or another process with
-   * the same id. Of two such processes, the one with the lower incarnation stops.
+   * the same id. If two processes share an id, the one with the lower incarnation stops.
    */
   checkDuplicate({ boot, incarnation }: PeerMessage): void {
     if (boot === this.boot || this.incarnation === 0) return;

@@ -6,8 +6,8 @@ export const askAgainMs = 100;
 /** Higher incarnations are refused. Real incarnations are start times in milliseconds, which are far lower. */
 export const incarnationMax: number = 2 ** 48;
 /**
- * Incarnations above this limit are ignored when a peer reports them. A node must choose an incarnation higher than any
- * that peers report for it. This limit ensures that it can do so without exceeding `incarnationMax`.
+ * Incarnations above this limit are ignored when a peer reports them. A node must choose an incarnation above any
+ * reported one, so this limit leaves room below `incarnationMax`.
  */
 export const hearsayMax: number = 2 ** 47;
 /**
@@ -94,8 +94,8 @@ export class Incarnation {
   }
 
   /**
-   * Call this when the incarnation is durable. Returns false if a higher one was chosen in the meantime, because only
-   * that one will be used.
+   * Call this when the incarnation is durable. Returns false, and ignores the call, if a higher incarnation was chosen
+   * in the meantime.
    */
   stored(incarnation: number): boolean {
     if (incarnation !== this.#storing) return false;

@@ -29,8 +29,8 @@ export interface Tombstone {
   /** The log position at which the tombstone was first written, or undefined if it isn't known. */
   readonly origin: OwnerPosition | undefined;
   /**
-   * The log that contains the tombstone. Undefined if this node doesn't know that log, or if the log's owner has
-   * replaced it with the log of a new incarnation. A tombstone without a log is called a *kept* tombstone.
+   * The log that contains the tombstone. Undefined if this node doesn't know that log, or if the log's owner has since
+   * started a new incarnation. A tombstone without a log is called a *kept* tombstone.
    */
   log: OwnerLog | undefined;
   /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
@@ -221,7 +221,7 @@ export class InstanceTable {
     return touched;
   }
 
-  /** Removes an instance about which nothing is known any more. */
+  /** Removes the instance if it has no claims, tombstone or ghost left. */
   dropIfEmpty(instance: KnownInstance): void {
     if (!instance.isEmpty || instance.visible !== undefined) return;
     const { instances } = instance.knownService;

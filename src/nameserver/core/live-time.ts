@@ -1,6 +1,6 @@
 /** How often the name server must call `tick` on its core. */
 export const tickMs = 500;
-/** If two inputs to the core are more than `tickMs + slackMs` apart, the process counts as paused between them. */
+/** A gap of more than `tickMs + slackMs` between two inputs to the core counts as a process pause. */
 const slackMs = 500;
 
 /**

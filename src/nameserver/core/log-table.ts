@@ -10,8 +10,8 @@ import type { OwnerPosition } from './view-state.js';
 /** Maximum number of instances in the cluster. At this limit, new registrations fail with QUOTA. */
 export const instancesMax = 200_000;
 /**
- * Maximum number of entries in all logs together. At this limit, this node applies no new instances from its peers. It
- * requests the missing changes again later.
+ * Maximum number of entries in all logs together. At this limit, this node stops applying registrations from its peers,
+ * and requests them again later.
  */
 const entriesMax: number = 2 * instancesMax;
 /** Maximum number of owners whose logs are kept, including this node. */

@@ -4,9 +4,10 @@ import type { Owners } from './owners.js';
 import type { VisibleInstance } from './view-state.js';
 
 /**
- * Two client processes may use the same instance id, and one may cause the other's registration to be hidden. That
- * registration stays visible for this long first. Its client can then learn of the conflict from a heartbeat response,
- * and register again with a higher version. This is rule `tombWait`; ../README.md explains all named rules.
+ * Grace period for a conflict between two client processes that use the same instance id. If one process would hide the
+ * other's registration, that registration stays visible for this long. Its client can then learn of the conflict from a
+ * heartbeat response, and register again with a higher version. This is rule `tombWait`; ../README.md explains all
+ * named rules.
  */
 export const conflictGraceMs = 5_000;
 /** Another name server counts as reachable if a frame from it arrived within this time. */
@@ -34,8 +35,8 @@ export class MergedView {
    */
   readonly contested: Set<KnownInstance> = new Set();
   /**
-   * Services whose number of visible or healthy instances has changed. protection.ts must check them again, to see
-   * whether so many instances look unhealthy that clients should use all of them.
+   * Services whose number of visible or healthy instances has changed. They must be passed to `updateProtection` (see
+   * protection.ts).
    */
   readonly changedServices: Set<KnownService> = new Set();
   #visibleCount = 0;
@@ -81,9 +82,9 @@ export class MergedView {
   }
 
   /**
-   * Picks the claim to show for `conflictGraceMs` after a conflict (rule `tombWait`). The conflict began at `atMs`. The
-   * parameter `by` is the version of the tombstone or claim that caused it. Claims from the same client process as that
-   * version are never picked.
+   * Picks the claim to show for `conflictGraceMs` after a conflict (rule `tombWait`). The conflict began at `atMs`, and
+   * was caused by the tombstone or claim with version `by`. Never picks a claim from the client process that caused the
+   * conflict.
    *
    * Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a reachable name
    * server. Returns undefined if no claim qualifies, or if the grace period is over.

@@ -19,8 +19,8 @@ export class OwnInstances {
   readonly #logs: LogTable;
   readonly #sessions = new ClientSessions();
   /**
-   * The local instances that have a conflict, each with the time when it was noticed (rule `tombWait`). An instance has
-   * a conflict if a different client process has caused a newer claim or tombstone for it.
+   * The local instances that have a conflict, mapped to the time when the conflict was detected (rule `tombWait`). An
+   * instance has a conflict if a different client process has caused a newer claim or tombstone for it.
    */
   readonly #notifiedMs = new Map<KnownInstance, number>();
 
@@ -136,14 +136,14 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // A claim at another name server can win with the same version. The client reacts only to versions above its own,
-    // so report `counter + 1` in that case.
+    // A claim at another name server can win a tie between equal versions. Our client reacts only to versions above its
+    // own, so report `counter + 1` in that case.
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));
     const isSeen = !isEnded && (best.claim.version !== claimed || !best.log.hides(best));
-    // Ending our claim makes the instance disappear, unless a visible claim replaces it. If the instance would
-    // disappear because of another client process, first give our client time to register with a higher version (rule
+    // Ending our claim hides the instance, unless a visible claim replaces it. If there is no replacement and another
+    // client process caused the conflict, wait. Our client then has time to register with a higher version (rule
     // `tombWait`).
     if (!isSeen && by.incarnation !== version.incarnation && this.#hasTimeToReact(instance)) return;
     this.#end(instance, version, isEnded ? undefined : by);

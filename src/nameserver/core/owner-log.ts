@@ -18,10 +18,7 @@ export type Change =
       readonly movedBy: InstanceVersion | undefined;
     };
 
-/**
- * At least this many of the latest changes are kept for nodes that are behind. A node that needs older ones gets a
- * snapshot.
- */
+/** Minimum number of recent changes kept for lagging nodes. A node that needs older changes gets a snapshot. */
 export const historyMax = 8_192;
 
 /**
@@ -56,7 +53,7 @@ export class OwnerLog {
     this.owner = owner;
   }
 
-  /** True if this copy is at or past the given position. Any position in a later incarnation is past it. */
+  /** True if this copy is at or past the given position. Incarnations are compared first, then sequences. */
   covers(incarnation: number, sequence: number): boolean {
     return this.incarnation > incarnation || (this.incarnation === incarnation && this.sequence >= sequence);
   }

@@ -18,14 +18,14 @@ export const goneMs = 5_000;
 /** The instances of an owner are hidden when it has been gone for this long. */
 export const hideMs = 15_000;
 /**
- * If this node hasn't caught up with an owner's log for this long, changes may be missing here (rule `sureCaught`). The
- * limit is this high because a log that arrives only through other nodes is always about 8 s behind.
+ * After this long without catching up with an owner's log, this node assumes that it may be missing changes (rule
+ * `sureCaught`). The limit is this high because a log that arrives only through other nodes is always about 8 s behind.
  */
 const behindMs: number = 3 * goneMs;
 /** If no node has heard from an owner for this long, the owner and its log are forgotten. */
 export const forgetMs: number = 24 * 60 * 60_000;
 /**
- * For this long after a pause of this process, a frame that is read may be an old one that arrived during the pause.
+ * Frames read within this time after a process pause may be stale, because they may have arrived during the pause.
  */
 export const resumeGraceMs = 500;
 
@@ -51,8 +51,8 @@ export class Owner {
    * This node tells its peers how long the owner has been silent. That age must include pauses, which live time leaves
    * out. So `Owners.ageMs` adds all pauses that are not counted in `aliveSkippedMs`.
    *
-   * A frame that is read right after a pause may have waited for the whole pause. In that case, `aliveSkippedMs` leaves
-   * out this pause, so that it counts towards the age.
+   * A frame that is read right after a pause may have waited for the whole pause. That pause is therefore left out of
+   * `aliveSkippedMs`, which adds it to the age.
    */
   aliveMs: number = Number.NEGATIVE_INFINITY;
   aliveSkippedMs = 0;
@@ -76,14 +76,16 @@ export class Owner {
         readonly madeAfterMs: number;
       }
     | undefined;
-  /** Like `digest`, but reported by a peer that recently caught up with this owner (rule `relayBack`). */
+  /**
+   * The owner's log position as reported by another peer, which recently caught up with the owner (rule `relayBack`).
+   */
   relayed: Owner['digest'];
   /**
    * Set when no node has heard from the owner for 20 s. This node's copy of the owner's log may then be outdated.
    * Cleared when this node has caught up with the log (rule `hidMark`).
    */
   isStale = false;
-  /** This node has all changes that the owner made before this time. */
+  /** The time up to which this node has received all of the owner's changes. */
   caughtUpMs: number = Number.NEGATIVE_INFINITY;
   /**
    * More fields of the owner's latest digest. `positions`: the owner's position in each log. `coldLeftMs`: the owner's
@@ -179,8 +181,8 @@ export class Owners {
   }
 
   /**
-   * Call this when a frame from this owner arrives. Returns true if the owner had been silent. In that case, ask it for
-   * a digest.
+   * Call this when a frame from this owner arrives. Returns true if the owner had been silent. The caller must then ask
+   * the owner for a digest.
    */
   heard(owner: Owner): boolean {
     const wasSilent = owner.heardMs < this.#time.nowMs - silentMs;
@@ -237,8 +239,9 @@ export class Owners {
   }
 
   /**
-   * True if this node may not know all instances. An owner's clients may be moving to other nodes, or part of its log
-   * may be missing here. Answers to clients are then marked incomplete (rules `backSus`, `sureCaught`).
+   * True if this node may not know all instances. This happens while an owner's clients may be moving to other nodes,
+   * or while this node may lack part of an owner's log. Answers to clients are then marked incomplete (rules `backSus`,
+   * `sureCaught`).
    */
   get mayMissInstances(): boolean {
     const caughtSinceMs = this.#time.nowMs - behindMs;
@@ -281,7 +284,7 @@ export class Owners {
     return { madeAfterMs, lowest };
   }
 
-  /** This node has all changes that any owner made before this time. */
+  /** The time up to which this node has received every change from every owner. */
   get caughtUpMs(): number {
     if (this.#owners.size < this.#configured) return Number.NEGATIVE_INFINITY;
     let caughtUpMs = Number.POSITIVE_INFINITY;
@@ -295,8 +298,8 @@ export class Owners {
    * Marks silent owners as gone, hides them later, and eventually forgets them. If `expiresNothing` is true, no owner
    * is hidden (rule `freeze`).
    *
-   * Normally, this node marks an owner as gone only while it still hears from another peer. `isLoneExpiry` lifts this
-   * condition, for a cluster of two nodes.
+   * An owner is marked as gone only while this node still hears from another peer. A two-node cluster has no other
+   * peer, so it can disable this check with `isLoneExpiry`.
    */
   sweep(expiresNothing: boolean, isLoneExpiry: boolean): void {
     const nowMs = this.#time.nowMs;
@@ -333,8 +336,8 @@ export class Owners {
   }
 
   /**
-   * True if any node has recently heard from the owner. If a peer relays the log of such an owner and marks it as
-   * hidden, this node refuses that copy and asks the owner directly.
+   * True if any node has recently heard from the owner. If a peer relays a live owner's log marked as hidden, this node
+   * rejects the copy and pulls the log from the owner.
    */
   isAlive(owner: Owner): boolean {
     return this.#time.nowMs - owner.aliveMs < goneMs;
@@ -355,8 +358,8 @@ export class Owners {
    * Returns the `hiddenMark` field to send when relaying a log: the last hidden sequence plus 1, or 0 if nothing is
    * hidden.
    *
-   * If this node was paused or cut off, it may still show an owner that has been silent for 20 s. It then marks the
-   * whole log as hidden, so that the receiver doesn't take the old claims for new ones.
+   * After a pause or a network partition, this node may not yet have hidden an owner that has been silent for 20 s. The
+   * result then marks the whole log as hidden, so that the receiver doesn't treat the stale claims as new.
    */
   hiddenMark(log: OwnerLog): number {
     const owner = this.#owners.get(log.owner);
@@ -409,12 +412,12 @@ export class Owners {
   #unhide(owner: Owner, by: NonNullable<Owner['digest']>): void {
     const { log } = owner;
     const { nowMs, resumedMs } = this.#time;
-    // A digest with an earlier incarnation than the log doesn't prove that this node has caught up. An owner may send
-    // such digests right after a restart. They stop once it has chosen an incarnation above the one that its peers
-    // know.
+    // A digest with an earlier incarnation than the log doesn't prove that this node has caught up. A restarted owner
+    // may send such digests until it has chosen an incarnation above the one that its peers know.
     if (by.incarnation !== log.incarnation) return;
     if (owner.goneSinceMs !== undefined || by.atMs <= nowMs - goneMs) return;
-    // If the digest arrived during a pause of this process, a newer one may be waiting.
+    // Shortly after a process pause, ignore digests that may predate the end of the pause. A newer one may still be
+    // unread.
     if (nowMs - resumedMs < goneMs && by.madeAfterMs < Math.floor(resumedMs)) return;
     owner.isStale = false;
     if (!log.isHidden) return;

@@ -60,8 +60,8 @@ export function endMessage(key: InstanceKey, version: InstanceVersion): taskd.In
 }
 
 /**
- * Encodes a tombstone (the record that an instance has ended) for sending outside of its log. The message includes the
- * log position at which the tombstone was first written.
+ * Encodes a tombstone (the record that an instance has ended) for sending on its own, rather than as a change in a log.
+ * The message includes the log position at which the tombstone was first written.
  */
 export function tombstoneMessage(instance: InstanceKey, tombstone: Tombstone): taskd.InstanceEnd.$Properties {
   const { version, origin } = tombstone;

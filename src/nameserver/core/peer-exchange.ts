@@ -131,8 +131,8 @@ export class PeerExchange {
 
   /**
    * Asks a peer for the "remains": the claims that this node held before it restarted, plus the peer's ghosts and
-   * tombstones. Normally called when an `incarnationTold` frame arrives. That frame can be lost, so this method is also
-   * called when the peer's digest lists the wrong incarnation for this node.
+   * tombstones. Normally called when the peer reports this node's previous incarnation (`incarnationTold`). That frame
+   * can be lost, so this method is also called when the peer's digest lists the wrong incarnation for this node.
    */
   #pullRemains(from: Owner): void {
     if (this.#receiver.mayPull(remainsOf(from), from.id, this.#parts.time.nowMs, 0)) {
@@ -189,9 +189,8 @@ export class PeerExchange {
 
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
-    // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and failed to
-    // learn its previous incarnation at startup, so send it `floor`, the highest incarnation reported for it (rule
-    // `floorSend`).
+    // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and didn't
+    // learn its previous incarnation at startup. Send it `floor`, its highest known incarnation (rule `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -357,8 +356,8 @@ export class PeerExchange {
   }
 
   /**
-   * Pulls a log directly from its owner (rule `hidMark`). Called when the peer `from` has sent a copy that marks the
-   * owner as dead. This node knows that the owner is alive, so it has rejected the copy.
+   * Pulls a log directly from its owner (rule `hidMark`). Called after rejecting a copy from the peer `from`: the copy
+   * marks the owner as dead, but this node knows that the owner is alive.
    */
   #askOwner(owner: Owner, from: Owner): void {
     this.#receiver.answered(owner.id, from.id);

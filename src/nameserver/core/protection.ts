@@ -11,8 +11,9 @@ const protectedMin = 3;
  * even the unhealthy ones. The health of each instance is still reported as observed.
  *
  * A service becomes protected when the share of its healthy instances drops below half. Instances rarely fail together,
- * so this node's view is then probably wrong. Protection ends when half of the instances are healthy again. A service
- * that was never that healthy doesn't become protected.
+ * so this node's view is then probably wrong. Protection ends when at least half of the instances are healthy again, or
+ * when fewer than `protectedMin` are visible. A service that never had half of its instances healthy doesn't become
+ * protected.
  */
 export function updateProtection(service: KnownService): boolean {
   const isHealthy = service.healthyCount * 2 >= service.visibleCount;

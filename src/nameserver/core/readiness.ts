@@ -27,8 +27,8 @@ export const gateMs = 10_000;
  * Each peer sends *digests*, which list its position in every log. This node has caught up with a peer when it has
  * reached those positions. Digests made before the gate shut are ignored as stale (`askGate`).
  *
- * If the gate first opens without a ready peer, this node is cold for 30 s (see `coldMs`). If it first opens because
- * this node caught up with a cold peer, this node inherits the peer's remaining cold time (`coldPass`).
+ * The first opening of the gate decides how long this node is cold (see `coldMs`). If there is no ready peer, it is
+ * cold for 30 s. If it has caught up with a cold peer, it inherits that peer's remaining cold time (`coldPass`).
  *
  * The gate shuts again when:
  * - This process resumes after a pause (`wakePull`).
@@ -48,8 +48,8 @@ export class Readiness {
   /** True if this node is ready and hears from no peer. */
   isAlone = false;
   /**
-   * True if this node hears from no peer, and so doesn't expire instances that are registered at other nodes (rule
-   * `freeze`). Unlike `isAlone`, this flag is also set before the node is ready.
+   * True if this node hears from no peer. Instances registered at other nodes then don't expire (rule `freeze`). Unlike
+   * `isAlone`, this flag is also set before the node is ready.
    */
   expiresNothing = false;
   /** True if this node is ready and doesn't reach a majority. */
@@ -173,8 +173,8 @@ export class Readiness {
   }
 
   /**
-   * True if a digest was made after the gate shut. `madeAfterMs` is the earliest time at which the digest can have been
-   * made. That time is in whole milliseconds, so `#shutMs` is rounded down too.
+   * True if a digest was made after the gate shut. `madeAfterMs` is a lower bound on the digest's creation time. It is
+   * in whole milliseconds, so `#shutMs` is rounded down too.
    */
   #isAnswer(madeAfterMs: number): boolean {
     return madeAfterMs >= Math.floor(this.#shutMs);

@@ -1,7 +1,7 @@
 /**
- * The registry of one name server, without I/O. Its inputs are calls of clients, frames from peers, and the time. Its
- * outputs are effects. `nowMs` is monotonic time. `wallMs` is wall-clock time, which is only used to choose an
- * incarnation.
+ * The registry of one name server, without I/O. Its inputs are client calls, frames from peers, and the time. Its
+ * outputs are effects: actions for the caller to perform (see registry-effect.ts). `nowMs` is monotonic time. `wallMs`
+ * is wall-clock time, which is only used to choose an incarnation.
  *
  * Each node keeps a log of the changes to its own clients' instances. It also has copies of the logs of all other
  * nodes. Clients see the merge of all logs. The parts:
@@ -254,8 +254,8 @@ export class RegistryCore {
   }
 
   /**
-   * Call this if a frame couldn't be sent to a peer because there is no connection. If this node had asked that peer
-   * for missing changes, it can then ask a different peer.
+   * Call this if a frame couldn't be sent to a peer because there is no connection. Pending requests to that peer for
+   * missing changes can then be retried with another peer.
    */
   unsent(peer: string): void {
     this.#exchange.relinked(peer);

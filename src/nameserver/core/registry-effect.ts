@@ -6,7 +6,7 @@ export type PeerMessage = taskd.PeerFrame.$Properties;
 /**
  * What the driver must do. It must perform effects in the order in which the core returns them.
  *
- * - `changed`: as clients see it, an instance appeared, changed or disappeared. Tell the watchers of its service.
+ * - `changed`: an instance appeared, changed or disappeared in the clients' view. Tell the watchers of its service.
  * - `send`: send the frame to the peer named in `to`, or to all peers. If a link is down, drop the frame, because the
  *   peer will ask for the changes that it missed. If the dropped frame was for a single peer, also call the core's
  *   `unsent`.
@@ -42,5 +42,5 @@ export type RegistryEffect =
   | { readonly kind: 'wake'; readonly atMs: number }
   | { readonly kind: 'stop'; readonly reason: string };
 
-/** The `to` of a `send` to every peer. */
+/** Value of `to` that broadcasts a `send` effect to all peers. */
 export const allPeers = '*';

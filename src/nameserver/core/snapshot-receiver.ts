@@ -16,8 +16,8 @@ export interface ReceivedState {
   readonly incarnation: number;
   readonly sequence: number;
   /**
-   * The sender hides the log's claims up to this sequence number, because it believes that the name server that wrote
-   * the log is dead. -1 if the sender hides no claims.
+   * The sender hides the log's claims up to this sequence number, because it considers the log's owner dead. -1 if the
+   * sender hides no claims.
    */
   readonly hiddenSequence: number;
   readonly claims: { readonly claim: InstanceClaim; readonly health: Health }[];

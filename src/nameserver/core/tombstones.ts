@@ -13,8 +13,9 @@ export const tombstonesMax = 100_000;
  * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
  * Each name server writes the changes of its instances to its own log, and holds copies of the logs of its peers.
  *
- * A hidden claim may still arrive here, or be visible on a peer. Without the tombstone, the instance would reappear. So
- * a tombstone is kept for up to 24 h, until all of the following is true (../README.md explains the named rules):
+ * A claim that the tombstone hides may still arrive at this node, or be visible on a peer. Without the tombstone, the
+ * instance would reappear. So a tombstone is kept until all of the following are true, but for at most 24 h
+ * (../README.md explains the named rules):
  *
  * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
  * - No log contains a claim that the tombstone hides (also `tombGate`).

@@ -5,7 +5,7 @@ import type { InstanceKey } from './instance-key.js';
 export interface VisibleInstance {
   readonly claim: InstanceClaim;
   readonly health: Health;
-  /** Node id of the name server that holds the session over which the instance was registered. */
+  /** Node id of the name server at which the instance is registered. */
   readonly owner: string;
 }
 
