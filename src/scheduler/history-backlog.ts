@@ -5,13 +5,13 @@ import { planJob } from './job-cron.js';
 import type { ShardDriver } from './shard-driver.js';
 import { loadCheckpoint, readLog } from './shard-loader.js';
 
-/** Number of records to replay between two looks at the ended runs. */
+/** Number of records to replay before checking for ended runs again. */
 const stepRecords = 12_000;
 
 /**
- * Finds ended runs that a shard has forgotten before the history got them. This happens after an upgrade from a version
- * without a history, and after the history has been unavailable. The class replays the shard's log a second time, and
- * only as fast as the runs are written.
+ * Finds ended runs that a shard evicted from memory before they were written to the history. This happens after an
+ * upgrade from a version without a history, or after a history outage. The class replays the shard's log a second time,
+ * in steps, at the pace of the history writer.
  */
 export class HistoryBacklog {
   readonly core: ShardCore;
@@ -26,8 +26,8 @@ export class HistoryBacklog {
   }
 
   /**
-   * Replays some more records, and resolves with the ids of the runs that ended after `written`, in order. Resolves with
-   * undefined if there are none, and the log has ended.
+   * Replays some more records, and resolves with the ids of the runs that ended after `written`, in order. Resolves
+   * with undefined if there are no such runs and the replay has reached the end of the log.
    */
   async next(written: EndPosition): Promise<number[] | undefined> {
     const { core } = this;

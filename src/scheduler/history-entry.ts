@@ -53,7 +53,10 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
   return fields.finish();
 }
 
-/** The history keeps the artifacts whose digests stand anywhere in an entry. */
+/**
+ * Returns the artifact digests in a payload that is too long to be stored in full. An artifact is kept only while its
+ * digest appears somewhere in a history entry, so truncating the payload must not lose the digests.
+ */
 function digestsIfCut(payload: Uint8Array): string {
   return payload.length <= historyPayloadBytesMax
     ? ''

@@ -42,7 +42,7 @@ interface Queue {
   taken: EndPosition;
   /** The last run that was written. */
   written: EndPosition;
-  /** Set while the shard has forgotten runs that must still be written. `ids` and `head` are then from its core. */
+  /** Set while unwritten runs are missing from the shard's memory. `ids` and `head` then come from the backlog. */
   backlog: HistoryBacklog | undefined;
   ids: readonly number[];
   next: number;
@@ -97,7 +97,7 @@ export class HistoryWriter {
     this.#timer?.cancel();
   }
 
-  /** True if the history has all runs that this shard has forgotten. */
+  /** True if every run that this shard has evicted from memory is in the history. */
   hasAllEvictedRuns(driver: ShardDriver): boolean {
     const queue = this.#queues.get(driver);
     return queue !== undefined && !isAfter(driver.core.unwritten.evicted, queue.written);
@@ -211,7 +211,10 @@ export class HistoryWriter {
     }
   }
 
-  /** Starts and ends the backlogs. Returns a queue that must read its backlog before runs can be taken from it. */
+  /**
+   * Creates a backlog for each shard that has evicted unwritten runs, and removes backlogs that are no longer needed.
+   * Returns a queue that is empty and must be refilled from its backlog, or undefined if there is none.
+   */
   #behind(active: readonly ShardDriver[]): Queue | undefined {
     for (const driver of active) {
       const queue = this.#queues.get(driver);
@@ -236,11 +239,11 @@ export class HistoryWriter {
     const ids = await queue.backlog!.next(queue.taken);
     queue.ids = ids ?? [];
     queue.next = 0;
-    // The log doesn't have the runs either. It was cleaned while the history was switched off.
+    // Skip the evicted runs if they aren't in the log either. The log was cleaned while the history was disabled.
     if (ids === undefined) queue.taken = queue.written = evicted;
   }
 
-  /** Takes the runs that ended first, from all shards. */
+  /** Builds the next batch by merging the queues of all shards in order of end time. */
   #take(active: readonly ShardDriver[]): Batch {
     const queues = active.flatMap((driver) => this.#queues.get(driver) ?? []);
     for (const queue of queues) {
@@ -265,7 +268,7 @@ export class HistoryWriter {
       this.#add(batch, first, run);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
-      // The next runs of this backlog may be older than those of the other shards.
+      // End the batch here: the backlog's unread runs may be older than the runs of the other shards.
       if (first.backlog !== undefined && isEmpty(first)) break;
     }
     return batch;

@@ -8,7 +8,7 @@ import type { DispatchEffect } from './core/effects.js';
 import type { SessionStream } from './session-stream.js';
 import type { ShardDriver } from './shard-driver.js';
 
-/** Sends the dispatches whose arguments or inputs must first be read from a log. */
+/** Sends dispatches that need a log read first, for the run's arguments or for the results of upstream jobs. */
 export class LateDispatcher {
   readonly #runtime: Runtime;
   readonly #driver: ShardDriver;

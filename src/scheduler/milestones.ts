@@ -1,4 +1,4 @@
-/** Decides when a growing count is logged: when it is first above 0, and again each time it has grown by `step`. */
+/** Decides when to log a growing count: when it first exceeds 0, and then after each increase of `step`. */
 export class Milestones {
   readonly #step: number;
   #next = 1;

@@ -1,6 +1,7 @@
 /**
- * Tells the broker's collector which artifacts an app's jobs and runs name. An artifact is named if its digest stands as
- * text in a record with arguments or a result. That covers large payloads, and digests that users put into payloads.
+ * Tells the broker's artifact garbage collector which artifacts an app's jobs and runs still reference ("name"). An
+ * artifact is referenced if its digest appears as text in a record that contains arguments or a result. This covers
+ * both large payloads stored as artifacts and digests that users put into their payloads.
  */
 import { namedArtifactsMax } from '../base/artifact-limits.js';
 import { digestAt, digestBytes, digestsIn, hexOf } from '../base/digest.js';
@@ -10,7 +11,7 @@ import type { taskd } from '../wire/generated/messages.js';
 import type { QueryService } from './query-service.js';
 import type { ShardDriver } from './shard-driver.js';
 
-/** Records that are in memory at the same time. Each may keep its whole batch there. */
+/** Number of records to read at a time. Each record may keep its whole batch in memory. */
 const stepRecords = 1_000;
 
 export function answerNamedArtifacts(
@@ -27,7 +28,8 @@ export function answerNamedArtifacts(
   const digests = new Uint8Array(call.payload);
   queries.whenApplied(driver, undefined, call, () => {
     const extraShards = queries.extraShards(appId);
-    // Take all offsets in one turn, because a digest can pass from a job to a run, or from a dead letter to its replay.
+    // Collect all offsets synchronously. Otherwise a digest could be missed while it moves from a job to a run, or from
+    // a dead letter to its replay.
     namedIn(driver, driver.core.views.payloadOffsets(appId, endedSinceMs), inHistory).then(
       (found) => {
         const named = new Uint8Array(count);
@@ -55,7 +57,7 @@ async function namedIn(
       if (record.value !== undefined) for (const hex of digestsIn(record.value)) found.add(hex);
     }
   }
-  // Ask the history second, because runs move from the shard to the history.
+  // Query the history last, so that a run that has meanwhile moved from the shard to the history isn't missed.
   for (const list of (await inHistory()) ?? []) {
     for (let i = 0; i < list.length / digestBytes; i++) found.add(hexOf(digestAt(list, i)));
   }

@@ -12,7 +12,7 @@ const jobsPageMax = 500;
 /** Maximum size of the arguments in one page of jobs, because the page must fit into a control frame. */
 const pageArgumentBytesMax = controlFrameBytesMax / 2;
 const runsPageMax = 1_000;
-/** A page ends early at this many characters of errors, so that it fits into a frame. */
+/** Limit on the total length of the error texts in one page of runs, so that the page fits into a frame. */
 const pageErrorLengthMax = 128 * 1024;
 
 const finalStates: ReadonlySet<taskd.RunState> = new Set([
@@ -30,7 +30,7 @@ export function isFinal(state: taskd.RunState): boolean {
 /**
  * Answers clients' queries about a shard, using the state in its `ShardCore`. Most answers contain the offset up to
  * which the log has been applied. Only the shard's owner answers, because the state of other schedulers may be stale.
- * A scheduler that can't write its Acquire answers too, while it can check the log: see `ShardDriver.isReadOnly`.
+ * The exception is a scheduler that can read the log but can't write its Acquire: see `ShardDriver.isReadOnly`.
  */
 export class QueryService {
   readonly #clock: Clock;
@@ -58,7 +58,8 @@ export class QueryService {
       else {
         this.#decided(driver, proposal, call, () => {
           const verdict = driver.core.verdict(proposal);
-          // The state may be from a log that the broker has replaced. `proposal` was then another record in it.
+          // If the log is unreachable, a missing job or verdict is inconclusive. The broker may have replaced the log,
+          // and the offset `proposal` would then refer to a different record in our stale state.
           const isMissing = verdict === undefined || driver.core.job(request.appId, request.name) === undefined;
           if (isMissing && driver.staleGuard.isLogAway) call.fail(unconfirmed(request.name));
           else if (verdict === undefined || verdict.accepted) answer();
@@ -136,7 +137,7 @@ export class QueryService {
         const next = page.length < views.length ? page.at(-1)!.run! : (nextBefore ?? null);
         call.reply({ runs: page, nextBefore: next, extraShards: this.extraShards(request.appId) });
       };
-      // Without the log, the list has no errors.
+      // Error texts are read from the log, so omit them while the log is unreachable.
       const read = async (offset: number): Promise<StoredRecord | undefined> =>
         driver.staleGuard.isLogAway ? undefined : driver.records.at(offset);
       Promise.all(runs.map((run) => listedRunView(driver.shard, app, run, read))).then(reply, (error: unknown) =>

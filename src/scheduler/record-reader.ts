@@ -11,7 +11,7 @@ export const requestsMax = 100_000;
  * ends, and a new pass starts at that record.
  */
 const gapMax = 4_096;
-/** The same in bytes, estimated from the batch that was read last. */
+/** Like `gapMax`, in bytes. The size of a gap is estimated from the most recently read batch. */
 const gapBytesMax = 1024 * 1024;
 /** Maximum number of records in one result of `copies`. */
 const copiesMax = 16_384;
@@ -34,7 +34,7 @@ export class RecordReader {
   readonly #clock: Clock;
   readonly #space: Pick<LogSpace, 'base' | 'placeOf'>;
   readonly #carries = new WeakMap<StoredRecord, ReturnType<typeof copiesIn>>();
-  /** The highest start of the log that a pass has met. */
+  /** Highest log start offset seen by any pass. */
   #logStart = 0;
   readonly #requests: Map<number, Waiting[]> = new Map<number, Waiting[]>();
   /** The passes in progress, each with the function that rejects its promise. */
@@ -95,12 +95,13 @@ export class RecordReader {
   }
 
   /**
-   * Reads the records at these sorted offsets in order, until it has about `bytesMax` bytes. Returns at least one.
-   * Unlike `all`, it never takes a damaged or replaced log for a missing record, but rejects.
+   * Reads the records at these sorted offsets, and stops after about `bytesMax` bytes. Returns at least one entry.
+   * Rejects if the log is damaged or was replaced, whereas `all` would report the records as missing.
    */
   async copies(offsets: Float64Array, bytesMax: number): Promise<(StoredRecord | undefined)[]> {
     const space = this.#space;
-    // A pass reads forwards, so read either carried records or others, never both.
+    // Read either records that exist only as copies in Carry records, or ordinary records. Mixing the two could require
+    // reading backwards, which a pass can't do.
     const carried = lastAtMost(offsets, space.base - 1) + 1;
     const places = offsets
       .slice(0, Math.min(carried || offsets.length, copiesMax))
@@ -118,7 +119,7 @@ export class RecordReader {
     return found;
   }
 
-  /** Returns the record `offset`, which is `record` itself or a copy in it. */
+  /** Returns `record` if it has the given offset. Otherwise `record` is a Carry: returns the matching copy from it. */
   #within(record: StoredRecord | undefined, offset: number): StoredRecord | undefined {
     if (record === undefined || record.offset === offset) return record;
     const copies = this.#carries.get(record) ?? copiesIn(record);
@@ -127,8 +128,9 @@ export class RecordReader {
   }
 
   /**
-   * Called if there was no record at `place`. Returns true if the record `offset` has a new place. Throws NOT_READY if
-   * the ShardHead that gives its new place has not been replayed yet.
+   * Called when the record with this `offset` wasn't found at `place`, its expected position in the log. Returns true
+   * if the cleaner has since moved the record. Throws NOT_READY if the log was trimmed, but the ShardHead record that
+   * gives the new position hasn't been replayed yet.
    */
   #hasMoved(offset: number, place: number): boolean {
     if (place < 0) return false;
@@ -168,8 +170,8 @@ export class RecordReader {
 
   /**
    * Reads the records at the sorted offsets in `targets`, and hands them to the callback `each`. Stops early if the
-   * next target is more than `gapMax` offsets ahead, or `each` returns false. Resolves with the reason if the log could
-   * not be read to the next target.
+   * next target is more than `gapMax` offsets ahead, or `each` returns false. If the log can't be read up to the next
+   * target, resolves with the error.
    */
   #pass(
     targets: Float64Array,
@@ -204,7 +206,7 @@ export class RecordReader {
   }
 }
 
-/** True if reading on over `gap` records is cheaper than a new pass. */
+/** True if reading through `gap` unwanted records is cheaper than starting a new pass. */
 function isNear(gap: number, last: readonly StoredRecord[]): boolean {
   let bytes = 0;
   for (const { value } of last) bytes += value?.length ?? 0;

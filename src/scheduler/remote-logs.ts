@@ -14,7 +14,10 @@ import type { ProduceCall, SchedulerDeps, ShardBatches } from './scheduler-deps.
 import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 const pauseMs = 500;
-/** A client's request waits this long for a new leader. After 2 s, the client would try another scheduler. */
+/**
+ * How long a client's request may wait for a leader election. Keep this below 2 s, after which the client tries another
+ * scheduler.
+ */
 const electionMs = 1_500;
 
 /** Accesses the logs over the network, for a scheduler that doesn't share a process with the broker. */

@@ -83,7 +83,7 @@ export class RemoteTaskLog implements TaskLog {
       },
       caughtUp: (nextOffset, beganMs) => reader.caughtUp(nextOffset, beganMs),
       lost: (logStart, error) => {
-        // A reader that is behind a trim knows what to do.
+        // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
         const isTrimmed = isTaskdError(error, ErrorCode.OFFSET_OUT_OF_RANGE) && offset < logStart;
         logger[isTrimmed ? 'debug' : 'error'](
           { ...position, logStart, reason: error.message },

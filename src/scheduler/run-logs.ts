@@ -43,7 +43,7 @@ export class RunLogs {
   #topic: Promise<TopicInfo> | undefined;
   #storingBytes = 0;
   #readers = 0;
-  /** Runs whose worker has announced more lines. Maps each run id to the time until which these lines are expected. */
+  /** For each run whose worker has announced more lines: the deadline for these lines. Keyed by run id. */
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();

@@ -16,7 +16,7 @@ const endStates = [
 ] as const;
 const bucketBounds = [...bucketsMs.map((ms) => String(ms / 1_000)), '+Inf'];
 const nameOfState = (state: taskd.RunState): string => RunState[state].toLowerCase();
-/** Node.js 20 takes several times as long for the same with a spread. */
+/** Uses `Object.assign`, because object spread is several times slower on Node.js 20. */
 const withState = (labels: Record<string, string>, state: string): Record<string, string> =>
   Object.assign({}, labels, { state });
 
@@ -28,7 +28,7 @@ export function addRunMetrics(
   clock: Clock,
 ): void {
   const isExtra = (shard: number, appId: number): boolean => (apps().withId(appId)?.shard ?? shard) !== shard;
-  /** The extra shards of a split app have their own rows, because their owners change independently. */
+  /** Adds a `shard` label for the extra shards of a split app, because each shard can change owner independently. */
   const appLabels = (shard: number, appId: number): Record<string, string> => {
     const app = apps().nameOf(appId);
     return isExtra(shard, appId) ? { app, shard: String(shard) } : { app };

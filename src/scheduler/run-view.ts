@@ -35,7 +35,7 @@ export function runView(shard: number, app: string, run: RunSnapshot): RunView {
 
 type ReadRecord = (offset: number) => Promise<StoredRecord | undefined>;
 
-/** Returns a run for a list: with its error, but without arguments and result. */
+/** Returns a run as shown in lists: includes its error, but not its arguments or result. */
 export async function listedRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
   const view = runView(shard, app, run);
   if (run.causeAt < 0 || run.state === taskd.RunState.SUCCEEDED) return view;

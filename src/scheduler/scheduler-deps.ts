@@ -23,7 +23,7 @@ export interface SchedulerDeps {
   taskLog(topicId: number, partition: number): TaskLog;
   /** Returns, for each shard, the last run stored in the history. The result may be slightly stale. */
   historyEnds(): Promise<readonly taskd.HistoryEnd[]>;
-  /** See `HistoryStore.artifactsOf`. Only needed if the server that has the artifacts doesn't have the history. */
+  /** See `HistoryStore.artifactsOf`. Only needed if artifacts and history are stored on different servers. */
   historyArtifacts?(app: string): Promise<readonly Uint8Array[]>;
   /** Tells a broker in this process that the scheduler is idle, so now is a good time to index the history. */
   indexHistory?(): void;

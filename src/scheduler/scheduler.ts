@@ -76,7 +76,7 @@ export interface SchedulerOptions {
   readonly alarms?: AlarmOptions | undefined;
   /** Whether to copy ended runs to the history. Default true. */
   readonly writesHistory?: boolean | undefined;
-  /** Only for tests, whose logs are too short to be cleaned at the usual pace. */
+  /** Only for tests, whose logs are too short to trigger the cleaner with its default settings. */
   readonly cleanerPace?: CleanerPace | undefined;
 }
 
@@ -175,7 +175,7 @@ export class Scheduler {
     if (this.#stall !== undefined) this.addDirectAlarm(this.#stall);
   }
 
-  /** Names this scheduler in the alarm's messages, and lists the alarm while it is active. */
+  /** Registers an alarm. Its messages carry this scheduler's node id, and `listAlarms` includes it while active. */
   addDirectAlarm(alarm: DirectAlarm): void {
     alarm.server = this.#nodeId;
     this.#directAlarms.push(alarm);
@@ -200,13 +200,13 @@ export class Scheduler {
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
   }
 
-  /** True if no shard has heard from its log for a while. */
+  /** True if no undamaged shard has been able to check its log recently. See `StaleGuard.isSilent`. */
   get isSilent(): boolean {
     const drivers = this.#drivers().filter(({ isDamaged }) => !isDamaged);
     return drivers.length > 0 && drivers.every(({ staleGuard }) => staleGuard.isSilent);
   }
 
-  /** While it is cut off and silent, the scheduler refuses all calls, because another one has newer state. */
+  /** While cut off and `isSilent`, refuses calls for apps and shards, as another scheduler may have newer state. */
   setCutOff(isCutOff: boolean): void {
     this.#isCutOff = isCutOff && this.isSilent;
     if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());

@@ -70,8 +70,9 @@ export class SessionService {
   }
 
   /**
-   * Sends the messages that were collected. Acknowledgements wait for the dispatches whose leases are being written,
-   * because a write of their own would delay these dispatches.
+   * Sends the buffered messages. Skips a session that has only acknowledgements to send while new leases for it are
+   * being written. The acknowledgements then go out with those dispatches, because a separate socket write would delay
+   * the dispatches.
    */
   flush(): void {
     for (const session of this.#touched) {
@@ -87,7 +88,7 @@ export class SessionService {
     return session === undefined ? '' : formatAddress(session.peer.address);
   }
 
-  /** See `SessionStream` for `extraShards`. */
+  /** Opens a worker's session. For the parameter `extraShards`, see `SessionStream.extraShards`. */
   attach(
     request: taskd.AttachRequest,
     stream: ServerStream<taskd.SessionPush.$Properties>,

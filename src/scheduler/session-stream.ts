@@ -43,9 +43,12 @@ export class SessionStream {
    * the session by this key.
    */
   readonly key: number;
-  /** Returns the other shards in which the worker needs a session. Undefined if the worker can't serve several. */
+  /**
+   * Returns the extra shards of a split app, in which the worker also needs sessions. Undefined if the worker doesn't
+   * support split apps.
+   */
   extraShards: (() => readonly number[]) | undefined;
-  /** The ids of the app and of the worker, and the worker's incarnation. */
+  /** Identifies the worker, in the form `appId/workerId`. */
   worker = '';
   incarnation = 0;
   isDraining = false;
@@ -72,7 +75,7 @@ export class SessionStream {
     return this.#stream.peer;
   }
 
-  /** True if there is more to send than acknowledgements. */
+  /** True if messages other than acknowledgements are waiting to be sent. */
   get isUrgent(): boolean {
     return this.#dispatches.length + this.#cancels.length + this.#begun.length > 0;
   }

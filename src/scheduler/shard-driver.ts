@@ -46,10 +46,7 @@ const rulesCheckMs = 10_000;
 
 /** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
-/**
- * Applies while this process doesn't know which shards are assigned to it. It then acquires any shard that has had no
- * owner for this long.
- */
+/** If this process doesn't know its assignment, it acquires any shard that has had no owner for this long. */
 const unassignedMs = 10_000;
 
 export type DriverState = 'reading' | 'following' | 'acquiring' | 'active' | 'lost' | 'stopped';
@@ -88,7 +85,7 @@ export class ShardDriver {
   /** Counters for metrics. */
   dispatchesTotal = 0;
   decisionsTotal = 0;
-  /** Batches read in order to load a checkpoint. They don't advance `core.nextOffset`. */
+  /** Number of batches read while loading a checkpoint. These batches don't advance `core.nextOffset`. */
   loadedBatches = 0;
   /** Called after each turn that has sent runs to workers. */
   onDispatched: () => void = () => {};
@@ -267,7 +264,7 @@ export class ShardDriver {
     };
   }
 
-  /** Starts at the latest checkpoint, because the log has been trimmed. */
+  /** Loads the latest checkpoint, and resumes reading from there. Used when the start of the log has been trimmed. */
   async #load(): Promise<void> {
     try {
       await loadCheckpoint(this.log, this.core, this.#runtime.clock, () => this.loadedBatches++);

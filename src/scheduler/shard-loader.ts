@@ -1,4 +1,4 @@
-/** Reads stretches of a shard's log, and loads the latest checkpoint from it. See cleaner.ts. */
+/** Reads ranges of a shard's log, and loads the latest checkpoint from it. See cleaner.ts. */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
@@ -9,15 +9,15 @@ import type { ShardCore } from './core/shard-core.js';
 
 const { RecordType } = taskd;
 
-/** The search for a checkpoint goes backwards from the end of the log, by so many offsets at a time. */
+/** Step size, in offsets, of the search for a checkpoint. The search goes backwards from the end of the log. */
 const searchOffsets = 65_536;
 
-/** `readLog` for one log. */
+/** `readLog` with its `log` argument bound. */
 type Read = (from: number, to: number, each: (batch: CommittedBatch) => void) => Promise<boolean>;
 
 /**
- * Passes the batches from the offset `from` on to `each`, until one reaches the offset `to`. Resolves with false if the
- * log ends before that. Rejects if the log can't be read now, or no longer has these records.
+ * Calls `each` with every batch from offset `from` up to offset `to`. Resolves with false if the log ends before `to`.
+ * Rejects if the log can't be read now, or no longer has these records.
  */
 export function readLog(
   log: TaskLog,
@@ -64,7 +64,7 @@ export async function loadCheckpoint(
   try {
     for (let to = await log.offsetAt(Number.MAX_SAFE_INTEGER); to > start; to -= searchOffsets) {
       for (const checkpoint of await checkpointsIn(read, Math.max(start, to - searchOffsets), to)) {
-        // An earlier owner may have completed an old checkpoint late.
+        // Skip a checkpoint whose state predates the start of the log. A previous owner may have written it late.
         const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
         if (bytes !== undefined) return load(core, bytes, clock);
       }
@@ -106,7 +106,7 @@ async function checkpointsIn(read: Read, from: number, to: number): Promise<task
   });
 }
 
-/** Returns undefined if a piece is missing. */
+/** Reads and concatenates the pieces of a checkpoint. Returns undefined if a piece is missing. */
 async function joinedPieces(read: Read, { pieces, bytes }: taskd.Checkpoint): Promise<Uint8Array | undefined> {
   if (pieces.length === 0) return undefined;
   const joined = new Uint8Array(bytes);

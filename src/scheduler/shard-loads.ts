@@ -21,7 +21,8 @@ export class ShardLoads {
     const nowMs = this.#clock.monotonicMs();
     const kept = 0.5 ** ((nowMs - this.#measuredMs) / halfLifeMs);
     this.#measuredMs = nowMs;
-    // Keep only the shards that are held now. If a shard returns later, the leases in between are not recent work.
+    // Forget shards that are no longer assigned here. Otherwise, if such a shard came back, all leases granted in the
+    // meantime would count as recent load.
     const loads = this.#loads;
     this.#loads = new Map();
     return shards.map((shard) => {

@@ -44,7 +44,7 @@ export function cutOff(): TaskdError {
   return new TaskdError(ErrorCode.NOT_OWNER, message, { retry: Retry.OTHER });
 }
 
-/** A stopped scheduler no longer reads the logs, so it doesn't know the owners. */
+/** This error names no owner: a stopped scheduler no longer reads the logs, so it doesn't know the current one. */
 export function stopping(): TaskdError {
   return new TaskdError(ErrorCode.DRAINING, 'this scheduler is stopping; ask another one', { retry: Retry.OTHER });
 }

@@ -1,22 +1,23 @@
 import type { Clock, Timer } from '../runtime/clock.js';
 
-/** Another scheduler can't take over a shard from a silent owner in less time than this. */
+/** How long a check of the log stays valid. A takeover from an unresponsive owner takes at least this long. */
 const freshMs = 750;
 /** How long queries wait for a check of the log. */
 const waitMs = 1_000;
-/** The same for queries that name a record. A reader reconnects to a restarted broker within this time. */
+/** Like `waitMs`, for queries that name a record. Long enough for a reader to reconnect to a restarted broker. */
 const recordWaitMs = 2_000;
-/** A log that can be reached is checked at least every second. */
+/** Threshold for `isSilent`. A reachable log is checked at least once a second. */
 const silentMs = 2_000;
 
 /**
- * Holds back queries while a shard's state may be stale, for example after this process was paused. Another scheduler
- * may have taken over meanwhile, and a run that a client has seen end would appear to be waiting again.
+ * Delays queries while a shard's state may be stale, for example after this process was paused. Another scheduler may
+ * have taken over in the meantime. A stale answer could then show a run as waiting after the client has seen it end.
+ * The state is fresh again after a *check*: a read that reaches the end of the log.
  *
  * If the log can't be checked in time, the broker is probably down. Queries are then answered from the last known
- * state, until the log is reachable again or the scheduler is found to be cut off (`Scheduler.setCutOff`).
- * A query that names a record always waits first. The broker may just have
- * come back with an older copy of the log, in which the record's offset has a new meaning.
+ * state, until the log is reachable again or the scheduler is found to be cut off (`Scheduler.setCutOff`). A query that
+ * names a record by its offset waits for a check even while the log seems unreachable. The broker may have just
+ * restarted with an older copy of the log, in which that offset refers to a different record.
  */
 export class StaleGuard {
   readonly #clock: Clock;
@@ -32,12 +33,14 @@ export class StaleGuard {
     this.#checkLog = checkLog;
   }
 
-  /** True from a query that has waited in vain, until the log has been checked again. */
+  /**
+   * True if the log seems unreachable. Set when a query times out waiting for a check, and cleared by a fresh check.
+   */
   get isLogAway(): boolean {
     return this.#isLogAway;
   }
 
-  /** True if the log has been checked before, but not for a while. */
+  /** True if the last successful check is more than `silentMs` old. False before the first check. */
   get isSilent(): boolean {
     return this.#clock.monotonicMs() - this.#answeredMs > silentMs;
   }

@@ -13,7 +13,7 @@ export class WriteBlock {
   readonly #runtime: Runtime;
   readonly #shard: number;
   readonly #logged = new LoggedReasons();
-  /** When a check of the log first found the Acquire unwritten. */
+  /** When a read first reached the end of the log without finding our Acquire. */
   #sinceMs: number | undefined;
   #isBlocked = false;
   #reason = '';
@@ -46,7 +46,7 @@ export class WriteBlock {
     );
   }
 
-  /** Call this when a read has failed. Time without a broker doesn't count as waiting. */
+  /** Call this when a read has failed. Time during which the broker is unreachable doesn't count toward `blockedMs`. */
   readFailed(): void {
     this.#sinceMs = undefined;
   }

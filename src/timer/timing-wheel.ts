@@ -315,7 +315,7 @@ export class TimingWheel {
 
   /** The first busy slot of the first busy level; -1 when all timers are in the overflow list, or none is armed. */
   #firstBusySlot(): number {
-    // Slots before the tick are empty, so the first busy slot of a level is the next one.
+    // Slots before the current tick are empty, so the lowest busy slot of a level is also the next one due.
     for (let word = 0; word < this.#busy.length; word++) {
       const bits = this.#busy[word]!;
       if (bits !== 0) return (word << 5) | (31 - Math.clz32(bits & -bits));

@@ -12,8 +12,8 @@ const pauseMsMax = 20;
  * of the input of one connection, round-robin.
  *
  * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. The pause lets other
- * connections finish their calls. Each of those calls takes several turns, so without the pause it could wait behind
- * another expensive request in every turn.
+ * connections finish their calls. A call takes several turns, and without the pause it could wait behind an expensive
+ * request in each of them.
  */
 export class Backlog {
   readonly #clock: Clock;

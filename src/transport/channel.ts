@@ -165,7 +165,7 @@ export class Channel implements ConnectionEvents {
     return this.#turnMs;
   }
 
-  /** Call this in the event-loop turn in which you received the connection. Otherwise its first bytes could be lost. */
+  /** Call this in the same event-loop turn that opened the connection. Otherwise its first bytes could be lost. */
   start(): void {
     this.#connection.start(this);
     this.#head.next.channelActive();

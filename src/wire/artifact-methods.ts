@@ -1,4 +1,4 @@
-/** The rows of service 9, artifacts, in the table of methods. The broker serves them. See methods.ts. */
+/** RPC methods of service 9 (artifacts), served by the broker. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

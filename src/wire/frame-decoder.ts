@@ -52,7 +52,7 @@ export class FrameDecoder {
   /** The bytes of an incomplete frame that have arrived so far. */
   readonly #gathered: GatherBuffer;
   #begun = 0;
-  /** Receives the parts of the current payload. `#payloadBytesLeft`: number of payload bytes that are still missing. */
+  /** Receives the parts of the current payload, of which `#payloadBytesLeft` bytes have yet to arrive. */
   #takePart: TakePart | undefined;
   #payloadBytesLeft = 0;
   /** True if `openPayload` has decided that the gathered frame is passed on whole, not in parts. */

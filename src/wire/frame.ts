@@ -91,8 +91,8 @@ export class Frame {
 
   /**
    * Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message. The fields of type `bytes`
-   * are copies, so the message may be kept. Only those of PUSH and ONEWAY frames are views: every run passes through
-   * these frames, and their handlers are synchronous.
+   * are copies, so the message may be kept. In PUSH and ONEWAY frames, these fields are views instead. This saves a
+   * copy for every run, and is safe because the handlers of these frames are synchronous.
    */
   decode<T>(codec: Pick<Codec<T, never>, 'decode'>): T {
     const reader = this.kind === Kind.PUSH || this.kind === Kind.ONEWAY ? this.#viewingReader : this.#copyingReader;

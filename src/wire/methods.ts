@@ -1,7 +1,7 @@
 /**
  * The table of all RPC methods. The client, the server, the decoder and the metrics all use these rows. The id of a
  * method is `service << 8 | number`. The comments between the rows give the service numbers. Ids are never reused.
- * Service 6 and the services from 9 on have their own files.
+ * Service 6, services 9 and above, and some methods of service 4 are in separate files.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';

@@ -1,4 +1,4 @@
-/** More rows of service 10 in the table of methods: copies of artifacts and history blocks. See methods.ts. */
+/** More RPC methods of service 10, for mirroring artifacts and history blocks. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

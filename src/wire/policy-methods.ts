@@ -1,4 +1,4 @@
-/** More rows of service 4 in the table of methods: queries about keys, parts, schedules and limits. See methods.ts. */
+/** More RPC methods of service 4: queries about keys, parts, schedules and limits. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

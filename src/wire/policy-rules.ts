@@ -1,6 +1,7 @@
 /**
- * The limits of the settings in job-policy.proto. Clients and schedulers apply the same checks. Replay depends on them,
- * so changing one needs new replay rules. Each function returns what is wrong, or an empty string.
+ * Limits and checks for the settings in job-policy.proto. Clients and schedulers apply the same checks. Log replay
+ * depends on these checks, so any change needs a new version of the replay rules. Each `…Problem` function returns an
+ * error message, or an empty string if the input is valid.
  */
 
 import { nameLengthMax } from '../base/limits.js';
@@ -21,10 +22,10 @@ export const idempotencyMsMax: number = 366 * dayMs;
 export const queueMaxDefault = 1_000;
 export const queueMaxMax = 100_000;
 export const everyMsMin = 100;
-/** Maximum of intervals and windows. */
+/** Maximum length of a job's intervals and time windows, such as `everyMs` and `missedWithinMs`. */
 export const periodMsMax: number = 10 * 366 * dayMs;
 export const jitterMsMax: number = dayMs;
-/** The results of this many jobs fit into one dispatch. */
+/** Maximum number of jobs in `after`. All their results must fit into one dispatch. */
 export const afterMax = 10;
 export const jobCalendarsMax = 16;
 export const sharedWithMax = 100;
@@ -150,7 +151,9 @@ export function calendarProblem({ name, days }: taskd.Calendar): string {
   );
 }
 
-/** A run's policy, and why runs with it are refused. Runs with equal policies share one object. */
+/**
+ * A decoded run policy with its validation error, which is empty if it is valid. Shared by runs with equal policies.
+ */
 export interface CheckedPolicy {
   readonly policy: taskd.RunPolicy;
   readonly problem: string;

@@ -1,4 +1,4 @@
-/** The rows of service 10, replicas, in the table of methods. Each of several brokers serves them. See methods.ts. */
+/** RPC methods of service 10 (replicas), served by each replicated broker. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

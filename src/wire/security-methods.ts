@@ -1,4 +1,4 @@
-/** The rows of service 6, security, in the table of methods. Servers with the cluster's keys serve them. See methods.ts. */
+/** RPC methods of service 6 (security), served by servers that hold the cluster's keys. See methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 
@@ -38,7 +38,7 @@ export const listRevocations: MethodOf<typeof taskd.RevocationsRequest, typeof t
   { role: 'node', idempotent: true, size: 'data' },
 );
 
-// Between several brokers.
+// Calls between replicated brokers.
 export const compareTokens: MethodOf<typeof taskd.CompareTokensRequest, typeof taskd.CompareTokensResponse> = method(
   0x0606,
   'security.compareTokens',

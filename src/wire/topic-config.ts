@@ -1,7 +1,7 @@
 import type { TopicConfig, TopicSetting } from '../base/topic-config.js';
 import type { taskd } from './generated/messages.js';
 
-/** Maps the name of each setting in the code to its name in messages. */
+/** Maps each setting's TypeScript name to its Protobuf field name. */
 export const wireSettings: Readonly<Record<TopicSetting, string>> = {
   retentionMs: 'retention_ms',
   retentionBytes: 'retention_bytes',

@@ -1,4 +1,6 @@
-/** Loads an attempt's arguments from an artifact, and stores its large result as one. */
+/**
+ * Transfers an attempt's large payloads: loads its arguments from an artifact, and stores its result as an artifact.
+ */
 
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
 import { isUnverifiedServer } from '../base/unverified.js';
@@ -45,7 +47,7 @@ export class AttemptArtifacts {
     try {
       return await this.#transfer(attempt, 'loading', () => this.#store.load(attempt.argumentsArtifact));
     } catch (cause) {
-      // After TOO_LARGE, the next attempt may reach a worker with a higher limit.
+      // Other errors stay retryable. That includes TOO_LARGE: the next attempt may reach a worker with a higher limit.
       if (!isTaskdError(cause, ErrorCode.NOT_FOUND, ErrorCode.INVALID)) throw cause;
       throw new NonRetryable(`the arguments can't be read: ${cause.message}`);
     }
@@ -63,9 +65,9 @@ export class AttemptArtifacts {
   }
 
   /**
-   * Tries until the attempt has ended, so that an outage of the server for artifacts costs no attempt. Also waits for
-   * room in the quota or on the disk, because another attempt would repeat the work and fail in the same way. Logs the
-   * cause when the wait begins, and when the cause changes.
+   * Retries the transfer until the attempt ends, so that an outage of the artifact server doesn't use up an attempt.
+   * Also retries while the quota or the disk is full, because a new attempt would repeat the work and fail in the same
+   * way. Logs the cause at the first failure, and whenever the cause changes.
    */
   async #transfer<T>(attempt: Attempt, kind: 'loading' | 'storing', work: () => Promise<T>): Promise<T> {
     const { clock, logger } = this.#runtime;

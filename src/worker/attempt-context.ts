@@ -5,7 +5,7 @@ import { taskd } from '../wire/generated/messages.js';
 import type { Attempt } from './attempt.js';
 import type { RunContext } from './processor.js';
 
-/** What a processor sees of its attempt. All members are own properties, so that it can be copied and destructured. */
+/** The context passed to a processor. All members are own properties, so it can be copied and destructured. */
 export class AttemptContext extends SignalContext implements RunContext {
   readonly runId: string;
   readonly job: string;
@@ -39,7 +39,7 @@ export class AttemptContext extends SignalContext implements RunContext {
     this.after = related.after;
   }
 
-  /** For taskd's own processors, which get their context directly from the attempt. */
+  /** Returns a context's attempt. Only for taskd's built-in processors, whose context is always an `AttemptContext`. */
   static attemptOf(context: RunContext): Attempt {
     return (context as AttemptContext).#source;
   }

@@ -28,7 +28,7 @@ const stopGraceMs = 10_000;
 /** Minimum time between two warnings about the retry rule. */
 const ruleWarningMs = 10_000;
 
-/** The user's replacements for JSON and for the retry delays of runs. */
+/** User overrides: `codec` replaces JSON, and `retryRule` replaces the run's own retry delays. */
 export interface AttemptRules {
   readonly codec?: PayloadCodec | undefined;
   readonly retryRule?: RetryRule | undefined;
@@ -84,7 +84,7 @@ export class AttemptRunner {
    */
   stop(attempt: Attempt, cause: StopCause, reason?: string): void {
     if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;
-    // The processor has returned in time. Only its result is still being stored.
+    // Ignore the timeout if the processor has already returned, and only its result is still being stored.
     if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
     attempt.stop(cause, reason);
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);
@@ -175,7 +175,10 @@ export class AttemptRunner {
     else this.#events.stopped(attempt, stopCause);
   }
 
-  /** Like `finish`. Adds the decision of the retry rule, unless the processor has decided by what it threw. */
+  /**
+   * Like `finish`. First applies the retry rule, unless the thrown error has already decided the retry (for example,
+   * `NonRetryable` or `RetryAfter`).
+   */
   #finishFailed(attempt: Attempt, report: Report, thrown: unknown): boolean {
     const rule = this.#retryRule;
     const isTimedOut = report.outcome === taskd.Outcome.OUTCOME_TIMED_OUT;

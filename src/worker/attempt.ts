@@ -15,7 +15,7 @@ const noBytes = new Uint8Array(0);
 
 const unrelated: Related = {};
 
-/** If `isEncoded` is true, the values in `after` remain bytes. */
+/** Converts a dispatch's links to context fields. If `isEncoded` is true, the results in `after` aren't decoded. */
 function relatedOf(
   shard: number,
   links: taskd.RunLinks.$Properties,
@@ -50,7 +50,7 @@ export class Attempt extends HeldLease {
   readonly processorName: string;
   readonly processor: Processor | undefined;
   readonly shard: number;
-  /** The digest of the artifact that has the arguments, or empty. */
+  /** The digest of the artifact that contains the arguments, or empty. */
   readonly argumentsArtifact: string;
   #text = '';
   #bytes: Uint8Array = noBytes;
@@ -64,14 +64,15 @@ export class Attempt extends HeldLease {
   readonly #sink: LogSink | undefined;
   /** What the scheduler has sent about the run's key, fire and related runs. */
   related: Related = unrelated;
-  /** The results in `after` as they are stored. Set only for processors that take bytes. */
+  /** The results in `related.after`, still encoded. Set only for processors that take bytes. */
   afterBytes: Readonly<Record<string, Uint8Array>> | undefined;
   /** Log lines waiting to be sent. Undefined if the attempt has logged nothing. */
   lines: AttemptLog | undefined;
 
   /**
    * Copies `dispatch.arguments`, which may point into a reused receive buffer. If `sink` is omitted, log lines are
-   * dropped. `codec` decodes the results in `after`; a thread or process does that itself.
+   * dropped. `codec` decodes the results of upstream jobs (`after`), unless the processor runs in its own thread or
+   * process, which decodes them itself.
    */
   constructor(
     dispatch: taskd.Dispatch,

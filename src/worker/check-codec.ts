@@ -7,15 +7,18 @@ import { checkCodecOption, decodePayload, encodePayload, type PayloadCodec } fro
 import { codecUrl, loadCodec } from './codec-file.js';
 
 export interface CodecCases {
-  /** Values that the codec must keep, in addition to those that JSON keeps. */
+  /** Extra values that must survive encoding and decoding. A set of JSON values is always tested. */
   readonly values?: readonly unknown[];
-  /** An artifact's digest in a value is still text in the payload, so that the artifact is kept. Default true. */
+  /**
+   * Whether to check that artifact digests remain plain text in the encoded payload. An artifact is kept only if its
+   * digest can be found there. Default true.
+   */
   readonly showsDigests?: boolean;
 }
 
 const caseNames: OptionNames<CodecCases> = { values: true, showsDigests: true };
 
-/** New objects for each check, because a wrong codec may change them. */
+/** Creates fresh objects for each check, because a faulty codec may mutate them. */
 const jsonValues = (): unknown[] => [
   ...[null, false, true, 0, -1.5, Number.MAX_SAFE_INTEGER, '', '0', 'null', 'é 调度 🙂 \0\n', [], {}],
   { order: { id: 7, lines: [{ name: 'tea', isPaid: false }, null, [3, 1, 2]] }, '': 'no name' },
@@ -24,10 +27,10 @@ const jsonValues = (): unknown[] => [
 
 /**
  * Tests a payload codec. Rejects with INVALID unless:
- * - each value becomes at least one byte, is not changed by that, and is decoded to an equal value;
+ * - each value encodes to at least one byte, isn't mutated by encoding, and decodes to an equal value;
  * - payloads can be decoded in any order and more than once;
  * - the default export of the codec's `file`, if it has one, reads and writes the same format;
- * - digests remain visible.
+ * - artifact digests remain plain text in the payload.
  */
 export async function checkCodec(codec: PayloadCodec, cases: CodecCases = {}): Promise<void> {
   checkCodecOption(codec ?? null);

@@ -11,13 +11,13 @@ import { timeLimit } from './time-limit.js';
 
 export interface ProcessorTypeCases<S> {
   readonly settings: S;
-  /** Arguments with their results. Give at least two with different results, so that mixed-up runs are detected. */
+  /** Arguments and expected results. Give at least two with different results, to detect mix-ups between runs. */
   readonly succeeds: readonly { readonly args: unknown; readonly value: unknown }[];
   /** Arguments with which a run must fail. */
   readonly fails: unknown;
   /** Arguments with which a run lasts until its signal is aborted. */
   readonly waits: unknown;
-  /** Counts what `start` opens, such as connections. The count must be back at its first value after `close`. */
+  /** Counts open resources, such as connections. After `close`, the count must be the same as before `start`. */
   readonly openCount?: () => number;
   readonly codec?: PayloadCodec;
   /** Time limit for each call. Default 5 s. */
@@ -111,7 +111,7 @@ class Trial<S> {
     this.#clock.timer(10, () => cancel.abort());
     const others = new Promise((resolve, reject) => {
       const begin = () => this.#expect(processor, this.#cases.succeeds, 'while another run was cancelled');
-      // Registered first, so that the other runs begin just before the processor sees the cancel.
+      // Register this listener first, so that the other runs begin just before the processor sees the cancel.
       cancel.signal.addEventListener('abort', () => void begin().then(resolve, reject));
     });
     const [stopped, unaffected] = await Promise.allSettled([

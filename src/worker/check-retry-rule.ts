@@ -14,9 +14,9 @@ export interface RetryRuleCases {
 const caseNames: OptionNames<RetryRuleCases> = { errors: true };
 
 /**
- * Tests a retry rule with each error at each possible attempt. Throws INVALID if the rule throws, returns something
- * that is not a decision, or a delay above 7 days. It also throws if the rule decides differently for the copy of an
- * error that it would get from a thread or process; the lengths of delays may differ.
+ * Tests a retry rule with each error at each possible attempt. Throws INVALID if the rule throws, returns an invalid
+ * decision, or returns a delay above 7 days. Errors from a thread or process reach the rule as copies. So this function
+ * also throws if the rule decides differently for an error and its copy. Only the length of the delay may differ.
  */
 export function checkRetryRule(rule: RetryRule, cases: RetryRuleCases = {}): void {
   checkOptions(cases, 'checkRetryRule', caseNames);

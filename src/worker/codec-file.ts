@@ -1,4 +1,4 @@
-/** Functions can't be sent to a thread or process, so each of them imports the worker's codec from its file. */
+/** Loads the worker's codec in a processor's thread or process. Functions can't be sent there, so it is imported. */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isCodec, type PayloadCodec } from '../client/payload.js';
 import { programFile } from '../runtime/node/program-file.js';

@@ -10,7 +10,7 @@ import type { Report } from './report.js';
 
 const { RunState, RecordType } = taskd;
 
-/** The first replay rules that know OUTCOME_DETACHED. */
+/** The first version of the replay rules that supports OUTCOME_DETACHED. */
 const rulesDetached = 8;
 const finalStates: readonly taskd.RunState[] = [
   RunState.SUCCEEDED,
@@ -19,7 +19,10 @@ const finalStates: readonly taskd.RunState[] = [
   RunState.DEAD,
 ];
 
-/** Identifies one attempt. In another data folder or a restored one, a different run may have the same id. */
+/**
+ * Identifies one attempt. The run id alone isn't enough: it can be reused after the broker's data folder is replaced or
+ * restored from a backup.
+ */
 export interface LeaseId {
   readonly jobsTopicId: number;
   readonly createdMs: number;
@@ -40,7 +43,7 @@ export class DetachedReports {
     this.#schedulers = new Schedulers(this.#network);
   }
 
-  /** Returns the rest of a run's `LeaseId`. Rejects with NOT_READY if its shard can't detach leases. */
+  /** Looks up the `LeaseId` fields that the worker lacks. Rejects with NOT_READY if the shard can't detach leases. */
   async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
     const { jobsTopicId, rules } = (await this.#schedulers.locateIn(this.#app, shard)).app;
     if (rules < rulesDetached) {

@@ -13,8 +13,8 @@ export interface ErrorCopy {
 }
 
 /**
- * Returns a thrown error unchanged, even if it comes from another realm, for example a `vm` context. Any other value
- * becomes the cause of a new error.
+ * Converts a thrown value to an error. An error is returned unchanged, even if it comes from another realm, such as a
+ * `vm` context. Any other value becomes the `cause` of a new error.
  */
 export function errorOf(thrown: unknown): Error {
   try {

@@ -8,14 +8,14 @@ import { parentOf } from '../runtime/whole-file.js';
 import type { RunContext } from './processor.js';
 
 const pollMs = 100;
-/** Lines that are read in one turn of the event loop. */
+/** Maximum number of lines to read in one turn of the event loop. */
 const turnLines = 1_000;
-/** At the end, wait at most this long for a rotation in progress, or for a writer that doesn't stop. */
+/** Time limit for reading after `work` ends, in case a rotation is in progress or the file keeps growing. */
 const endMs = 2_000;
 
 /**
- * Calls `work`, and copies the lines that are added to the file `path` meanwhile into the run's log. The file need not
- * exist yet, and may be rotated. Returns the result of `work` once the last lines are copied.
+ * Calls `work`. While it runs, copies new lines from the file at `path` into the run's log. The file need not exist
+ * yet, and may be rotated. Returns the result of `work` once the last lines are copied.
  *
  * ```js
  * await followLog(context, '/var/log/backup.log', () => promisify(execFile)('backup', ['--all']));

@@ -46,7 +46,7 @@ export const sessionValidMs = 6_000;
 export const sessionSilentMs = 4_000;
 /** If a report isn't acknowledged within this time, the worker appends it to the log itself. */
 export const reportOverdueMs = 1_000;
-/** If no ping has been answered for this long, the worker appends heartbeats to the log, at this interval. */
+/** After this long without a ping reply, the worker appends a heartbeat to the log. It repeats at this interval. */
 export const logHeartbeatMs = 3_000;
 /** No more runs are started while this many reports are unacknowledged. */
 export const unreportedMax = 16_384;

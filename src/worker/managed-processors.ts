@@ -9,7 +9,7 @@ const closeMsMax = 10_000;
 
 export type Trouble = (error: unknown, message: string, fields: object) => void;
 
-/** Starts the managed processors of a worker in their order, and closes those that have started in reverse order. */
+/** Starts a worker's managed processors in order. Closes the started ones in reverse order. */
 export class ManagedProcessors {
   readonly #clock: Clock;
   readonly #names: ReadonlyMap<ManagedProcessor, string>;
@@ -40,7 +40,7 @@ export class ManagedProcessors {
     }
   }
 
-  /** Never rejects. Doesn't wait for a processor that is still starting; `start` closes that one. */
+  /** Never rejects. Doesn't wait for a processor that is still starting; `start` closes it afterwards. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const processor of this.#started.splice(0).reverse()) await this.#close(processor);

@@ -69,14 +69,14 @@ export interface SessionEvents {
   replaced(attempts: readonly Attempt[]): void;
   /** The worker may now be able to start runs or send messages. */
   changed(): void;
-  /** The owner has named the extra shards in which the app has runs. Called with each answer to a ping. */
+  /** Called for each ping reply, with the extra shards in which the app has runs. */
   extraShards(shards: readonly number[]): void;
   /** The session has ended. Discard its unsent messages, so that they don't go out on the next session. */
   ended(): void;
   trouble(error: unknown, message: string, fields: object): void;
   /**
-   * The worker's first session was refused, because the access token is invalid or lacks a right. The worker doesn't
-   * retry, unless this callback is undefined.
+   * The worker's first session was refused, because the access token is invalid or lacks a right. If this callback is
+   * set, the worker doesn't retry.
    */
   readonly refused: ((error: Error) => void) | undefined;
 }
@@ -167,7 +167,10 @@ export class OwnerSession {
     );
   }
 
-  /** While `isResting` is true, the worker has no session with this shard, and opens none. Call this before `tick`. */
+  /**
+   * If `isResting` is true, closes the session with this shard, and stops reconnecting until a call with false. Call
+   * this before `tick`.
+   */
   rest(isResting: boolean): void {
     this.#isResting = isResting;
     if (isResting && this.#session !== undefined) this.#lost(this.#session, new Error('the shard has no runs'));
@@ -225,7 +228,8 @@ export class OwnerSession {
 
   #connectLater(error: unknown): void {
     if (this.#isClosed || this.#isResting || this.#retry !== undefined) return;
-    // Before the first session, a server that can't be verified probably means a wrong connection string.
+    // Before the first session, treat authentication errors as fatal. That includes a server whose identity can't be
+    // verified, which probably means that the connection string is wrong.
     const failsStart = isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
     if (failsStart && !this.#hasHadSession && this.#events.refused !== undefined) {
       this.#events.refused(error);

@@ -76,8 +76,8 @@ interface Host {
   /** Why the thread or process was killed, or undefined if it wasn't. */
   killedFor: StopCause | undefined;
   /**
-   * True if SIGTERM or SIGINT ended the process before it could install its handlers. It had not received the run, so
-   * another process executes it.
+   * True if SIGTERM or SIGINT ended the process before it could install its handlers. The process never received the
+   * run, so the pool passes the run to another process.
    */
   wasInterrupted: boolean;
 }
@@ -98,7 +98,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly #clock: Clock;
   readonly #name: string;
   readonly #url: string;
-  /** Empty for JSON. */
+  /** URL of the codec's file. Empty if payloads are JSON. */
   readonly #codecUrl: string;
   readonly #hostScript: URL = hostScript();
   readonly #runIn: 'thread' | 'process';

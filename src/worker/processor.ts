@@ -23,8 +23,8 @@ export interface RunContext extends RunLinks {
    */
   readonly dueMs: number;
   /**
-   * For a job with `after`: the run of each of these jobs, by its name, or by `app/job`. `value` is the run's result. It
-   * is undefined above 64 KiB; `client.runs.result(runId)` loads such a result.
+   * For a job that runs after other jobs: the run of each upstream job, keyed by job name or `app/job`. `value` is the
+   * run's result, or undefined if the result exceeds 64 KiB. Load such a result with `client.runs.result(runId)`.
    */
   readonly after?: Readonly<Record<string, { readonly runId: string; readonly value: unknown }>> | undefined;
   /** The submitter's span, as in the header `traceparent` of W3C Trace Context. Empty if there is none. */
@@ -78,7 +78,7 @@ export interface FileProcessor {
 
 export type Processor = JsonProcessor | BytesProcessor;
 
-/** A processor that holds something between runs, such as a connection. It runs in the worker's own thread. */
+/** A processor that keeps a resource, such as a connection, between runs. It runs in the worker's own thread. */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export interface ManagedProcessor<A = any, R = unknown> {
   /** Called by the worker's `start`, before any run. If it throws, the worker stops, and `close` isn't called. */
@@ -86,13 +86,16 @@ export interface ManagedProcessor<A = any, R = unknown> {
   /** Handles a run, like a `JsonProcessor`. Several runs may be in progress at the same time. */
   readonly process: JsonProcessor<A, R>;
   /**
-   * Called once when the worker stops, which waits at most 10 s for it. After `drain`, no run is in progress. After
-   * `stop`, runs whose signal is aborted may still be.
+   * Called once when the worker stops. The worker waits at most 10 s for this call. After `drain`, no run is in
+   * progress. After `stop`, aborted runs may still be in progress.
    */
   readonly close?: () => unknown;
 }
 
-/** A kind of processor, such as "run this SQL statement". It checks the settings, and opens nothing before `start`. */
+/**
+ * A factory for one kind of processor, such as "run this SQL statement". It must check the settings, and must not open
+ * any resources before the processor's `start` is called.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type ProcessorType<S, A = any, R = unknown> = (settings: S) => ManagedProcessor<A, R>;
 

@@ -18,8 +18,8 @@ export const stoppedOutcome: Readonly<Record<StopCause, taskd.Outcome>> = {
 };
 
 /**
- * A processor returns this if its attempt continues outside the worker. The run must have a timeout. `DetachedReports`
- * ends the attempt.
+ * A processor returns this if its attempt continues outside the worker. The run must have a timeout. The attempt's
+ * outcome is reported later, through `DetachedReports`.
  */
 export const detached: unique symbol = Symbol('detached');
 

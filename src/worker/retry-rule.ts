@@ -7,8 +7,9 @@ import type { AttemptInfo } from './worker-events.js';
 export type RetryDecision = number | false | undefined;
 
 /**
- * Decides what follows an attempt that has failed or timed out. After a timeout, `error` is an `AttemptStopped`. The
- * rule isn't called if the processor threw `NonRetryable` or `RetryAfter`. It can't exceed the run's `attemptsMax`.
+ * Decides whether and when to retry an attempt that has failed or timed out. After a timeout, `error` is an
+ * `AttemptStopped`. The rule isn't called if the processor threw `NonRetryable` or `RetryAfter`. A run never gets more
+ * than `attemptsMax` attempts, whatever the rule returns.
  *
  * An error from a thread or process is a copy without its class, so compare `error.name` instead of using `instanceof`.
  */

@@ -7,10 +7,12 @@ interface Driver {
 
 /**
  * The drivers of one worker: one for the app's home shard, and one for each extra shard of a split app. Tokens, epochs
- * and run ids are offsets in one shard's log, so each driver has its own leases and session. They share the slots.
+ * and run ids are offsets in one shard's log, so each driver has its own leases and session. All drivers share the
+ * worker's slots.
  *
- * A driver is never removed, and only closes its session when its shard needs no worker. It must remember which of its
- * reports were acknowledged. Otherwise a later session could get a lease again that this worker has already executed.
+ * Drivers are never removed. When a shard no longer needs this worker, its driver only closes the session. The driver
+ * must remember which of its reports were acknowledged. Otherwise a later session could receive a lease that this
+ * worker has already executed.
  */
 export class ShardDrivers<D extends Driver> {
   /** The driver of the home shard is first. */
@@ -43,7 +45,7 @@ export class ShardDrivers<D extends Driver> {
     return driver === this.all[0] || this.#wanted.includes(driver);
   }
 
-  /** Call this with the extra shards that the owner of the home shard has named. */
+  /** Starts a driver for each new extra shard. Call this with the list sent by the owner of the home shard. */
   follow(shards: readonly number[]): void {
     for (const shard of shards) {
       if (this.#extra.has(shard)) continue;
@@ -55,7 +57,7 @@ export class ShardDrivers<D extends Driver> {
     this.#wanted = shards.map((shard) => this.#extra.get(shard));
   }
 
-  /** Offers a slot that `driver` has freed. `driver` itself is last, so that a busy shard can't starve the others. */
+  /** Offers a slot freed by `driver` to each driver in turn. `driver` comes last, so it can't starve the others. */
   inTurnAfter(driver: D, offer: (driver: D) => void): void {
     const { all } = this;
     const at = all.indexOf(driver);

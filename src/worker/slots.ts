@@ -1,4 +1,4 @@
-/** A limit on concurrent attempts, of a worker or of one processor. It holds over all sessions of the worker. */
+/** Limits the concurrent attempts of a worker or of one processor. Shared by all of the worker's sessions. */
 export class Slots {
   readonly limit: number;
   used = 0;

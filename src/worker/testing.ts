@@ -1,4 +1,7 @@
-/** The entry `taskd/testing`: tests of processors and of extensions, without a server and with any test runner. */
+/**
+ * Entry point `taskd/testing`: helpers for testing processors and extensions. They need no server, and work with any
+ * test runner.
+ */
 export type { PayloadCodec } from '../client/payload.js';
 export { checkPicker, type PickerTraits } from '../discovery/check-picker.js';
 export { type CodecCases, checkCodec } from './check-codec.js';

@@ -29,7 +29,7 @@ export class Waits {
 
   /** Tests the conditions again. Call this whenever a report is created or acknowledged. */
   check(): void {
-    // `#end` replaces the array, so this loop is safe.
+    // Calling `#end` during iteration is safe, because it replaces the array instead of mutating it.
     for (const wait of this.#waits) if (this.#isStopped() || wait.isOver()) this.#end(wait);
   }
 

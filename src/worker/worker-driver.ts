@@ -38,12 +38,12 @@ import { Slots } from './slots.js';
 import { Waits } from './waits.js';
 import { WorkerEmitter } from './worker-emitter.js';
 
-/** Longer than a takeover by another scheduler. */
+/** `isConnected` becomes false after this long without a ping reply. A normal scheduler takeover is faster. */
 const disconnectedMs = 10_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
-/** If processors return a result or a promise faster than this, `#announce` gets several attempts at a time. */
+/** Threshold for a quick processor call. While calls return faster than this, starts are announced in batches. */
 const quickMs = 0.1;
 /**
  * How long a draining worker waits for each kind of server reply: permission to start its remaining guarded runs, and
@@ -303,7 +303,8 @@ export class WorkerDriver {
       if (this.#session.location !== undefined) this.#fallback.append(this.#session.location, now);
       if (this.#state === 'stopped') return;
       this.#checkOffline(now);
-      // Schedulers of taskd's first release would send these runs back at once.
+      // Return leases that have waited too long for a slot. Skip this for schedulers of taskd's first release, which
+      // would immediately dispatch the same runs to this worker again.
       if (this.#ownerLimitsPrefetch) for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
       this.#planTick();
       this.#planPump();
@@ -316,7 +317,10 @@ export class WorkerDriver {
     return this.#state === 'working' && silentMs < disconnectedMs;
   }
 
-  /** Counts ticks instead of time, because no answer can arrive while this process is blocked. */
+  /**
+   * Aborts the running attempts if no scheduler has answered for `offlineMs`. Counts ticks instead of elapsed time,
+   * because time during which this process was blocked must not count: no answer could arrive then.
+   */
   #checkOffline(now: number): void {
     const { offlineMs = Number.POSITIVE_INFINITY } = this.#options;
     this.#offlineTicks = Math.min(this.#offlineTicks + 1, (now - this.#core.ownerHeardMs) / tickMs);

@@ -27,8 +27,8 @@ export interface WorkerEvents {
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
   /**
-   * A problem with the worker itself: it can't reach a scheduler, can't store a report, or its retry rule or the
-   * `close` of a processor has failed. The worker continues.
+   * A problem with the worker itself. Either it can't reach a scheduler or store a report, or the retry rule or a
+   * processor's `close` has failed. The worker keeps running.
    */
   error: [error: Error];
 }

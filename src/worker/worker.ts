@@ -51,7 +51,7 @@ export type { AttemptInfo, WorkerEvents } from './worker-events.js';
 export const capacityMax = 4_096;
 const slotsDefault = 64;
 const prefetchDefault = 256;
-/** A worker pings its scheduler every second. */
+/** Minimum for `offlineMs`. Covers three pings, which the worker sends once a second. */
 const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
@@ -69,15 +69,15 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   /** Maximum number of runs that wait for a slot in this process. Default: the greater of 256 and `slots`. */
   readonly prefetch?: number;
   /**
-   * If no scheduler has answered for this long, the signals of all attempts are aborted, because their runs may have moved
-   * to other workers. At least 3,000. Default: attempts go on, so that they outlast an outage of the servers.
+   * If no scheduler has answered for this long, the signals of all attempts are aborted, because their runs may have
+   * moved to other workers. At least 3,000. Default: no limit, so attempts survive a server outage.
    */
   readonly offlineMs?: number;
   /** A name that identifies the worker, even after a restart. Default: a random name. */
   readonly workerId?: string;
-  /** Runs with `tags` go only to workers that have all of them. At most 32. */
+  /** This worker's tags, at most 32. A run that has `tags` goes only to workers that have all of those tags. */
   readonly tags?: readonly string[];
-  /** Runs with this `workerZone` prefer this worker. */
+  /** This worker's zone. A run whose `workerZone` matches prefers this worker. */
   readonly zone?: string;
   /** The worker's share of the runs, relative to other workers: 1 to 10,000. Default: `slots`. */
   readonly weight?: number;
@@ -203,7 +203,7 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
     return this.#driver.start();
   }
 
-  /** For a readiness probe: false if no scheduler has answered for 10 s, before `start`, and after `drain` or `stop`. */
+  /** For readiness probes. False before `start`, after `drain` or `stop`, and if no scheduler has answered for 10 s. */
   get isConnected(): boolean {
     return this.#driver.isConnected;
   }

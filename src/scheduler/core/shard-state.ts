@@ -70,9 +70,9 @@ export class ShardState {
   readonly ended: EndedRuns;
   /** Runs that ended after this log offset stay in memory until they are in the history. See unwritten-runs.ts. */
   keptAfter: number = Number.POSITIVE_INFINITY;
-  /** True if these runs stay however many they are. */
+  /** True if there is no limit on the number of runs kept because of `keptAfter`. */
   keepsAll = false;
-  /** The position of the latest end among the runs that this process has removed from memory. */
+  /** The highest `EndPosition` (see unwritten-runs.ts) of any run that this process has evicted from memory. */
   readonly evicted: { cause: number; run: number } = { cause: -1, run: -1 };
   readonly space: LogSpace = new LogSpace();
   readonly recentPayloads: RecentPayloads = new RecentPayloads();
@@ -126,12 +126,12 @@ export class ShardState {
     return job.version === -position - 1 && job.put?.argumentsArtifact === '' ? job.arguments : undefined;
   }
 
-  /** True if the field `arguments_artifact` of records has an effect. */
+  /** True if the replay rules in force support the record field `arguments_artifact`. */
   get hasArtifacts(): boolean {
     return this.rules >= replayRulesArtifacts;
   }
 
-  /** True if the fields and records of `replayRulesPolicies` have an effect. */
+  /** True if the replay rules in force support the fields and records that `replayRulesPolicies` added. */
   get hasPolicies(): boolean {
     return this.rules >= replayRulesPolicies;
   }

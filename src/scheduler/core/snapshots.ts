@@ -50,7 +50,7 @@ export interface JobSnapshot {
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
-  /** The digest of the artifact that has the arguments, or empty. */
+  /** The digest of the artifact that contains the arguments, or empty. */
   readonly argumentsArtifact: string;
   readonly cron: string;
   readonly zone: string;
@@ -76,7 +76,7 @@ export interface JobSnapshot {
   readonly jobPolicy: taskd.JobPolicy.$Properties | null;
   readonly skips: readonly taskd.Skip.$Properties[];
   readonly skippedByReason: readonly number[];
-  /** What the next fire of a job with `after` waits for, as text for users, or empty. */
+  /** For a job that runs after other jobs (`after`): what its next fire waits for, as text for users. May be empty. */
   readonly waitsFor: string;
 }
 

@@ -10,17 +10,17 @@ const { RecordType, RunState } = taskd;
 export const workerGoneMs = 30_000;
 const checkMs = 1_000;
 
-/** How the `Decider` takes a decision. `isLast` is false if the next record is about the same run. */
+/** Receives decisions on behalf of the `Decider`. `isLast` is false if the next record is about the same run. */
 export interface RunDecisions {
   readonly room: number;
   add(row: number, type: number, value: Uint8Array, isLast: boolean): void;
 }
 
-/** Makes the owner's decisions about parents: see part-group.ts. */
+/** Decides when to split a parent run into parts, and when to join the parts again. See part-group.ts. */
 export class Splitter {
   readonly #state: ShardState;
   readonly #owner: Owner;
-  /** For waiting parts of broadcasts, by id: since when their worker has been disconnected. */
+  /** Maps the run id of each waiting broadcast part to the time when its worker was first found disconnected. */
   #goneSinceMs = new Map<number, number>();
   #checkedMs = 0;
 

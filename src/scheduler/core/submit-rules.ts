@@ -29,7 +29,7 @@ export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: num
   return spec.problem;
 }
 
-/** A valid policy needs less than this. */
+/** Size limit for an encoded policy. Every valid policy is smaller. */
 export const policyBytesMax = 8_192;
 
 /** Like `submitProblem`, for the fields that `replayRulesPolicies` has added. */

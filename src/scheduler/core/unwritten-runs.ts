@@ -32,12 +32,12 @@ export class UnwrittenRuns {
     this.#state.keptAfter = cause;
   }
 
-  /** Makes `keepAfter` keep any number of runs. */
+  /** Removes the limit on the number of runs that `keepAfter` keeps. */
   keepAll(): void {
     this.#state.keepsAll = true;
   }
 
-  /** The latest position among the runs that this process has removed from memory. */
+  /** The highest end position of any run that this process has evicted from memory. */
   get evicted(): EndPosition {
     return { ...this.#state.evicted };
   }

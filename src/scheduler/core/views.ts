@@ -95,8 +95,8 @@ export class Views {
   }
 
   /**
-   * Returns the offsets of the records with the arguments and results of an app's jobs and runs, sorted. Leaves out runs
-   * that ended before `endedSinceMs`, except dead letters.
+   * Returns the sorted offsets of the records that contain the arguments and results of an app's jobs and runs. Omits
+   * runs that ended before `endedSinceMs`, unless they are dead letters.
    */
   payloadOffsets(appId: number, endedSinceMs: number): Float64Array {
     const { runs, queues, jobs } = this.#state;
@@ -130,7 +130,7 @@ export class Views {
     return (this.#sessions.find(sessionId)?.leasing ?? 0) > 0;
   }
 
-  /** Returns a job for `Dependencies`. */
+  /** Returns a job that is in force. `Dependencies` uses this to look up the jobs that another job runs after. */
   upstream(appId: number, name: string): Job | undefined {
     const job = this.#state.jobs.find(appId, name);
     return job?.isInForce ? job : undefined;
@@ -149,7 +149,7 @@ export class Views {
     return run !== undefined && run < uncommittedFrom ? run : undefined;
   }
 
-  /** If the record at `offset` has repeated an earlier one, returns the run of the earlier one. Otherwise `offset`. */
+  /** Returns the id of the original run if the record at `offset` is a duplicate. Otherwise returns `offset`. */
   original(offset: number): number {
     return this.#state.duplicates.find(offset) ?? offset;
   }
@@ -175,7 +175,7 @@ export class Views {
     for (const appId of this.#state.queues.apps.keys()) yield [appId, this.#stats(appId, activities.get(appId))];
   }
 
-  /** Checks the sessions and leases once, for one app or for all. */
+  /** Collects the `Activity` of one app, or of all apps, in a single pass over the sessions and leases. */
   #activities(appId: number | undefined): Map<number, Activity> {
     const { runs, queues } = this.#state;
     const found = new Map<number, Activity>();

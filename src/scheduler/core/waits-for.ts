@@ -1,4 +1,4 @@
-/** Says what an unfinished run waits for, as text that follows "waits for". */
+/** Describes what an unfinished run is waiting for. Each text completes the phrase "waits for …". */
 
 import { taskd } from '../../wire/generated/messages.js';
 import type { Job } from './job-table.js';
@@ -73,7 +73,8 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   if (isEndless && calendars.length > 0 && !job.paused && job.nextFireMs === undefined) {
     return 'its calendars exclude all times of its schedule: change them, or the schedule';
   }
-  // A run keeps its settings, so a change doesn't help a run that its old settings hold up.
+  // A run keeps the settings that it was created with, even after its job changes. So check whether the job's current
+  // run (`job.turn`) predates the last change, and is stuck because of its old settings.
   const turn = job.turn < 0 || job.turn > job.version ? 0 : runs.find(job.turn);
   if (turn === 0) return '';
   const parts = runs.hasTrait(turn, Trait.PARENT) ? relations.groups.get(turn)?.parts : undefined;

@@ -16,8 +16,9 @@ const hotPeriods = 6;
 const quietPeriods = 120;
 
 /**
- * Splits and merges apps by measurement. The counts of hot and quiet periods are only in memory, so they start again
- * with the process. Every scheduler counts quiet periods, so that a new owner of the home shard continues the count.
+ * Splits and merges apps automatically, based on the load measured in each period of `periodMs`. The counts of hot and
+ * quiet periods are kept only in memory, so a restart resets them. Every scheduler counts quiet periods, so the count
+ * continues if the app's home shard gets a new owner.
  */
 export class AutoSplit {
   readonly #runtime: Runtime;
@@ -71,7 +72,10 @@ export class AutoSplit {
     if (++this.#hot.periods >= hotPeriods && this.#addShard(appId, appRate, load)) this.#hot = undefined;
   }
 
-  /** Adds a shard of a scheduler that has none of the app's shards, and less than half of this process's `load`. */
+  /**
+   * Tries to give the app one more shard, and returns false if it can't. The new shard's owner must own none of the
+   * app's shards yet, and its load must be less than half of `load`, which is the load of this process.
+   */
   #addShard(appId: number, appRate: number, load: number): boolean {
     const app = this.#apps.withId(appId);
     const { open = [], byHand = false, offset: replaces = 0 } = this.#apps.splits.of(appId) ?? {};
@@ -89,7 +93,7 @@ export class AutoSplit {
     return true;
   }
 
-  /** An app is quiet while all its shards together have less than half the rate at which it was split. */
+  /** Merges quiet apps. An app is quiet while its total attempt rate is below half the rate that caused its split. */
   #checkQuiet(): void {
     const quiet = new Map<number, number>();
     for (const { app, open, used, byHand, limitPerSecond, offset } of this.#apps.splits.all()) {
@@ -104,7 +108,7 @@ export class AutoSplit {
     this.#quiet = quiet;
   }
 
-  /** If the write fails, the measurement starts again. */
+  /** Writes the change to the log. If the write fails, the count of hot or quiet periods starts over. */
   async #write(change: taskd.IAppSplit & { appId: number }, message: string): Promise<void> {
     const { logger } = this.#runtime;
     const fields = { app: this.#apps.nameOf(change.appId), extraShards: change.shards ?? [] };

@@ -9,7 +9,7 @@ export class LoadMeter {
   readonly #drivers: readonly ShardDriver[];
   #sampledMs: number;
   #busyMs: number;
-  /** By shard, then by app. A shard whose log is still being read has no totals. */
+  /** Total attempts at the last sample, by shard and app. Undefined for a shard whose log is still being read. */
   #totals: (ReadonlyMap<number, number> | undefined)[] = [];
   #rates: ReadonlyMap<number, number>[] = [];
 
@@ -44,7 +44,7 @@ export class LoadMeter {
     this.#busyMs = busyMs;
   }
 
-  /** The attempts per second of each app that had any in the last period. */
+  /** Maps each app id to its attempts per second in this shard during the last period. Omits idle apps. */
   ratesIn(shard: number): ReadonlyMap<number, number> {
     return this.#rates[shard] ?? new Map<number, number>();
   }

@@ -15,8 +15,9 @@ export function ownerLoad(owner: string, shards: readonly Candidate[]): number {
 }
 
 /**
- * Chooses the next shard for an app that has the shards `taken`. Prefers, in this order: a scheduler with few of the
- * app's shards, a scheduler with little load, a shard that the app has used before, and a shard with little load.
+ * Chooses one more shard for an app. `taken` lists the app's current shards. Prefers, in this order: a scheduler with
+ * few of the app's shards, a scheduler with little load, a shard that the app has used before, and a shard with little
+ * load.
  */
 export function nextShard(shards: readonly Candidate[], taken: readonly number[]): Candidate | undefined {
   const takenBy = shards.filter(({ shard }) => taken.includes(shard)).map(({ owner }) => owner);

@@ -1,11 +1,11 @@
 /**
  * Enforces an app's limits over all its shards. New runs of an app with limits go to its home shard. But extra shards
- * may have runs from before the limits were set, and replays of their dead letters.
+ * may still contain runs from before the limits were set, and runs created by replaying dead letters.
  *
- * Each shard subtracts the leases of the others from the limits. It sees these leases with a delay, so two shards must
- * not grant leases at the same time. Therefore the shards take turns, by the broker's clock, while runs wait in an
- * extra shard. Each turn ends with a gap, in which the others read its leases. The home shard also takes the turns of
- * shards in which no run waits.
+ * Each shard subtracts the other shards' leases from the limits. It sees those leases only after a delay, so two shards
+ * must not grant leases at the same time. While runs are waiting in an extra shard, the shards therefore take turns,
+ * timed by the broker's clock. Each turn ends with a pause (`gapMs`), so that the other shards can read the new leases.
+ * If an extra shard has no waiting runs, the home shard uses that shard's turn.
  */
 import { BatchClass } from '../../batch/header.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -14,9 +14,9 @@ import type { ShardDriver } from '../shard-driver.js';
 import type { Split, SplitTable } from './split-table.js';
 
 const turnMs = 1_000;
-/** The limits are exact if every scheduler reads a record within this time after its decision. */
+/** Pause at the end of each turn. The limits are exact if every lease reaches all schedulers within this time. */
 const gapMs = 250;
-/** A shard that is held back looks again after this time, because other shards don't wake it. */
+/** Polling interval for a throttled shard. It must poll, because changes in other shards don't wake it. */
 const againMs = 50;
 const unlimited = Number.POSITIVE_INFINITY;
 
@@ -24,9 +24,9 @@ export class SharedLimits {
   readonly #clock: Clock;
   readonly #splits: SplitTable;
   readonly #drivers: readonly ShardDriver[];
-  /** By `shard/appId`: since when runs have waited in an extra shard, and when that was last seen. */
+  /** When runs began waiting in an extra shard, and when they were last seen waiting. Keyed by `shard/appId`. */
   readonly #waits = new Map<string, { readonly sinceMs: number; readonly seenMs: number }>();
-  /** The shards to which a copy of some app's limits is being written. */
+  /** Shards for which `#hasCopy` has a write in progress. */
   readonly #copying = new Set<number>();
   readonly #waking = new Set<number>();
 
@@ -73,8 +73,8 @@ export class SharedLimits {
   }
 
   /**
-   * True if an extra shard's runs have waited long enough for the home shard to know of them. If `isLast`, the caller
-   * may lease all of them, so the next run must wait again.
+   * True if an extra shard's runs have waited long enough for the home shard to have seen them. Pass `isLast` if the
+   * caller may lease all the waiting runs. The wait then starts over for the next run.
    */
   #isSeen(key: string, isLast: boolean): boolean {
     const nowMs = this.#clock.monotonicMs();
@@ -87,8 +87,9 @@ export class SharedLimits {
   }
 
   /**
-   * True if an extra shard has the same limits as the home shard. Otherwise copies them to its log, because replay
-   * records the times of leases only under a rate.
+   * True if an extra shard has the same limits as the home shard. Otherwise starts copying the limits to the extra
+   * shard's log, and returns false. The copy is needed because replay tracks lease times only for apps that have a rate
+   * limit in that shard.
    */
   #hasCopy(shard: number, appId: number, limits: taskd.AppLimits | undefined): boolean {
     const copy = this.#drivers[shard]!.core.views.app(appId)?.limits;
@@ -117,8 +118,9 @@ export class SharedLimits {
 }
 
 /**
- * Each of `count` shards has one turn in a cycle, and a hash of the cycle's number decides which one begins. In a fixed
- * order, runs that take about one cycle would always end in the turn of the same shard.
+ * Returns the index of the shard whose turn it is. Each of the `count` shards gets one turn per cycle. A hash of the
+ * cycle number picks the shard that goes first. With a fixed order, runs that last about one cycle would always free
+ * their capacity during the same shard's turn.
  */
 function turnAt(nowMs: number, count: number): number {
   const turn = Math.floor(nowMs / turnMs);

@@ -11,7 +11,7 @@ import { LoadMeter } from './load-meter.js';
 import { SharedLimits } from './shared-limits.js';
 import { Splits } from './splits.js';
 
-/** Holds the parts of this folder for one scheduler, and answers the calls about splits. */
+/** Creates a scheduler's components for splitting apps, and handles the calls `splitApp` and `submitTargets`. */
 export class SplitService {
   readonly shards: Splits;
   readonly limits: SharedLimits;

@@ -14,7 +14,8 @@ export interface Split {
   readonly open: readonly number[];
   /**
    * All extra shards that were ever open. The list never shrinks: a closed shard keeps its ended runs and dead letters,
-   * and gets new runs from replays and from clients that don't know of the merge yet.
+   * and can still get new runs. These come from replayed dead letters, or from clients that haven't learned of the
+   * merge yet.
    */
   readonly used: readonly number[];
   /** See `AppSplit`. */
@@ -41,7 +42,7 @@ export class SplitTable {
     return this.#byAppId.values();
   }
 
-  /** Applies an `AppSplit`, and returns its app. Returns undefined if the record is void. */
+  /** Applies an `AppSplit`, and returns its app. Returns undefined if the record is invalid or outdated. */
   replay(
     { value, offset }: Pick<StoredRecord, 'value' | 'offset'>,
     { batchClass, appendTimestampMs: appendMs }: Pick<CommittedBatch, 'batchClass' | 'appendTimestampMs'>,

@@ -57,8 +57,9 @@ export class Splits {
   }
 
   /**
-   * The processors whose runs may go to extra shards: each has a worker, and none has a worker that serves only the
-   * home shard. An app with limits has none. Call this only in the owner of the app's home shard.
+   * Returns the processors whose runs may go to extra shards. A processor qualifies if it has at least one worker, and
+   * all its workers support split apps. The list is empty for an app with limits. Call this only in the owner of the
+   * app's home shard.
    */
   spreadProcessors({ appId, shard }: BoundApp): string[] {
     const { core, sessions } = this.#drivers[shard]!;
@@ -114,7 +115,7 @@ export class Splits {
   }
 }
 
-/** True if the shard can take runs. Its replay rules show that all schedulers support splits. */
+/** True if the shard can take runs. The check of the replay rules ensures that all schedulers support splits. */
 function isUsable({ isCurrent, isDamaged, core }: ShardDriver): boolean {
   return isCurrent && !isDamaged && core.owner !== undefined && core.rules >= replayRulesCheckpoints;
 }
