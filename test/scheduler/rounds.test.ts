@@ -77,3 +77,29 @@ t.test('a join does not wait for a branch that waits for a job with another sche
     t.same(joins, [[3, 1]]);
   }),
 );
+
+t.test('a join of a whole chain does not stay one round behind', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const { joins } = await roundsGraph(stage, { clean: ['root', 500], report: ['clean', 500] });
+    await client.jobs.put('a', 'join', { processor: 'join', after: ['root', 'clean', 'report'] });
+    for (const job of ['root', 'clean', 'root']) await client.jobs.run('a', job).then(() => elapse(2_000));
+    t.same(joins, [
+      [1, 1, 1],
+      [2, 2, 2],
+    ]);
+  }),
+);
+
+t.test('a join does not wait for a round that has not reached the job at which its branches part', (t) =>
+  onStage(async (stage) => {
+    const { client, elapse } = stage;
+    const { joins } = await roundsGraph(stage, { fork: ['root', 1_000], left: ['fork', 0], right: ['fork', 300] });
+    await client.jobs.put('a', 'join', { processor: 'join', after: ['left', 'right'] });
+    for (const ms of [900, 3_000]) await client.jobs.run('a', 'root').then(() => elapse(ms));
+    t.same(joins, [
+      [1, 1],
+      [2, 2],
+    ]);
+  }),
+);

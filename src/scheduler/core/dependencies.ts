@@ -109,10 +109,10 @@ export class Dependencies {
       // result of another.
       const isStale = !isUsed && after.length > 1 && newestRun > success!.cause;
       const isOld = !isUsed && afterWithinMs > 0 && success!.endedMs < logMs - afterWithinMs;
-      if (!isUsed && !isStale && !isOld) {
-        return behind.has(upstream.job) ? `${name} to succeed in the latest round` : inputOf(reference, upstream)!;
-      }
+      const isBehind = !isUsed && behind.has(upstream.job);
+      if (!isUsed && !isStale && !isOld && !isBehind) return inputOf(reference, upstream)!;
       const hasFailed = upstream.job.liveCount === 0 && newestRun > (success?.cause ?? -1);
+      if (isBehind && !hasFailed) return `${name} to succeed in the latest round`;
       return `${name} to succeed${hasFailed ? `: its run ${formatRunId(upstream.shard, newestRun)} did not` : ''}`;
     });
   }

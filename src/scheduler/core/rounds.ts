@@ -21,16 +21,22 @@ export type EdgesOf = (job: Job) => readonly (Edge | undefined)[];
 
 /** Returns the inputs that are behind. */
 export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job> {
-  const lineages = inputs.map((input) => lineageOf(input, edgesOf));
+  const lineages = inputs.map((input) => lineageOf([input], edgesOf));
   const seen = new Set<Job>();
   const sources = new Set<Job>();
   for (const lineage of lineages) for (const job of lineage) (seen.has(job) ? sources : seen).add(job);
+  /** True if an input reaches one of the upstream jobs of `source` by a path that avoids `source`. */
+  const isBypassed = (source: Job): boolean => {
+    const reached = lineageOf(inputs, (job) => (job === source ? [] : edgesOf(job)));
+    return [...lineageOf([source], edgesOf)].some((job) => job !== source && reached.has(job));
+  };
   const known = new Map<Job, boolean>();
   const isBehind = (job: Job): boolean => {
-    if (sources.has(job)) return false;
     if (known.has(job)) return known.get(job)!;
     // Guard against infinite recursion. Concurrent changes by two clients can create a dependency cycle.
     known.set(job, false);
+    // If all paths to its upstream jobs pass through this source, rounds begin here, so it is never behind.
+    if (sources.has(job) && !isBypassed(job)) return false;
     const edges = edgesOf(job);
     // Expect a fire only if every upstream job has a new success or is behind. An upstream job on an unrelated schedule
     // might not run in this round.
@@ -41,9 +47,9 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
   return new Set(inputs.filter((input, i) => [...lineages[i]!].some((job) => sources.has(job)) && isBehind(input)));
 }
 
-/** Returns the job and all its direct and indirect upstream jobs. */
-function lineageOf(first: Job, edgesOf: EdgesOf): Set<Job> {
-  const lineage = new Set([first]);
+/** Returns `jobs` and all their direct and indirect upstream jobs. */
+function lineageOf(jobs: readonly Job[], edgesOf: EdgesOf): Set<Job> {
+  const lineage = new Set(jobs);
   for (const job of lineage) for (const edge of edgesOf(job)) if (edge !== undefined) lineage.add(edge.job);
   return lineage;
 }
