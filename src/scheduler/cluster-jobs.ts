@@ -43,7 +43,7 @@ export class ClusterJobs implements JobDirectory {
   async withResults(links: DispatchEffect['links']): Promise<DispatchEffect['links']> {
     if (!links?.inputs?.length) return links;
     const inputs = links.inputs.map(async (input) => {
-      const record = await this.#drivers()[input.shard ?? 0]?.records.at(input.cause ?? 0);
+      const record = await this.#drivers()[input.shard ?? 0]?.records.undamagedAt(input.cause ?? 0);
       return { ...input, result: runDetails(succeeded, undefined, undefined, record).result };
     });
     return { ...links, inputs: await Promise.all(inputs) };

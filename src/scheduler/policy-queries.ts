@@ -69,11 +69,12 @@ async function withOutcomes(
   const page: taskd.PartView.$Properties[] = [];
   let bytes = 0;
   for (const [i, part] of parts.entries()) {
+    const record = records[i] ?? (part.cause < 0 ? undefined : await driver.records.undamagedAt(part.cause));
     const {
       result,
       resultArtifact = '',
       error,
-    } = runDetails({ state: part.state!, attempt: 0 }, undefined, undefined, records[i]);
+    } = runDetails({ state: part.state!, attempt: 0 }, undefined, undefined, record);
     bytes += result.length + 3 * error.length;
     if (bytes > pageBytesMax && i > 0) break;
     page.push({ ...part, result, resultArtifact, error });

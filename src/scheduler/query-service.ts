@@ -102,7 +102,7 @@ export class QueryService {
       }
       this.checkMayView(run.appId, call.peer);
       const app = this.#apps.nameOf(run.appId);
-      wholeRunView(driver.shard, app, run, (offset) => driver.records.at(offset)).then(
+      wholeRunView(driver.shard, app, run, (offset) => driver.records.undamagedAt(offset)).then(
         (view) => call.reply({ run: view, applied: driver.core.nextOffset - 1, cause: Math.max(0, run.causeAt) }),
         (error: unknown) => call.fail(error),
       );

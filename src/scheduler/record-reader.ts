@@ -1,4 +1,4 @@
-import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import type { StoredRecord } from '../batch/record.js';
 import type { LogSubscription, TaskLog } from '../coordinator/task-log.js';
 import type { Clock } from '../runtime/clock.js';
@@ -61,6 +61,16 @@ export class RecordReader {
     const place = this.#space.placeOf(offset);
     const record = place < 0 ? undefined : await this.#request(place);
     return record === undefined && this.#hasMoved(offset, place) ? this.at(offset) : this.#within(record, offset);
+  }
+
+  /** Like `at`, but rejects with DATA_LOSS if the record is damaged. Use it where undefined would pass for no result. */
+  async undamagedAt(offset: number): Promise<StoredRecord | undefined> {
+    const record = await this.at(offset);
+    if (record !== undefined) return record;
+    return this.copies(Float64Array.of(offset), 1).then(
+      ([copy]) => copy,
+      (error: unknown) => (isTaskdError(error, ErrorCode.DATA_LOSS) ? Promise.reject(error) : undefined),
+    );
   }
 
   #request(offset: number): Promise<StoredRecord | undefined> {

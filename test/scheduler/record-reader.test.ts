@@ -149,3 +149,21 @@ t.test('a pass does not read on over many large records', async (t) => {
   );
   t.equal(log.passes, 3);
 });
+
+t.test('undamagedAt tells a damaged record from one that does not exist', async (t) => {
+  const { clock, log, end } = await filled([3]);
+  const missing = new RecordReader(log, clock, new LogSpace()).undamagedAt(end + 1);
+  const damaged: TaskLog = {
+    ...log,
+    read: (_offset, reader) => {
+      clock.defer(() => reader.lost(0, new TaskdError(ErrorCode.DATA_LOSS, 'a wrong CRC')));
+      return { poke() {}, close() {} };
+    },
+  };
+  const rejection = t.rejects(new RecordReader(damaged, clock, new LogSpace()).undamagedAt(1), {
+    message: 'a wrong CRC',
+  });
+  await clock.settle();
+  t.equal(await missing, undefined);
+  await rejection;
+});
