@@ -99,3 +99,20 @@ function invalid(message: string): TaskdError {
 
 /** Unlike `instanceof Uint8Array`, also true for bytes from another realm, such as a test in Jest. */
 export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array;
+
+/**
+ * Copies options that are read after an `await`, because the caller may change them in the meantime. Copies dates, arrays
+ * and plain objects, down to `depth` levels. Unlike `structuredClone`, it keeps invalid values, so that the usual checks
+ * report them.
+ */
+export function snapshot<V>(value: V, depth = 3): V {
+  if (typeof value !== 'object' || value === null || depth === 0) return value;
+  if ('getTime' in value && typeof value.getTime === 'function') {
+    const ms: unknown = value.getTime();
+    return { getTime: () => ms } as V;
+  }
+  if (Array.isArray(value)) return value.map((each) => snapshot(each, depth - 1)) as V;
+  const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
+  if (!isPlain) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, snapshot(each, depth - 1)])) as V;
+}

@@ -1,5 +1,5 @@
 import { checkBoolean, type DateLike } from '../base/option-values.js';
-import { checkOptions, type OptionNames } from '../base/options.js';
+import { checkOptions, type OptionNames, snapshot } from '../base/options.js';
 import type { Job } from './job.js';
 import {
   checkNewProcessor,
@@ -78,27 +78,9 @@ export function jobChange(
   checkBoolean(change.paused, 'paused');
   const { paused, expectedVersion, arguments: given, ...settings } = change;
   const encoded = given == null ? given : encodePayload(given, 'the arguments', codec);
-  const definition = { ...copied(settings, settingsDepth), arguments: encoded } as DefinitionChange;
+  const definition = { ...snapshot(settings), arguments: encoded } as DefinitionChange;
   const isChanged = Object.values(definition).some((value) => value !== undefined);
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
-}
-
-/** How deep `copied` must go. The most deeply nested settings are `retry.delaysMs[i]` and `after[i].job`. */
-const settingsDepth = 3;
-
-/**
- * Copies dates, arrays and plain objects. Unlike `structuredClone`, it passes other values through unchanged, so that
- * validation can report them.
- */
-function copied<V>(value: V, depth: number): V {
-  if (typeof value !== 'object' || value === null || depth === 0) return value;
-  if ('getTime' in value && typeof value.getTime === 'function') {
-    const ms: unknown = value.getTime();
-    return { getTime: () => ms } as V;
-  }
-  if (Array.isArray(value)) return value.map((each) => copied(each, depth - 1)) as V;
-  if (Object.prototype.toString.call(value) !== '[object Object]') return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copied(each, depth - 1)])) as V;
 }
 
 /** Returns the job's arguments in the form that a `JobDefinition` takes: `arguments` or `argumentsArtifact`. */

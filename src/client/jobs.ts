@@ -223,9 +223,10 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   async list(appName: string, options: ListOptions = {}): Promise<readonly Job[]> {
     checkOptions(options, 'jobs.list', listNames);
     const limit = countLimit(options.limit ?? Number.POSITIVE_INFINITY, 'limit');
+    const first = options.after ?? '';
     return this.#schedulers.using(appName, false, undefined, async (app) => {
       const jobs: Job[] = [];
-      let after = options.after ?? '';
+      let after = first;
       while (jobs.length < limit) {
         const countMax = Math.min(limit - jobs.length, pageMax);
         const request = { ...appFields(app), countMax, after, withArguments: true };

@@ -111,7 +111,9 @@ export class TopicProducer {
       const { topics } = this.#network;
       const since = topics.clock.now();
       const sinceMs = since.monoMs;
-      const delay = isDelayed(record) ? record : undefined;
+      // Copy the delay, because it is read again after the caller may have reused `record`.
+      const { deliverAtMs, delayMs, delayLevel } = record;
+      const delay = isDelayed(record) ? ({ deliverAtMs, delayMs, delayLevel } as Delay) : undefined;
       if (delay !== undefined) {
         deliverAtOf(delay, topics.clock.delayFrom(since));
         // If our estimate of the broker's clock may be wrong, force a topic lookup. Its response includes the broker's

@@ -240,3 +240,14 @@ t.test('headers may be a Map or Headers', (t) => {
   t.throws(() => newRecord({ headers: new Map([[1, 'x']]) as never }), { code: ErrorCode.INVALID });
   t.end();
 });
+
+t.test('a record keeps its delay if the caller reuses the object', async (t) => {
+  const { client } = await brokerAndClient(t);
+  await client.topics.create('orders', 1, false);
+  const producer = topicProducer(client);
+  t.teardown(() => producer.close());
+  const record = { value: 'x', delayMs: 60_000 };
+  const sent = producer.send('orders', record);
+  record.delayMs = -1;
+  await t.resolves(sent);
+});

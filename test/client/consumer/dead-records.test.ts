@@ -149,7 +149,10 @@ t.test('purged dead letters are no longer listed', async (t) => {
   await rig.send('bad 1', 'bad 2');
   const list = await letters(rig, 2);
   t.equal((await rig.dead.purge(group, {}, { dryRun: true })).length, 2);
-  t.same(await rig.dead.purge(group, { error: 'bad 1' }), [list[0]!.id]);
+  const filter = { error: 'bad 1' };
+  const purging = rig.dead.purge(group, filter);
+  filter.error = 'bad';
+  t.same(await purging, [list[0]!.id], 'the filter counts as it was at the call');
   t.same(
     (await rig.dead.list(group)).map(({ id }) => id),
     [list[1]!.id],
