@@ -178,7 +178,9 @@ export class SessionStream {
     let bytes = 0;
     let count = 0;
     for (const dispatch of this.#dispatches) {
-      bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * (dispatch.job?.length ?? 0);
+      const { job, processor, traceparent, argumentsArtifact } = dispatch;
+      bytes += dispatchBytes + (dispatch.arguments?.length ?? 0) + 3 * ((job?.length ?? 0) + (processor?.length ?? 0));
+      bytes += (traceparent?.length ?? 0) + (argumentsArtifact?.length ?? 0);
       if (dispatch.links != null) bytes += linksBytes(dispatch.links);
       if (count > 0 && (bytes > pushBytesMax || count >= pushCountMax)) break;
       count++;

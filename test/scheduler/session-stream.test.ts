@@ -178,3 +178,13 @@ t.test('a dispatch is sent at once; an acknowledgement waits for the end of the 
   session.flush();
   t.same([stream.pushed.length, stream.flushed], [2, 2]);
 });
+
+t.test('long names count towards the size of a frame', async (t) => {
+  const stream = new FakeStream();
+  const session = new SessionStream(1, 1, stream, lastRead);
+  const texts = { processor: 'p'.repeat(128), traceparent: 't'.repeat(55), argumentsArtifact: 'a'.repeat(71) };
+  for (let token = 1; token <= 4_096; token++) session.dispatch({ run: token, token, ...texts });
+  session.flush();
+  t.equal(stream.tokens().length, 4_096);
+  t.ok(Math.max(...stream.sizes) <= 256 * 1_024);
+});
