@@ -25,7 +25,7 @@ import { parsePath } from './paths.js';
 import { parseBytes, parseCount, parseDurationTo, parsePeriod, parseRate, parseShareOrBytes } from './quantities.js';
 import { parseQuota, parseSizeQuota } from './quota-rates.js';
 import type { CertificateFiles } from './security/own-certificate.js';
-import { isEveryAddress } from './security/reachable.js';
+import { isEveryAddress, reachable } from './security/reachable.js';
 import {
   allRoleNames,
   type Command,
@@ -363,7 +363,8 @@ export function readConfig(
   // If this broker also runs a name server, assume by default that all brokers do.
   const withBrokers = roles.includes('nameserver') ? brokers : undefined;
   const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? [];
-  const cluster = roles.includes('nameserver') ? 1 + otherNameServers(nameServers, listen).length : 0;
+  const self = values.advertise ?? reachable(listen);
+  const cluster = roles.includes('nameserver') ? 1 + otherNameServers(nameServers, self).length : 0;
   if (values.onPeerLoss !== undefined && cluster !== 2 && areValid('role', 'nameServers', 'join', 'listen', 'port')) {
     faults.push(
       `${origin.get('onPeerLoss')} is ${JSON.stringify(raw.onPeerLoss)}: it is only for clusters with two name servers, and ` +

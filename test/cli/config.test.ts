@@ -201,6 +201,8 @@ t.test('the `--name-servers` of a name server may include its own address', asyn
   ]);
   t.same(otherNameServers(config.nameServers, { host: 'localhost', port: 3 }).length, 2);
   t.equal(read({ nameServers: '127.0.0.1:2', onPeerLoss: 'expire' }).onPeerLoss, 'expire');
+  const pair = { listen: '0.0.0.0:7400', advertise: 'a:7400', nameServers: 'a:7400,b:7400', onPeerLoss: 'expire' };
+  t.equal(read(pair).onPeerLoss, 'expire', 'a name server finds itself in the list by its advertised address');
   t.equal(read({ staticInstances: 'x/y.yaml' }).staticInstancesFile, '/x/y.yaml');
   t.match(faults('roles', { role: 'nameserver', listen: '127.0.0.1:1', nameServers, onPeerLoss: 'expire' }), [
     /--on-peer-loss is "expire": it is only for clusters with two name servers, and this one has 3/,
