@@ -47,7 +47,7 @@ function publishTypes(root) {
     const names = Object.keys(require(join(modules, script))).join(', ');
     const lines = [
       `'use strict';`,
-      `module.exports = process.env.JEST_WORKER_ID ? ${nativeRequire}('${target}') : require('${target}');`,
+      `module.exports = typeof jest === 'object' ? ${nativeRequire}('${target}') : require('${target}');`,
       `0 && (module.exports = { ${names} });`,
     ];
     writeFileSync(join(commonjs, script), `${lines.join('\n')}\n`);

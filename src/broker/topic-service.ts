@@ -197,7 +197,7 @@ export class TopicService {
       throw new TaskdError(ErrorCode.INVALID, message);
     }
     if (brokers > 1 && config?.flushIntervalMs) {
-      const message = `topic "${name}" can't have a flush interval, because several brokers sync each record: leave it out`;
+      const message = `topic "${name}" can't have a flush interval, because replicated brokers sync every record: leave it out`;
       throw new TaskdError(ErrorCode.INVALID, message);
     }
   }

@@ -27,7 +27,7 @@ export interface ControlClient {
   readonly alarms: Pick<Alarms, 'list' | 'test'>;
   readonly artifacts: Pick<Artifacts, keyof Artifacts>;
   readonly topics: Pick<Topics, 'list' | 'create' | 'alter' | 'remove' | 'describe'>;
-  producer(): Pick<TopicProducer, 'send' | 'room' | 'flush'>;
+  producer(options?: { readonly deliveryTimeoutMs: number }): Pick<TopicProducer, 'send' | 'room' | 'flush'>;
   consumer(options: ConsumerOptions): Pick<Consumer, 'run' | 'runBatch' | 'close' | 'stats'>;
   cancelDelayed(id: string): Promise<boolean>;
   nodes(): Promise<readonly NodeInfo[]>;

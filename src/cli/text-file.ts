@@ -1,5 +1,5 @@
 /** Reads text files, accepting the encodings and line endings of common editors. */
-import { fstatSync, openSync, readFileSync } from 'node:fs';
+import { fstatSync, readFileSync, statSync } from 'node:fs';
 import { InvalidArgumentError } from 'commander';
 
 const byteOrderMark = '\ufeff';
@@ -14,8 +14,8 @@ export function readFileBytes(path: string, bytesMax: number): Buffer {
   const name = path === '-' ? 'standard input' : path;
   let bytes: Buffer;
   try {
-    const file = path === '-' ? 0 : openSync(path, 'r');
-    if (fstatSync(file).size > bytesMax) throw new InvalidArgumentError(tooLarge(name, bytesMax));
+    if ((path === '-' ? fstatSync(0) : statSync(path)).size > bytesMax)
+      throw new InvalidArgumentError(tooLarge(name, bytesMax));
     bytes = readFileSync(path === '-' ? 0 : path);
   } catch (error) {
     if (error instanceof InvalidArgumentError) throw error;

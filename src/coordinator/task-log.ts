@@ -12,7 +12,10 @@ export interface CommittedBatch {
 
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
-  /** True if `batch` may be slow. An in-process log then starts its next write before it calls `batch`. */
+  /**
+   * True if `batch` may be slow. If more than a few records are new, an in-process log then starts its next write
+   * before it calls `batch`.
+   */
   readonly isSlow?: boolean;
   batch(batch: CommittedBatch): void;
   /**

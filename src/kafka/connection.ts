@@ -179,7 +179,7 @@ export class KafkaConnection {
     }
     if (/CERT|SIGNATURE|ISSUER/.test(root?.code ?? '')) {
       return refused(
-        `fails the check of certificates (${root!.code}): correct ca=, cert= or key= in --log, or the host name`,
+        `failed certificate verification (${root!.code}): correct ca=, cert= or key= in --log, or the host name`,
       );
     }
     if (root?.code?.startsWith('E') && !/^(?:ECONNRESET|EPIPE|ERR_)/.test(root.code)) {
@@ -187,8 +187,9 @@ export class KafkaConnection {
         `${broker} can't be reached (${root.code}): start it, or correct its address in --log or advertised.listeners`,
       );
     }
+    const missing = sasl === undefined ? 'tls=true or sasl=' : 'tls=true';
     const guess =
-      tls === undefined ? (sasl === undefined ? 'tls=true or sasl=' : 'tls=true') : 'sasl= or cert=, or has no TLS';
-    return unavailable(`${broker} has closed the connection: it has stopped, or its port needs ${guess} in --log`);
+      tls === undefined ? `its port needs ${missing} in --log` : 'its port has no TLS, or --log needs sasl= or cert=';
+    return unavailable(`${broker} has closed the connection: it has stopped, or ${guess}`);
   }
 }

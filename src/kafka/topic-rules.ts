@@ -53,7 +53,7 @@ export function unsafeSettings(rule: TopicRule, replicas: number, found: Readonl
     /^(?:producer|uncompressed)$/.test(value),
   );
   check('max.message.bytes', 'refuses large batches', (value) => Number(value) >= messageBytesMin);
-  check('message.timestamp.type', "lets the clients' clocks decide");
+  check('message.timestamp.type', "takes timestamps from the clients' clocks");
   check('unclean.leader.election.enable', 'can lose acknowledged records');
   if (replicas === 1) check('flush.messages', 'loses acknowledged records in a power loss');
   else check('min.insync.replicas', 'acknowledges records that only one broker has', (value) => Number(value) >= 2);

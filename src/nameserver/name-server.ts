@@ -458,7 +458,7 @@ export class NameServer {
     const { namespace, group, service, isProtected } = effect;
     const what = isProtected
       ? 'most instances of a service became unhealthy: clients use all of its instances'
-      : 'a service has recovered';
+      : 'a service is no longer protected';
     this.#logger.warn({ namespace, group, service }, what);
     this.#watches.protectionChanged(namespace, group, service, isProtected);
   }

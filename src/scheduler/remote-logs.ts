@@ -35,19 +35,24 @@ export class RemoteLogs implements SchedulerDeps {
   async ensureTopic(name: string, partitions: number, config?: TopicConfig): Promise<TopicMetadata> {
     for (;;) {
       try {
-        return await this.#clients.topics.create(name, partitions, true, config);
+        return await this.#createOrFind(name, partitions, config);
       } catch (error) {
-        // The topic already exists with a different partition count. Use it as it is.
-        if (isTaskdError(error, ErrorCode.ALREADY_EXISTS)) {
-          // Evict the cached metadata, because the broker may have restarted with a different data folder.
-          this.#clients.topics.forgetNamed(name);
-          return this.#clients.topics.named(name);
-        }
         if (!isTaskdError(error) || this.#isClosed || isCallerError(error)) throw error;
         this.#runtime.logger.warn({ topic: name, reason: error.message }, 'waiting for a broker');
       }
       await new Promise<void>((resolve) => this.#runtime.clock.timer(pauseMs, resolve));
     }
+  }
+
+  #createOrFind(name: string, partitions: number, config: TopicConfig | undefined): Promise<TopicMetadata> {
+    const { topics } = this.#clients;
+    return topics.create(name, partitions, true, config).catch((error: unknown) => {
+      if (!isTaskdError(error, ErrorCode.ALREADY_EXISTS)) throw error;
+      // The topic exists with a different partition count, so use it as it is. Evict the cached metadata, because the
+      // broker may have restarted with a different data folder.
+      topics.forgetNamed(name);
+      return topics.named(name);
+    });
   }
 
   taskLog(topicId: number, partition: number): TaskLog {

@@ -155,7 +155,7 @@ export class SessionService {
     if (other === undefined || other.incarnation === session.incarnation || other.isDraining) return;
     this.#runtime.logger.warn(
       { worker: workerId, peer: this.peerOf(session.id), otherPeer: this.peerOf(other.id) },
-      'two connected workers have the same id, so only the newer one gets runs: if both are alive, change --worker-id or workerId',
+      'two connected workers have the same id, so only one at a time gets runs: if both are alive, change --worker-id or workerId',
     );
   }
 

@@ -314,7 +314,8 @@ export class WorkerDriver {
   /** True if a scheduler has answered a ping recently. */
   get isConnected(): boolean {
     const silentMs = this.#runtime.clock.monotonicMs() - this.#core.ownerHeardMs;
-    return this.#state === 'working' && silentMs < disconnectedMs;
+    const isStarting = this.#attached.length > 0;
+    return this.#state === 'working' && !isStarting && silentMs < disconnectedMs;
   }
 
   /**

@@ -62,7 +62,7 @@ t.test('a line may be folded inside a character, and an endless rule says where 
   const text = ics('SUMMARY:\xc3|\xa9 DTSTART:2030|1128 RRULE:FREQ=YEARLY;BYMONTH=11;BYDAY=4TH');
   const { days, notes } = read(Buffer.from(text.replaceAll('|', '\r\n '), 'latin1'));
   t.same([days.length, days.at(-1)], [21, '2050-11-24']);
-  t.match(notes, [/^f:2, "é": its days are stored until 2050-12-31/]);
+  t.match(notes, [/^f:2, "é": it recurs, and was expanded only through 2050-12-31/]);
 });
 
 t.test('what a calendar cannot hold is reported with its line', async (t) => {

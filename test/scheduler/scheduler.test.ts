@@ -253,8 +253,9 @@ t.test('two live workers with one id are reported; a restarted worker is not', a
   const warnings = () => rig.warnings.filter(({ message }) => message.includes('have the same id'));
   const start = async () => {
     const worker = rig.worker('shop', { work: () => {} });
+    const starting = worker.start();
     t.notOk(worker.isConnected);
-    await worker.start();
+    await starting;
     t.ok(worker.isConnected);
     return worker;
   };

@@ -34,7 +34,7 @@ test("an entry loads in a sandbox like Jest's, whose require knows no ES modules
   const __filename = join(root, manifest.exports['./testing']!.require!.default);
   const module = { exports: {} as typeof import('../../src/worker/run-processor.js') };
   const builtInsOnly = (name: string): unknown => (name.startsWith('node:') ? require(name) : t.fail(`needs ${name}`));
-  const globals = { module, require: builtInsOnly, __filename, process: { env: { JEST_WORKER_ID: '1' } } };
+  const globals = { module, require: builtInsOnly, __filename, jest: {} };
   runInNewContext(readFileSync(__filename, 'utf8'), globals);
   const processor = runInNewContext('async (bytes) => new Uint8Array([bytes.length, 255])') as () => unknown;
   const outcome = await module.exports.runProcessor(

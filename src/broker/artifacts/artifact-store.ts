@@ -324,7 +324,7 @@ export class ArtifactStore {
       return;
     }
     const message = hasInodes
-      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts, which leave twice --min-free unused: free some space`
+      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts (uploads must leave twice --min-free available): free some space`
       : "the broker's disk has too few free inodes for more artifacts (see df -i): delete some files or artifacts";
     if (!this.#hasWarned) this.#runtime.logger.warn({ app }, message);
     this.#hasWarned = true;

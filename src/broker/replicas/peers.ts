@@ -114,7 +114,7 @@ export class Peers implements LinkHost {
       this.#refusals.set(link, error);
       if (refusal.code === ErrorCode.DATA_REPLACED) this.onOutdated(error);
       else if (this.#logged.add(error.message))
-        this.#runtime.logger.error({ reason: error.message }, 'two brokers do not fit together');
+        this.#runtime.logger.error({ reason: error.message }, 'another broker refused the connection');
     }
     if (link.answer !== undefined) this.#member?.set.connected();
     this.onMet();
@@ -184,5 +184,5 @@ function refusedBy({ id, address }: Link, cause: TaskdError): TaskdError {
   const { code, message } = cause;
   const who = `broker ${id} at ${formatAddress(address)}`;
   const why = code === ErrorCode.UNKNOWN_METHOD ? 'it runs without --brokers: start it with the same list' : message;
-  return new TaskdError(ErrorCode.CONFLICT, `${who} has refused this one: ${why}`, { cause });
+  return new TaskdError(ErrorCode.CONFLICT, `${who} refused this broker: ${why}`, { cause });
 }

@@ -57,7 +57,9 @@ export function icsDays(text: string, path: string, nowMs: number): CalendarFile
         throw new InvalidArgumentError(`${place(entry.line)}: ${limit}: shorten or remove events`);
       }
       if (event.isCut) {
-        notes.push(`${place(entry.line)}: its days are stored until ${dayText(lastDay)}; put the file again by then`);
+        notes.push(
+          `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; put the file again before then`,
+        );
       }
     } catch (error) {
       if (!(error instanceof Unsupported)) throw error;

@@ -2,6 +2,7 @@
  * Makes one HTTP call, and follows its redirects among the allowed hosts. Uses `node:http`, because `fetch` has time
  * limits of its own and refuses some ports.
  */
+import { isUtf8 } from 'node:buffer';
 import { type IncomingHttpHeaders, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { AllowedHosts, Headers } from './allowed-hosts.js';
@@ -67,8 +68,9 @@ export async function call(
     }
     const response = await send(next, hosts, signal);
     const { statusCode: status = 0, headers } = response;
-    // Node.js reads headers as Latin-1, but servers send paths in UTF-8.
-    const location = Buffer.from(headers.location ?? '', 'latin1').toString();
+    // Node.js reads headers as Latin-1, but most servers send paths in UTF-8.
+    const raw = Buffer.from(headers.location ?? '', 'latin1');
+    const location = raw.toString(isUtf8(raw) ? 'utf8' : 'latin1');
     if (status === 202 && first.hasCallback) {
       response.destroy();
       return { url, method, status, headers, start: Buffer.alloc(0), bytes: 0 };

@@ -289,7 +289,7 @@ async function repair(
 ): Promise<ExitCode> {
   const { output, files } = offline;
   if (await files.exists(`${folder}/${brokersName}`)) {
-    const text = `${folder} belongs to one of several brokers, and a repair would make its log differ from theirs`;
+    const text = `${folder} belongs to a replicated broker, and a repair would make its log differ from the other replicas`;
     const remedy = 'start the broker, and it copies a damaged log from the others; or start it with an empty folder';
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }

@@ -8,9 +8,7 @@ import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../name-servers.js';
 import type { Protection } from '../security/protection.js';
 import { bodyBytesMax, HttpApi } from './api.js';
-
-/** Shorter than the usual timeouts of proxies, 30 or 60 s, so that the caller gets taskd's own error. */
-const deliveryTimeoutMs = 25_000;
+import { deliveryTimeoutMs } from './routes/topics.js';
 
 /**
  * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the

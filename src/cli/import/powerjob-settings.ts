@@ -66,7 +66,10 @@ function setWorkers(draft: Draft, row: Row): void {
   const dispatch = choice(row, 'dispatch_strategy', dispatchStrategies);
   if (execution === 'BROADCAST') {
     job.broadcast = true;
-    draft.differs('a broadcast has no preProcess and postProcess', 'name a processor for the end with --summary');
+    draft.differs(
+      'a broadcast has no preProcess and postProcess',
+      'use --summary to name a processor that runs after all parts',
+    );
   } else if (dispatch === 'RANDOM') job.strategy = 'random';
   if (execution === 'MAP' || execution === 'MAP_REDUCE') {
     draft.differs(`it is a single run, not ${execution}`, 'call runs.map in the processor, with a summary to reduce');

@@ -47,7 +47,7 @@ export async function refuseSecondKeys(
   if (running === undefined) return;
   const text = `${dataFolder} has no keys, but the broker at ${formatAddress(running)} already belongs to a cluster`;
   const remedy =
-    'to join it, set TASKD_JOIN; "taskctl tokens add NAME --node" on another broker prints such a string. ' +
+    'to join it, set TASKD_JOIN; "taskctl tokens add NAME --node" on another broker prints its value. ' +
     'To replace all keys, stop all servers first';
   throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
 }

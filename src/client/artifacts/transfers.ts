@@ -208,9 +208,13 @@ export class Transfers {
     const answer = await this.ask(verifyArtifacts, { app, digest: wanted }).catch(() => undefined);
     const isRepaired = answer?.checked === 1 && answer.damaged.length === 0;
     const remedy = isRepaired ? 'the server now has an intact copy, so read it again' : 'upload it again';
-    throw new TaskdError(ErrorCode.DATA_LOSS, `${formatDigest(wanted)} arrived with other content: ${remedy}`, {
-      retry: isRepaired ? Retry.SAME : Retry.NEVER,
-    });
+    throw new TaskdError(
+      ErrorCode.DATA_LOSS,
+      `the downloaded content does not match ${formatDigest(wanted)}: ${remedy}`,
+      {
+        retry: isRepaired ? Retry.SAME : Retry.NEVER,
+      },
+    );
   }
 
   async #putWhole(app: string, group: readonly Source[], keepMs: number): Promise<number> {

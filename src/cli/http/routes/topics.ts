@@ -78,11 +78,14 @@ function recordOf({ key, value, headers, deliverAt, ...rest }: z.infer<typeof ne
   });
 }
 
+/** Shorter than the usual timeouts of proxies, 30 or 60 s, so that the caller gets taskd's own error. */
+export const deliveryTimeoutMs = 25_000;
+
 /** One cached producer per client. Closing the client also closes its producer. */
 const producers = new WeakMap<ControlClient, ReturnType<ControlClient['producer']>>();
 
 async function produce(client: ControlClient, name: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {
-  const producer = producers.get(client) ?? client.producer();
+  const producer = producers.get(client) ?? client.producer({ deliveryTimeoutMs });
   producers.set(client, producer);
   const ends = await Promise.allSettled(records.map((record) => producer.send(name, record)));
   const done = ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
