@@ -1,6 +1,6 @@
 import { keyPartition } from './murmur2.js';
 
-/** The topic that stores consumer groups. The leader of a partition coordinates the groups in this partition. */
+/** The topic that stores consumer groups. Each partition's leader coordinates the groups stored there. */
 export const groupsTopic = '__groups';
 export const groupsTopicPartitions = 8;
 

@@ -40,7 +40,7 @@ export class IdRanges {
     else this.#ranges.push({ first, end: first + count });
   }
 
-  /** Returns two numbers for each range: how many ids were skipped before it, and how many it has. */
+  /** Returns two numbers for each range: the size of the gap before the range, and the range's length. */
   save(): number[] {
     return this.#ranges.flatMap(({ first, end }, i) => [first - (this.#ranges[i - 1]?.end ?? 1), end - first]);
   }

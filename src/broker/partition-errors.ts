@@ -28,5 +28,7 @@ export function stopped(hasFollowers: boolean): TaskdError {
 }
 
 export function notLeading(): TaskdError {
-  return new TaskdError(ErrorCode.NOT_LEADER, 'this broker no longer leads; ask another one', { retry: Retry.OTHER });
+  return new TaskdError(ErrorCode.NOT_LEADER, 'this broker is no longer the leader; ask another one', {
+    retry: Retry.OTHER,
+  });
 }

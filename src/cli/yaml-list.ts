@@ -99,7 +99,7 @@ function refuseWrappedList(top: Record<string, unknown>, path: string, { noun, r
   if (required.some((key) => Object.hasOwn(top, key))) return;
   for (const [key, value] of Object.entries(top)) {
     if (Object.hasOwn(readers, key) || !Array.isArray(value) || !value.every(isMapping)) continue;
-    throw new InvalidArgumentError(`${path}: leave out "${key}:", so that the file is only the list of ${noun}s`);
+    throw new InvalidArgumentError(`${path}: leave out "${key}:", so that the file contains only the list of ${noun}s`);
   }
 }
 

@@ -209,7 +209,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   }
 
   async #closeAll(): Promise<void> {
-    // Consumers close first, because their handlers may use this client.
+    // Close the consumers first, because their handlers may use this client.
     await Promise.all([...this.#consumers].map((consumer) => consumer.closeAll()));
     await this.#schedulers.commandsEnded(commandsMsMax);
     this.#schedulers.close();

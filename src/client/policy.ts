@@ -46,7 +46,7 @@ export interface RunPolicy {
   readonly concurrency?: number;
   /** Limits how often runs start, including retries. Applies to the same runs as `concurrency`. */
   readonly rate?: Rate;
-  /** The key's weight: how many of its runs start each time it is served. 1 to 1,000. Default 1. */
+  /** The key's weight: how many of its runs start each time the scheduler serves the key. 1 to 1,000. Default 1. */
   readonly share?: number;
   /** Default 'least-dispatched'. */
   readonly strategy?: Strategy;
@@ -94,7 +94,7 @@ export interface JobPolicy<Time = number> {
   readonly calendars?: readonly string[];
   /** The job fires once all these jobs have succeeded since it last fired. At most 10 jobs. */
   readonly after?: readonly JobReference[];
-  /** `after` ignores successful runs that are older than this. */
+  /** Maximum age of a successful run that counts for the `after` setting. */
   readonly afterWithinMs?: number;
   /** Other apps whose jobs may run after this job and read its results. */
   readonly sharedWith?: readonly string[];

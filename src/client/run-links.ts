@@ -43,7 +43,7 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   };
 }
 
-/** For a run of a job with `after`: calls `of` for each upstream run, and returns the values by job name. @internal */
+/** Maps each upstream run (see the job setting `after`) through `of`. The result is keyed by job name. @internal */
 export function byInput<T>(
   message: taskd.RunLinks.$Properties,
   of: (runId: string, result: Uint8Array) => T,

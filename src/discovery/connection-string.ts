@@ -76,5 +76,5 @@ export function parseConnectionString(text: string): ClusterEntry | string {
   if (/taskd:\/\/|eyJ[\w-]*\.[\w-]+\./.test(file ?? ''))
     return 'the path after ca= contains a token: was it pasted twice?';
   if (file !== undefined) return { servers, credentials: { token, authority: file } };
-  return 'after the ? there must be ca=sha256: and 64 hexadecimal digits, ca=FILE or ca=system: was the end cut off?';
+  return 'the "?" must be followed by ca=sha256:HASH (64 hexadecimal digits), ca=FILE or ca=system: was the end cut off?';
 }

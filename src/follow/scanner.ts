@@ -271,8 +271,8 @@ export class Scanner {
   async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
     const withoutFile = own.filter((source) => !isFound(source)).reverse();
     withoutFile.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
-    // Prefer a complete copy. A copy ends before our read position if we read lines that were written after the copy
-    // was made, but before the truncation.
+    // Prefer a complete copy. Rotation copies a file and then truncates it. If we read lines written between those two
+    // steps, the copy ends before our read position.
     for (const wanted of ['same', 'shorter']) {
       for (const source of withoutFile) {
         const { saved } = source;
@@ -303,7 +303,7 @@ export class Scanner {
     if (source === undefined) return false;
     const { saved } = source;
     if (/^(?:\xff\xfe|\xfe\xff)/.test(saved.head)) {
-      this.#sources.warn(found.path, 'it is in UTF-16, whose lines are not recognised: write it in UTF-8');
+      this.#sources.warn(found.path, 'it is in UTF-16, which is not supported: write the file in UTF-8');
       return false;
     }
     for (const original of found.isLive ? [] : [...(this.#sources.groups.get(group) ?? []), ...added]) {

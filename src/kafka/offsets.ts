@@ -1,9 +1,9 @@
 /**
  * Asks Kafka for the start and the end of partitions.
  *
- * Asking only the leader for the end offset is not safe. A leader that was paused or cut off doesn't know that it has
- * been replaced, and reports a stale offset. A shard's owner that trusted this offset would miss the `Acquire` record
- * with which another scheduler took over the shard.
+ * It is not safe to rely on the leader alone for the end offset. A leader that was paused or cut off doesn't know that
+ * it has been replaced, and reports a stale offset. If a shard's owner trusted this offset, it could miss another
+ * scheduler's takeover (an `Acquire` record).
  *
  * So followers must confirm the leader's epoch. A record of a later epoch is committed only if `min.insync.replicas`
  * replicas know that epoch. No such record can exist if more than (replicas − `min.insync.replicas`) replicas are still

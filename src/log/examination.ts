@@ -125,7 +125,7 @@ class Examiner {
       const size = await this.#with(path, (handle) => handle.size());
       found.push(new Segment(base, path, size, size));
     }
-    // Ignore segments that lie wholly below the log's start. A crash interrupted their removal.
+    // Ignore segments that lie wholly below the log's start. They remain if a crash interrupted a trim.
     while (found.length > 1 && found[1]!.base <= this.#state.logStart) found.shift();
     return found;
   }

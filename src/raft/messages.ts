@@ -1,8 +1,8 @@
 /**
  * The messages and the persistent state of a Raft group's replicas.
  *
- * The Raft log is a partition's log. An *entry* is a batch, so it takes up one or more offsets. A position in the log is
- * an *end*: the offset after an entry. `T` is the content of a batch, which Raft never looks at.
+ * The Raft log is a partition's log. An *entry* is a batch, so it takes up one or more offsets. Log positions are given
+ * as *ends*: an end is the offset just past an entry. `T` is the content of a batch, which Raft never looks at.
  */
 
 /**
@@ -37,7 +37,7 @@ export interface HardState {
   readonly term: number;
   /** The candidate that this replica voted for in this term. */
   readonly vote: number | undefined;
-  /** True if this replica has lost synced entries. It doesn't vote until a leader has replaced them. */
+  /** True if this replica has lost synced entries. It doesn't vote until a leader has sent them again. */
   readonly isDamaged: boolean;
 }
 

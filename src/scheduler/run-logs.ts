@@ -2,8 +2,8 @@
  * Stores the log lines of runs in the topic taskd.run-logs, and finds the lines of one run there.
  *
  * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
- * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
- * the partition in that period.
+ * before the run's start to a minute after its end. The cost of a read therefore depends on the partition's total log
+ * volume in that period.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import {
@@ -43,7 +43,7 @@ export class RunLogs {
   #topic: Promise<TopicInfo> | undefined;
   #storingBytes = 0;
   #readers = 0;
-  /** For each run whose worker has announced more lines: the deadline for these lines. Keyed by run id. */
+  /** By run id: when to stop waiting for the further lines that the run's worker has announced. */
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();

@@ -2,7 +2,8 @@ import type { Address } from '../runtime/net.js';
 
 /**
  * Decides which scheduler should own which shards, so that schedulers share the work and take over from each other. The
- * assignment is only advisory, to avoid contention. The shard's log determines the actual owner: see shard-driver.ts.
+ * assignment is advisory: it only keeps schedulers from competing for a shard. The shard's log determines the actual
+ * owner: see shard-driver.ts.
  */
 export interface ShardAssignment {
   /** The callback `changed` is called when shards are assigned to this process. */

@@ -6,7 +6,8 @@
  * `SessionEvents.refused` is called and the worker doesn't retry.
  *
  * A new session begins with three messages: attach, ping, and claim (the list of leases that the worker still holds).
- * Before sending them, a reconnecting worker checks that its leases weren't lost in a restore from backup.
+ * Before sending them, a reconnecting worker checks that its leases still exist, because the broker may have been
+ * restored from a backup.
  */
 
 import { ErrorCode, errorCodeName, isTaskdError } from '../base/errors.js';
@@ -33,7 +34,7 @@ const answerLateMs = 500;
 const lookAgainMs = 200;
 const backoffMinMs = 20;
 const backoffMaxMs = 1_000;
-/** An outage is reported after this long, and then at most this often. */
+/** Delay before an outage is first reported. Also the minimum time between two reports. */
 const reportMs = 500;
 /** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
 const refusedMs = 60_000;
@@ -168,7 +169,7 @@ export class OwnerSession {
   }
 
   /**
-   * If `isResting` is true, closes the session with this shard, and stops reconnecting until a call with false. Call
+   * If `isResting` is true, closes this shard's session, and doesn't reconnect until `rest(false)` is called. Call
    * this before `tick`.
    */
   rest(isResting: boolean): void {

@@ -6,7 +6,7 @@ interface Wait {
   timer: Timer | undefined;
 }
 
-/** The conditions that a worker waits for, for example while it drains. */
+/** Lets a worker wait until a condition holds, for example while draining. */
 export class Waits {
   readonly #clock: Clock;
   readonly #isStopped: () => boolean;

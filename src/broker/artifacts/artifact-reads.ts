@@ -14,7 +14,7 @@ import type { ArtifactFile, ArtifactTable } from './artifact-table.js';
 const regionBytesMin = 64 * 1024;
 /** Maximum number of unsent `FileRegion`s, each of which keeps a file open. Further ranges are read into memory. */
 const regionsMax = 512;
-/** A page of `verify` ends after this many bytes. */
+/** One call of `verify` stops once it has checked this many bytes. */
 const verifyBytes = 256 * 1024 * 1024;
 
 export interface ReadRange {

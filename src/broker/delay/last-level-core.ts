@@ -60,7 +60,7 @@ export class LastLevelCore {
   readonly #open = new Map<number, OpenFire>();
   /** Live Cancels in log order, keyed by the origin of their record (see `originOf`). */
   readonly #cancels = new Map<number, LiveCancel>();
-  /** Keys of `#cancels` whose `cancelKeepMs` has passed. `dropCancels` drops each once its record can't arrive. */
+  /** Origins of Cancels that have outlived `cancelKeepMs`. Each is dropped once its record can no longer arrive. */
   #expiredCancels: number[] = [];
   /**
    * Records that were cancelled or fired before their due time, as measured by the log's timestamps. Keyed by origin,
@@ -123,7 +123,7 @@ export class LastLevelCore {
     return this.#targets.size;
   }
 
-  /** When `advance` has something to do next. Undefined if no record waits for its due time. */
+  /** The next time at which `advance` has work to do. Undefined if no record waits for its due time. */
   get nextDueMs(): number | undefined {
     return this.#wheel.nextDueMs();
   }

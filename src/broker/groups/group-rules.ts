@@ -122,7 +122,7 @@ export function groupFull(group: string): TaskdError {
 }
 
 export function tooManyGroups(group: string): TaskdError {
-  const message = `there is no room for group "${group}": its coordinator may have ${groupsMax} groups, of which ${groupsMax - memberlessGroupsMax} are reserved for groups with members; remove unused groups ("taskctl groups rm")`;
+  const message = `there is no room for group "${group}": its coordinator has a limit of ${groupsMax} groups, of which ${groupsMax - memberlessGroupsMax} are reserved for groups with members; remove unused groups ("taskctl groups rm")`;
   return new TaskdError(ErrorCode.QUOTA, message);
 }
 

@@ -59,8 +59,8 @@ export class Downloads {
   }
 
   /**
-   * Downloads the files that this broker lacks, and makes all its copies of `names` durable. Returns the failures.
-   * Rejects if this broker's disk fails or is full.
+   * Downloads each file in `names` that this broker lacks. Then syncs the directories, so that all local copies are
+   * durable, whether new or old. Returns the failures. Rejects if this broker's disk fails or is full.
    */
   async copy(lifetime: Lifetime, names: readonly string[], options: DownloadOptions): Promise<Failure[]> {
     const failures: Failure[] = [];

@@ -138,7 +138,7 @@ export class Leading implements LeaderLog, ReadableLog {
       return await reading;
     } catch (error) {
       if (!isTaskdError(error, ErrorCode.DATA_LOSS) || !this.#commands.foundDamage(error)) throw error;
-      const message = "this broker's copy of the records is damaged, and another broker takes over; try again";
+      const message = "this broker's copy of the records is damaged, so another broker is taking over; try again";
       throw new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100, cause: error });
     }
   }

@@ -2,7 +2,7 @@
  * The role `broker` in a cluster of replicated brokers. README.md in this folder explains the parts.
  *
  * To start: bind the port, open the folder or join (joining.ts), open the replicas, connect to the others.
- * To stop: hand over if this broker leads, stop its services, stop the replicas, close the logs.
+ * To stop: hand over any leadership, stop the services, stop the replicas, close the logs.
  */
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -29,9 +29,9 @@ import { canLead, Terms } from './terms.js';
 
 const { BrokerFolder } = taskd;
 
-/** How often the stamps (see brokers-file.ts) are saved while they change. */
+/** How often changed stamps are saved. A *stamp* is a counter that reveals an outdated folder: see brokers-file.ts. */
 const stampMs = 5_000;
-/** A broker that has lost its disk raises its stamp by this much, so that the lost disk is refused if it returns. */
+/** After losing its disk, a broker raises its stamp by this much. If the old disk reappears, it counts as outdated. */
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
 /**
@@ -65,7 +65,7 @@ export class ReplicatedBroker {
   #stampedVersion = 0;
   #isStopped = false;
 
-  /** Registers the handlers. Call `open` once the server listens, because the brokers need each other to start. */
+  /** Registers the handlers. Call `open` once the server is listening, because the brokers need each other to start. */
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
@@ -185,7 +185,10 @@ export class ReplicatedBroker {
     addReplicaMetrics(metrics, () => this.#health(), this.#terms, this.#store!);
   }
 
-  /** Hands over if this broker leads, and never leads again. Call this while the server still accepts requests. */
+  /**
+   * Hands over leadership if this broker is the leader, and keeps the broker from becoming leader again. Call this
+   * while the server still accepts requests.
+   */
   async leave(): Promise<void> {
     const set = this.#set;
     if (set === undefined) return;
@@ -235,7 +238,8 @@ export class ReplicatedBroker {
     await stamps.save(seenStamp === 0 ? 1 : seenStamp + lostDiskStamps);
     if (seenStamp === 0) logger.info({ clusterId }, 'this broker has joined the cluster');
     else {
-      const text = 'this broker has lost its data: it copies everything from the others, and does not vote until then';
+      const text =
+        'this broker has lost its data: it will copy everything from the other brokers, and will not vote until the copy is complete';
       logger.warn({ folder: dataFolder }, text);
     }
     return stamps;
@@ -291,7 +295,7 @@ export class ReplicatedBroker {
     const stamps = this.#stamps!;
     this.#terms.check(this.#peers.links);
     const nowMs = this.#runtime.clock.monotonicMs();
-    // Save only while another broker is up. An outdated folder must not raise its stamp before it was checked.
+    // Save only while a peer is up. Otherwise an outdated folder could raise its stamp before any peer checks it.
     if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
     const { version } = set;
     if (version === this.#stampedVersion && !stamps.hasChanged) return;

@@ -98,7 +98,7 @@ async function sendMail(
     return rejected.length === 0 ? undefined : `the mail server refused these recipients: ${rejected.join(', ')}`;
   } catch (error) {
     if (/certificate/.test(String(error))) {
-      throw new Error(`${(error as Error).message}: to trust the mail server, name its CA file in NODE_EXTRA_CA_CERTS`);
+      throw new Error(`${(error as Error).message}: to trust the mail server, set NODE_EXTRA_CA_CERTS to its CA file`);
     }
     throw signal.aborted ? new Error(`the server did not accept the mail within ${mailTimeoutMs / 1_000} s`) : error;
   } finally {

@@ -36,10 +36,10 @@ export function parseComponents(text: string, path: string): Component[] {
     const parent = open.at(-1)!;
     const invalid = (problem: string): Error =>
       new InvalidArgumentError(`${path}:${line} is not valid iCalendar: ${problem}`);
-    if (property === undefined) throw invalid('expected NAME:VALUE; a line that continues another begins with a space');
+    if (property === undefined) throw invalid('expected NAME:VALUE; a continuation line must start with a space');
     const name = property.value.toUpperCase();
     if (parent === root && (property.name !== 'BEGIN' || name !== 'VCALENDAR')) {
-      throw invalid('it is outside of BEGIN:VCALENDAR and END:VCALENDAR; remove it');
+      throw invalid('this line is outside of BEGIN:VCALENDAR and END:VCALENDAR; remove it');
     }
     if (property.name === 'BEGIN') {
       open.push({ name, line, properties: [], children: [] });

@@ -15,7 +15,7 @@ export interface LastOutput {
   readonly stdout: string;
   readonly stderr: string;
 
-  /** Sentences about output that is missing. */
+  /** Notes for the user that say which output was left out. */
   readonly notes: readonly string[];
 }
 

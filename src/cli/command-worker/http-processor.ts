@@ -104,7 +104,7 @@ async function callbackUrl(callbacks: Callbacks | undefined, context: RunContext
     throw finalFailure('this worker takes no callbacks: start it with --callback-listen and --callback-key');
   }
   if (context.deadline === undefined) {
-    throw finalFailure('a run with a callback needs a timeout, or it could wait forever: give it one with --timeout');
+    throw finalFailure('a run with a callback needs a timeout, or it could wait forever: set one with --timeout');
   }
   return callbacks.urlFor(context).catch((error: Error) => Promise.reject(failure(error.message)));
 }
@@ -166,7 +166,7 @@ function networkProblem({ code, message }: NodeJS.ErrnoException): string {
   if (code === 'EPROTO' && message.includes('wrong version'))
     return 'the service does not speak TLS at this port: use http://';
   if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code ?? '')) {
-    return `${message}. If the service has a private authority, name its certificate in the worker's NODE_EXTRA_CA_CERTS`;
+    return `${message}. If the service uses a private CA, set NODE_EXTRA_CA_CERTS on the worker to the CA's certificate file`;
   }
   // If a host has several addresses and all fail, the error has only a code.
   return message || String(code);

@@ -48,7 +48,7 @@ const purging: BulkAction = { noun: 'dead letter', done: 'purged', isDestructive
 export function addDeadLetters(program: Command, withSession: WithSession): void {
   const dlq = program
     .command('dlq')
-    .description('dead letters: runs of an app, and records of a group, that used up their attempts');
+    .description('dead letters: runs and consumer-group records that have used up their attempts');
 
   addFilter(
     dlq
@@ -167,7 +167,7 @@ function addChange(dlq: Command, verb: string): Command {
       `with --all: only runs in these states: ${deadStates.join(', ')}`,
       parseStates(deadStates),
     );
-  return addFilter(addRunFilter(command, '--all'), '; with --all: only runs created then');
+  return addFilter(addRunFilter(command, '--all'), '; with --all: only runs created in that period');
 }
 
 /** Checks that the flags fit the chosen dead letters: an id, --all or --group. Returns the value of --group. */
@@ -265,7 +265,7 @@ async function replayRuns(
 
 /**
  * Checks that the user gave exactly one of two things: --group, or an app name or dead letter id (passed in `other`).
- * The parameter `what` is the name of the second choice in the usage error. Returns the value of --group, if given.
+ * The usage error describes `other` with the text in `what`. Returns the value of --group, if given.
  */
 function oneOf(command: Command, other: string | undefined, flags: DeadFlags, what: string): string | undefined {
   if ((other === undefined) === (flags.group === undefined)) {

@@ -25,7 +25,7 @@ interface BackfillFlags {
 export function addJobFires(jobs: Command, withSession: WithSession): void {
   jobs
     .command('fires <app> <name>')
-    .description("list the times of a job's schedule, past or future")
+    .description("list a job's scheduled times, past or future")
     .option('--from <instant>', 'the start of the period (default: now)', parseInstant)
     .option('--to <instant>', 'the end of the period, inclusive', parseInstant)
     .option('--limit <n>', 'maximum number to list (default: 10; with --to: 1000)', parseCount(1, 100_000))
@@ -47,9 +47,13 @@ export function addJobFires(jobs: Command, withSession: WithSession): void {
 
   jobs
     .command('backfill <app> <name>')
-    .description("create a run for each time of a job's schedule in a period, even if the job has run at that time")
+    .description('create a run for each scheduled time in a period, even if the job already ran at that time')
     .requiredOption('--from <instant>', 'the start of the period', parseInstant)
-    .requiredOption('--to <instant>', 'the end of the period, inclusive; a date means its first moment', parseInstant)
+    .requiredOption(
+      '--to <instant>',
+      'the end of the period, inclusive; a date means the start of that day',
+      parseInstant,
+    )
     .option('--dry-run', 'only list the times')
     .addHelpText(
       'after',

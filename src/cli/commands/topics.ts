@@ -41,7 +41,7 @@ export function addTopics(program: Command, withSession: WithSession): void {
     );
 
   withSettings(topics.command('create <topic>'))
-    .description('create a topic; it can be used when the command returns')
+    .description('create a topic, and wait until it is ready for use')
     .requiredOption(
       '--partitions <n>',
       'number of partitions; a group can have at most one active consumer per partition',
@@ -75,7 +75,7 @@ Examples:
     .description(`change the settings of a topic, or add partitions ${settingNames}`)
     .option(
       '--partitions <n>',
-      'new, larger number of partitions; new records of a key may go to another partition',
+      'new, larger number of partitions; later records with the same key may go to a different partition',
       parsePartitions,
     )
     .addHelpText(
@@ -143,7 +143,7 @@ function withSettings(command: Command): Command {
     .option('--retention <duration>', 'delete records older than this, or "forever" (initially 7d)', parseRetention)
     .option(
       '--retention-bytes <size>',
-      'delete the oldest records of a partition above this size, such as 10GiB, or "none"',
+      'size limit per partition, such as 10GiB, or "none"; above the limit, the oldest records are deleted',
       parseSize,
     )
     .option(

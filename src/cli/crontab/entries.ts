@@ -56,7 +56,7 @@ function variableOf(text: string): [name: string, value: string] | undefined {
   const value = withoutEndBlanks(match[4]!);
   if (!/^["']/.test(value)) return [name, value];
   if (value.indexOf(value[0]!, 1) !== value.length - 1) return undefined;
-  // Debian's cron also removes blanks at the end inside the quotes, and then a second pair of quotes.
+  // Like Debian's cron, trim trailing blanks from the quoted text, then strip any inner pair of quotes.
   return [name, withoutEndBlanks(value.slice(1, -1)).replace(/^(["'])(.*)\1$/s, '$2')];
 }
 
@@ -80,7 +80,7 @@ export function readEntry(text: string, hasUserColumn: boolean): Entry {
   const match = /^-?(@[^ \t]*|[\d*~][^ \t]*(?:[ \t]+[^ \t]+){4})(?:[ \t]+(.*))?$/s.exec(text);
   if (match === null) {
     const remedy = 'write five time fields and a command on one line, with plain spaces, or begin the line with #';
-    throw new WrongLine('it is not a line of a crontab', remedy);
+    throw new WrongLine('it is not a valid crontab line', remedy);
   }
   let rest = match[2] ?? '';
   if (/^[*?](?:[ \t]|$)/.test(rest)) {

@@ -33,7 +33,7 @@ export function setDailyWindow(draft: Draft, window: DailyWindow, zone: string, 
     const last = new Date(times.pop()! * 1_000).toISOString().slice(11, 19);
     fields = timeFields(times);
     if (fields === undefined) {
-      throw new Refusal('no cron expression has the times of its daily window', 'create several jobs with --cron');
+      throw new Refusal('its daily window cannot be written as one cron expression', 'create several jobs with --cron');
     }
     draft.differs(`it doesn't fire at ${last}, the last time of its daily window`, 'add a second job for that time');
   }

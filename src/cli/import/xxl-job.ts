@@ -6,7 +6,7 @@ import { byId, readExport } from './export-file.js';
 import { quoted, Refusal, type Row } from './row.js';
 import { prefixOf } from './sql-dump.js';
 
-/** The names with `qrtz` are those of version 2.0. */
+/** The tables to read. In version 2.0, their names contain `qrtz`. */
 const wanted = /^xxl_job_(?:qrtz_trigger_)?(?:info|group)$/;
 const howToExport = "dump the tables xxl_job_info and xxl_job_group, or save the admin's list of jobs as JSON";
 
@@ -49,7 +49,10 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
     if (itsParents.length > 0 && !(isRunning && hasSchedule)) {
       setParents(draft, itsParents);
       if (hasSchedule)
-        draft.differs('its own schedule was stopped and is dropped', 'create a second job if you need it');
+        draft.differs(
+          'its own schedule was stopped, so that schedule is not imported',
+          'create a second job if you need it',
+        );
       continue;
     }
     draft.attempt(() => setSchedule(draft, row, options));
@@ -61,7 +64,7 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
     setParents(follower, itsParents);
     draft.exclusiveWith = follower.exclusiveWith = draft;
     follower.differs(
-      'it has a schedule and is also a child, so it became two jobs; its own children follow only the scheduled one',
+      'it has a schedule and is also a child, so it was split into two jobs; only the scheduled job triggers the children',
       'remove the job that you do not need',
     );
     followers.push(follower);
@@ -101,12 +104,15 @@ function setRoute(draft: Draft, route: string): void {
   if (strategy !== undefined) draft.job.strategy = strategy;
   if (route === 'SHARDING_BROADCAST') {
     draft.job.broadcast = true;
-    draft.differs('the shard index and total have other names', 'read context.part.index and context.part.total');
+    draft.differs(
+      'the shard index and total have different names in taskd',
+      'read context.part.index and context.part.total',
+    );
   } else if (route === 'LAST') {
     draft.differs('it runs on the first worker, not on the last', 'give that worker the workerId that sorts first');
   } else if (strategy === undefined && route !== '') {
     draft.differs(
-      `taskd has no route ${quoted(route)}; it takes the free worker that has got the fewest runs`,
+      `taskd has no route ${quoted(route)}; taskd picks the free worker that has received the fewest runs`,
       'if that is not enough, write a strategy: see docs/extending.md',
     );
   }

@@ -36,7 +36,7 @@ export async function createKeys(cluster: KafkaCluster, path: string, mayReplace
   await cluster.assertOpen();
   const replaces = cluster.records.authority;
   if (replaces !== undefined && !mayReplace) {
-    const remedy = 'copy them from one of its servers. To replace them, and all tokens, add --replace';
+    const remedy = 'copy the keys from one of its servers, or add --replace to replace the keys and all tokens';
     throw new TaskdError(ErrorCode.CONFLICT, `the cluster at ${cluster.name} already has keys: ${remedy}`);
   }
   const authority = await createAuthority(cluster.client.runtime.clock.wallMs());
@@ -70,7 +70,7 @@ export function assertSameKeys({ records, name }: KafkaCluster, keys: SharedKeys
   if (records.authority === keys.hash) return;
   const text =
     records.authority === undefined
-      ? `the cluster at ${name} has no keys, so ${path} belongs to another: check the prefix, or run "taskd keys NEW-DIR --log …"`
+      ? `the cluster at ${name} has no keys, so ${path} belongs to another cluster: check the prefix, or run "taskd keys NEW-DIR --log …"`
       : `${path} has other keys than the cluster at ${name}: copy the folder from a server of that cluster`;
   throw new TaskdError(ErrorCode.CONFLICT, text);
 }
@@ -111,7 +111,7 @@ class KafkaTokens implements TokenStore {
     return [...this.#cluster.records.tokens.values()] as IssuedToken[];
   }
 
-  /** Writes only the differences, so that it doesn't undo what other servers write at the same time. */
+  /** Writes only the differences, to avoid overwriting concurrent changes from other servers. */
   async save(tokens: readonly IssuedToken[]): Promise<void> {
     const known = this.#cluster.records.tokens;
     const kept = new Set(tokens.map(({ id }) => id));

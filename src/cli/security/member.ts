@@ -154,7 +154,7 @@ export class ClusterMember {
   }
 }
 
-/** False if the connection string pins a different CA than the one that issued the admission's certificate. */
+/** False if the connection string pins a CA, and the admission's certificate was issued by a different CA. */
 function isOfCluster({ identity }: Admission, { authority }: Credentials): boolean {
   return !authority?.startsWith('sha256:') || authority === authorityHash(identity.certificate);
 }

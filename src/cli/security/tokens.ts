@@ -103,7 +103,7 @@ export class TokenCheck implements AccessControl {
       if (this.revoked.has(jti)) return `the token "${name}" was revoked: ask for a new one`;
       if (exp === undefined || wallMs < exp * 1_000 + clockToleranceMs) return undefined;
       const at = new Date(exp * 1_000).toISOString();
-      return `the token "${name}" expired on ${at}: ask for a new one, and compare the clocks`;
+      return `the token "${name}" expired on ${at}: ask for a new one, and check that the clocks are correct`;
     };
     const ended = endedBy(this.#now());
     if (ended !== undefined) throw refused(ended);

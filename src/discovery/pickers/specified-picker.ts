@@ -1,8 +1,8 @@
 import { type Candidate, isEnabled, type Picker } from '../picker.js';
 
 /**
- * `specified`: picks the candidate whose id is the key, even if that candidate is suspect (possibly down). Returns
- * undefined unless the key is the id of an enabled candidate in the list. O(1) for a pick, O(n) for a new list.
+ * `specified`: picks the candidate whose id equals `key`, even if that candidate is suspect (possibly down). Returns
+ * undefined if no enabled candidate has that id. O(1) for a pick, O(n) for a new list.
  */
 export class SpecifiedPicker implements Picker {
   readonly #byId = new Map<string, Candidate>();

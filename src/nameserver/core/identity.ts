@@ -57,8 +57,8 @@ export class Identity {
   }
 
   /**
-   * Call this when the incarnation is durable. Renumbers this node's log from 1. Returns false if a higher incarnation
-   * was chosen in the meantime.
+   * Call this when the incarnation is durable. Renumbers the entries of this node's change log, starting at 1. Returns
+   * false if a higher incarnation was chosen in the meantime.
    */
   stored(incarnation: number): boolean {
     if (!this.#incarnation.stored(incarnation)) return false;
@@ -76,7 +76,7 @@ export class Identity {
     this.start(wallMs);
     if (this.#log.covers(incarnation, sequence) || this.incarnation === 0) return;
     const drawn = this.#incarnation.raise(incarnation, this.#time.nowMs, wallMs);
-    if (drawn === undefined) this.#stop('peers keep reporting higher incarnations of it');
+    if (drawn === undefined) this.#stop('peers keep reporting higher incarnations for that id');
     else if (drawn > 0) this.#emit({ kind: 'store', incarnation: drawn });
   }
 
@@ -87,7 +87,7 @@ export class Identity {
   checkDuplicate({ boot, incarnation }: PeerMessage): void {
     if (boot === this.boot || this.incarnation === 0) return;
     const order = (incarnation ?? 0) - this.incarnation || (boot ?? 0) - this.boot;
-    if (order > 0) this.#stop('it is alive and has the higher incarnation');
+    if (order > 0) this.#stop('that server is alive and has the higher incarnation');
   }
 
   #stop(how: string): void {

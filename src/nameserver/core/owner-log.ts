@@ -7,7 +7,8 @@ import type { KnownInstance, LogEntry } from './instance-table.js';
  * src/nameserver/README.md explains the other terms and the named rules.
  *
  * A claim can end because a claim with a higher version replaces it. `movedBy` is then that higher version, and the old
- * claim leaves a ghost. If the instance itself has ended, `movedBy` is undefined and the claim leaves a tombstone.
+ * claim is kept for a while as a *ghost*. If the instance itself has ended, `movedBy` is undefined and a *tombstone*
+ * records the removal.
  */
 export type Change =
   | { readonly kind: 'put'; readonly claim: InstanceClaim; readonly health: Health }
@@ -34,7 +35,7 @@ export class OwnerLog {
   hashB = 0;
   readonly entries: Map<KnownInstance, LogEntry> = new Map();
   /**
-   * The last position that this copy reached in the owner's previous incarnation, and when that incarnation ended.
+   * The owner's previous incarnation: how far this copy had replicated it, and when it ended.
    * `endedMs` is in live time, which excludes pauses of this process (see live-time.ts).
    */
   former: { readonly incarnation: number; readonly sequence: number; readonly endedMs: number } | undefined;

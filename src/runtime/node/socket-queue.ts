@@ -35,7 +35,7 @@ import type { RegionSender, RegionSource } from './region-sender.js';
  */
 const bounceBytes = 4 * 1024;
 
-/** A socket with the part of Node's internal handle that holds the file descriptor. */
+/** A socket type that exposes the file descriptor in Node's internal `_handle`. */
 type SocketWithHandle = net.Socket & { readonly _handle?: { readonly fd?: number } | null };
 
 export class SocketQueue implements RegionSource {

@@ -24,7 +24,7 @@ import { errorOf } from './run-error.js';
 import type { StallAlarm } from './stall-alarm.js';
 
 export const alarmsTopicName = 'taskd.alarms';
-/** An active alarm outlives this retention period, because its record is written again long before it expires. */
+/** Retention of the topic. Active alarms are never lost: their records are rewritten long before they expire. */
 export const alarmsRetentionMs: number = 30 * 24 * 3_600_000;
 /** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;

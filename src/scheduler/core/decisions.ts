@@ -28,7 +28,8 @@ export class DecisionsInFlight {
   }
 
   /**
-   * The ready queue of the oldest decision's run. Stored here because the run may be cancelled and evicted meanwhile.
+   * The ready queue of the oldest decision's run. The queue is stored here because the run may be cancelled and evicted
+   * before the decision is read back.
    */
   get nextQueue(): ReadyQueue | undefined {
     return this.#queues[this.#first];

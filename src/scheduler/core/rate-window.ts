@@ -26,7 +26,7 @@ export class LogClock {
   }
 }
 
-/** The append times of recent leases, for an exact sliding-window rate limit. Times are by the `LogClock`. */
+/** The append times of recent leases, for an exact sliding-window rate limit. All times come from `LogClock`. */
 export class RateWindow {
   #times: number[] = [];
   #first = 0;

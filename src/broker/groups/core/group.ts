@@ -40,7 +40,7 @@ interface Seat {
   target: Member | undefined;
 }
 
-/** A seat with member ids instead of members; empty means none. */
+/** A `Seat` with member ids instead of `Member` objects. An empty id means no owner, or no target. */
 export interface SeatState {
   readonly owner: string;
   readonly target: string;
@@ -57,7 +57,7 @@ export interface StoredOffset {
 export interface GroupChanges {
   /** Members that have gained or lost a partition, as its owner or as its target. */
   readonly members: Set<Member>;
-  /** Members that are no longer in the group, and why; `replaced` if another process has taken the instance id. */
+  /** Members that have left, each with the reason. `replaced` means that another process took the instance id. */
   readonly gone: Map<Member, taskd.MemberOutReason | 'replaced'>;
 }
 
