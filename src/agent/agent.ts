@@ -75,7 +75,11 @@ export class Agent {
   registerMetrics(metrics: MetricSet): void {
     const { sources, scanner } = this.#follower;
     metrics.counter('agent_lines_total', 'Lines that the broker has stored', () => this.#totals.lines);
-    metrics.counter('agent_bytes_total', 'Bytes of these lines', () => this.#totals.bytes);
+    metrics.counter(
+      'agent_bytes_total',
+      'Total size of the lines that the broker has stored',
+      () => this.#totals.bytes,
+    );
     metrics.counter(
       'agent_lost_bytes_total',
       'Bytes that were gone before they were read',
@@ -143,7 +147,7 @@ export class Agent {
     await this.#persistently(() => this.#state.save(this.#beginning, saved, batches));
   }
 
-  /** `wasSent`: an earlier process may have sent the batches. */
+  /** Sends the batches until all are stored. `wasSent` is true if an earlier process may already have sent them. */
   async #send(all: readonly OutgoingBatch[], wasSent: boolean): Promise<void> {
     const unsent = new Set(all);
     const tries = new Map(all.map((batch) => [batch, Number(wasSent)]));

@@ -1,7 +1,7 @@
 /**
- * UNAUTHENTICATED has two causes: a server has refused our token, or we could not verify the server's certificate. The
- * second says nothing about our token or about the other servers, so a running process treats it as an outage of that
- * one server.
+ * UNAUTHENTICATED has two causes: a server has refused our token, or we could not verify the server's certificate. A
+ * bad certificate says nothing about our token or the other servers, so a running process treats it as an outage of
+ * that one server.
  */
 import { ErrorCode, isTaskdError, TaskdError } from './errors.js';
 

@@ -24,8 +24,8 @@ const worthSavingBytes = 64 * 1024;
 const snapshotBytesMin = 1024 * 1024;
 const snapshotBytesMax = 64 * 1024 * 1024;
 /**
- * Replicated brokers save snapshots this many times as often. They replay the unsaved bytes at each leader change,
- * while clients wait.
+ * Replicated brokers save snapshots more often, by this factor, because they replay the unsaved bytes at each leader
+ * change, while clients wait.
  */
 const sharedSavingFactor = 8;
 
@@ -68,7 +68,7 @@ export class Partitions {
     return this.#byKey.get(partitionKey(topicId, partition));
   }
 
-  /** Returns the partition, or throws the error of `absence`. */
+  /** Returns the partition. If it is missing, throws the error that `absence()` returns. */
   get(topicId: number, partition: number): Partition {
     const found = this.find(topicId, partition);
     if (found !== undefined) return found;
@@ -108,8 +108,8 @@ export class Partitions {
 
   /**
    * Opens the partitions of a topic, and creates partitions that are not on disk yet. Applies the topic's
-   * configuration. A partition that has failed is kept, and its `problem` says why. Rejects if a log can't be opened or
-   * created.
+   * configuration. A failed partition stays registered, with the cause in its `problem` field. Rejects if a log can't
+   * be opened or created.
    */
   async openTopic(topic: TopicInfo): Promise<void> {
     const { topicId, partitions, internal } = topic;

@@ -23,7 +23,7 @@ import { parseCount } from './quantities.js';
 
 const epilogue = `
 Put quotes around patterns, so that the agent also finds files that are created later.
-Name only the live files. The agent finds their rotated and compressed files by itself.
+Match only the files that are being written. The agent finds their rotated and compressed copies by itself.
 
 Examples:
   taskd agent '/var/log/shop/*.log'
@@ -74,14 +74,14 @@ export async function agent(argv: readonly string[]): Promise<number> {
 function parse(argv: readonly string[]): Command {
   const patterns = (text: string, before: string[] = []): string[] => [...before, parsePath(text)];
   const command = new Command('taskd agent')
-    .description('Copies the lines of log files into a topic, each once, through rotations and restarts.')
+    .description('Copies the lines of log files into a topic exactly once, even across log rotations and restarts.')
     .argument('<patterns...>', 'paths of log files, with * ? [a-z] {a,b}, and ** for any number of folders', patterns)
     .option('--topic <name>', 'the topic for the lines', 'logs')
     .option(
       '--server <host:port,...>',
       'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
     )
-    .option('--data <folder>', 'where the agent keeps its positions', parsePath, './taskd-agent')
+    .option('--data <folder>', 'where the agent saves how far it has read each file', parsePath, './taskd-agent')
     .option(
       '--exclude <pattern>',
       'leave these files out; may be repeated',
@@ -111,7 +111,7 @@ function parse(argv: readonly string[]): Command {
 
 function parseRegExp(text: string): RegExp {
   if (/^\/.+\/[a-z]*$/.test(text))
-    throw new InvalidArgumentError('leave out the slashes around it; for a literal /, write [/].');
+    throw new InvalidArgumentError('leave out the slashes around the expression; for a literal /, write [/].');
   try {
     return new RegExp(text);
   } catch (error) {

@@ -18,7 +18,7 @@ export function brokerListFaults(origin: string, brokers: readonly Address[], ro
   const repeated = names.find((name, i) => names.indexOf(name) < i);
   if (repeated !== undefined) return [`${origin} names ${repeated} twice: each broker needs its own address`];
   if (names.length === 3 || names.length === 5) return [];
-  const why = 'a majority must survive, so 3 tolerate the loss of one, and 5 the loss of two';
+  const why = 'a majority must survive, so 3 brokers tolerate the loss of one, and 5 the loss of two';
   return [
     `${origin} names ${names.length} ${names.length === 1 ? 'broker' : 'brokers'}: name 3 or 5, including this one; ${why}`,
   ];
@@ -29,8 +29,5 @@ export function brokerList(addresses: readonly Address[], self: Address): Broker
   const id = addresses.map(plainAddress).indexOf(plainAddress(self)) + 1;
   if (id > 0) return { addresses, id };
   const text = `--brokers (TASKD_BROKERS) does not name this server, whose address is ${formatAddress(self)}`;
-  throw new TaskdError(
-    ErrorCode.INVALID,
-    `${text}: add it, or say with --advertise which of the addresses is this server's`,
-  );
+  throw new TaskdError(ErrorCode.INVALID, `${text}: add it, or set --advertise to this server's address in that list`);
 }

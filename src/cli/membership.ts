@@ -6,8 +6,9 @@
  *
  * A rival is a server with the same node id, or a second broker (see `rivals.ts`).
  *
- * A broker or an artifact server is never DISPLACED: it exits, because its data is outdated from then on. It looks for
- * rivals for as long as it runs, and each time before it registers again (see `precedence.ts`).
+ * A broker or an artifact server is never DISPLACED: it exits instead, because its data becomes outdated once another
+ * server takes over. Such a server checks for rivals periodically, and before each re-registration (see
+ * `precedence.ts`).
  *
  * If no name server answers, a role can start from the cached list of servers and register later.
  */

@@ -3,9 +3,9 @@
  *
  * - Another server with the same node id, as on cloned machines. Name servers would replace one of the two with the
  *   other. So clients would suddenly use, for example, a broker with an empty data folder.
- * - Another broker, unless `--brokers` names it. If there were two, clients would send some records to one and some
- *   to the other, and consumers would not find all of them.
- *   The same goes for a second server with the role `artifacts`.
+ * - Another broker that isn't listed in `--brokers`. With two brokers, clients would send some records to one and some
+ *   to the other, and consumers would not find all of them. The same goes for a second server with the role
+ *   `artifacts`.
  *
  * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
  * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for the silent broker to leave the
@@ -91,8 +91,8 @@ export class Rivals {
 
   /**
    * For a broker or an artifact server. Rejects with CONFLICT if this server must stop because of a rival that answers
-   * (see `precedence.ts`). Without `known`, asks a name server for the list of servers. `stage` is a function, because
-   * the stage can change during the call.
+   * (see `precedence.ts`). `known` is the list of servers; if omitted, it is fetched from a name server. `stage` is a
+   * function, because the stage can change during the call.
    */
   async assertPrecedence(
     registry: Registry,
@@ -223,7 +223,7 @@ function replaced(service: string, { instanceId }: Instance, address: Address): 
   const role = service === brokerService ? 'broker' : 'artifact server';
   return new TaskdError(
     ErrorCode.CONFLICT,
-    `${instanceId} at ${formatAddress(address)} has replaced this ${role} while it was away, so this data folder is ` +
+    `${instanceId} at ${formatAddress(address)} has replaced this ${role} during an outage, so this data folder is ` +
       'outdated: disable this server, and do not start it with this folder again (see docs/storage.md)',
   );
 }
@@ -232,26 +232,26 @@ function secondBroker(nodeId: string, address: Address, hasSameId: boolean): Tas
   return new TaskdError(
     ErrorCode.CONFLICT,
     `${nodeId} at ${formatAddress(address)} is already the broker of this cluster: stop it ` +
-      `first, name all brokers in --brokers, or give this one the name servers of another cluster${
+      `first, list all brokers in --brokers, or point this broker at another cluster's name servers${
         hasSameId ? '. Both have the same node id: if they are different servers, give this one another --node-id' : ''
       }`,
   );
 }
 
 function secondArtifactServer(nodeId: string, address: Address): TaskdError {
-  const text = `${nodeId} at ${formatAddress(address)} already has the artifacts of this cluster, and only one server can`;
+  const text = `${nodeId} at ${formatAddress(address)} already has the artifacts of this cluster, and a cluster can have only one artifact server`;
   return new TaskdError(ErrorCode.CONFLICT, `${text}: leave artifacts out of --role`);
 }
 
 function brokerBesideKafka(): TaskdError {
-  const text = 'the cluster of these name servers runs on Kafka, so it has no broker';
-  return new TaskdError(ErrorCode.CONFLICT, `${text}: give this one the name servers of another cluster`);
+  const text = 'these name servers belong to a cluster that runs on Kafka, so it has no broker';
+  return new TaskdError(ErrorCode.CONFLICT, `${text}: point this broker at another cluster's name servers`);
 }
 
 function sameId(nodeId: string, address: Address): TaskdError {
   return new TaskdError(
     ErrorCode.CONFLICT,
     `the server at ${formatAddress(address)} also has the node id ${nodeId}, which is made from the host name and the ` +
-      'port by default: give this server another one with --node-id',
+      'port by default: give this server a different id with --node-id',
   );
 }

@@ -114,7 +114,7 @@ export class Bulk {
     if (!Array.isArray(states) || states.length === 0 || states.some((state) => !allowed.includes(state))) {
       throw new TaskdError(
         ErrorCode.INVALID,
-        `${action} applies to runs in the states ${allowed.join(', ')}: give an array of some of them`,
+        `${action} applies to runs in the states ${allowed.join(', ')}: give an array with one or more of these states`,
       );
     }
     const sinceMs = filter.sinceMs === undefined ? 0 : instantMs(filter.sinceMs, 'sinceMs');

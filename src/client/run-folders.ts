@@ -16,8 +16,8 @@ export interface RunRange {
   /** Ids of the runs that this client submitted in the range. Undefined if there were more than `idsMax`. */
   ids: number[] | undefined;
   /**
-   * True once the broker has switched from this range's data folder back to an earlier one. If `ids` is set, the range
-   * then matches only those ids, instead of everything between `from` and `to`.
+   * True once the broker has left this range's data folder and returned to an earlier folder. The range then matches
+   * only the runs in `ids` (if set), instead of every run between `from` and `to`.
    */
   isLeft: boolean;
 }

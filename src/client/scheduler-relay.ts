@@ -53,7 +53,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   forget(): void {}
 
-  /** Called after a failed call. Picks a scheduler again, unless the relay has already switched from the failed one. */
+  /** Called after a failed call. Picks a new scheduler, unless the relay has already switched to another. */
   stale(): void {
     const failed = this.#failed;
     if (failed !== undefined && this.#scheduler !== undefined && !isSame(failed, this.#scheduler)) return;

@@ -55,7 +55,7 @@ type JsonObject<T> = {
 /** Wrap the task map `T` in this type when using a codec. Arguments and results then keep their declared types. */
 export type WithCodec<T> = { readonly [P in keyof T]: T[P] & { readonly hasCodec: true } };
 
-/** The type that the receiver sees when a `V` is sent for task `K`: `V` with a codec, otherwise `Json<V>`. */
+/** The type that arrives when a `V` is sent for task `K`: `V` itself if a codec is used, otherwise `Json<V>`. */
 export type Arriving<V, K> = K extends { readonly hasCodec: true } ? V : Json<V>;
 
 /**

@@ -11,7 +11,7 @@ import { SettingField } from './setting-field.js';
 import { changedSettings, type Fields, fieldsOf, groups, type SettingName } from './settings.js';
 import { type TextKey, text } from './texts.js';
 
-/** What can make a job fire. Each trigger except the last is named after its setting. */
+/** The ways to trigger a job. Each key except `none` is the name of a job setting. */
 const triggers = {
   cron: 'triggerCron',
   everyMs: 'triggerEvery',

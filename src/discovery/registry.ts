@@ -117,8 +117,9 @@ export class Registry {
   }
 
   /**
-   * Like `register`, but calls `mayReturn` each time before the instance is registered again: on a new connection, and
-   * after it was superseded. The instance is sent only if the result is true. `mayReturn` must not reject.
+   * Like `register`, but calls `mayReturn` before each re-registration, which happens after a reconnect or after the
+   * instance was superseded. The instance is registered again only if `mayReturn` resolves with true. `mayReturn` must
+   * not reject.
    * @internal
    */
   registerChecked(

@@ -27,7 +27,8 @@ const quietMs = 30_000;
 /** Every `read` checks the open files that have changed within this time. Other files are checked only by scans. */
 const busyMs = 5_000;
 /**
- * Limit for the unread bytes in deleted files, which use disk space while open. Above it, the oldest files are closed.
+ * Limit on the unread bytes in deleted files, which take up disk space until they are closed. When the limit is
+ * exceeded, the oldest files are closed.
  */
 const deletedBytesMax = 1024 ** 3;
 
@@ -101,7 +102,7 @@ export class Follower {
     for (const source of [...this.sources.open]) this.sources.close(source);
   }
 
-  /** Reads the oldest source of the group that has new records. Returns true if the group may have more. */
+  /** Reads from the group's oldest source with new records. Returns true if the group may have more. */
   async #turn(group: string, sink: LineSink, isLast: boolean): Promise<boolean> {
     const nowMs = this.#clock.monotonicMs();
     const own = (this.sources.groups.get(group) ?? []).filter(({ saved }) => !saved.isCopy && saved.state !== 'gone');

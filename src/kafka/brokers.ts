@@ -31,7 +31,8 @@ export interface KafkaPartition {
 const refreshMs = 500;
 const metadataMs = 3_000;
 /**
- * After a leader change, fail requests to the old leader that have waited this long. Must exceed the long-poll time.
+ * After a leader change, pending requests to the old leader fail if they have waited this long. Must exceed the
+ * long-poll time.
  */
 const formerLeaderMs = 400;
 /** An outage is over after this long without a failure. */

@@ -117,9 +117,8 @@ export async function readDataFolder(files: Files, folder: string): Promise<Stop
 }
 
 /**
- * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, this function
- * frees space and retries. Before each retry, it deletes one of the files that reserve disk space (see
- * `disk-space.ts`).
+ * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, deletes one of
+ * the files that reserve disk space and retries (see `disk-space.ts`).
  */
 async function openJournal({ clock, files }: Runtime, folder: string, diskId: Uint8Array): Promise<StateJournal> {
   const reserves = [`${folder}/${journalReserveName}`, `${folder}/${reserveName}`];
@@ -147,7 +146,7 @@ async function readMeta(
     throw new TaskdError(ErrorCode.INVALID, `${what}; restore it from a copy, or choose another folder`);
   }
   if (typeof meta === 'number') {
-    const what = `${folder} has data format ${meta}, this taskd reads format ${metaFormat}`;
+    const what = `${folder} has data format ${meta}, but this taskd reads format ${metaFormat}`;
     throw new TaskdError(
       ErrorCode.UNSUPPORTED_VERSION,
       `${what}; run the taskd that wrote it, or choose another folder`,

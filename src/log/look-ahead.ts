@@ -2,7 +2,7 @@
  * Scans past a damaged part of a segment to find the next intact batches.
  *
  * A record may contain any bytes, even a copy of a whole batch. Valid CRCs are therefore not enough. The header's
- * `localCheck` must match too. It is a checksum that ties a batch to one replica and one file position.
+ * `localCheck` must match too. That checksum ties a batch to one replica and one file position.
  */
 import {
   type BatchHeader,

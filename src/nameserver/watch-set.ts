@@ -11,7 +11,7 @@
  *
  * This node's view of the registry can be incomplete, for example just after startup or during a network partition. An
  * instance missing from such a view may still be alive, so clients keep it. Once the view is complete, the whole list
- * is resent to each watcher that got an incomplete list or may have missed a removal.
+ * is sent again to each watcher that got an incomplete list or may have missed a removal.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';

@@ -200,13 +200,13 @@ export class Scheduler {
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
   }
 
-  /** True if no undamaged shard has been able to check its log recently. See `StaleGuard.isSilent`. */
+  /** True if no shard has reached its log recently. Ignores damaged shards. See `StaleGuard.isSilent`. */
   get isSilent(): boolean {
     const drivers = this.#drivers().filter(({ isDamaged }) => !isDamaged);
     return drivers.length > 0 && drivers.every(({ staleGuard }) => staleGuard.isSilent);
   }
 
-  /** While cut off and `isSilent`, refuses calls for apps and shards, as another scheduler may have newer state. */
+  /** A scheduler that is cut off and `isSilent` refuses calls for apps and shards: another may have newer state. */
   setCutOff(isCutOff: boolean): void {
     this.#isCutOff = isCutOff && this.isSilent;
     if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());
@@ -266,7 +266,7 @@ export class Scheduler {
       },
       logTrimmed: () => {
         if (this.#isStopped || this.#drivers() !== drivers) return;
-        this.#runtime.logger.warn({}, 'this scheduler has fallen behind a cleaned log: loading the shards again');
+        this.#runtime.logger.warn({}, 'a log was cleaned before this scheduler read it: loading the shards again');
         this.#reopen(topics);
       },
       logMissing: (onSameFolder) => void this.#checkDataFolder(onSameFolder),

@@ -16,9 +16,9 @@ const notices: Readonly<Record<Notice, string>> = {
 
 /** By SkipReason. */
 const skipTexts: readonly string[] = [
-  'a job did not fire, because its previous run had not ended: see its setting overlap',
-  'a job did not fire, because it was too late: see its settings missed and missedWithinMs',
-  'a job did not fire, because an earlier fire replaces this one: see its setting missed',
+  'a job did not fire, because its previous run had not ended: see its "overlap" setting',
+  'a job did not fire, because it was too late: see its "missed" and "missedWithinMs" settings',
+  'a job did not fire, because an earlier fire replaces this one: see its "missed" setting',
   'a job did not fire, because the fire was planned while the clock was wrong',
 ];
 
@@ -73,7 +73,7 @@ export class ShardWarnings {
 
   unplannable(appId: number, job: string, problem: string): void {
     const text =
-      'a job is not firing because this scheduler cannot compute its schedule: put the job again, or update Node.js';
+      'a job is not firing because this scheduler cannot compute its schedule: save the job again, or update Node.js';
     this.#logger.error({ shard: this.#shard, appId, job, problem }, text);
   }
 }

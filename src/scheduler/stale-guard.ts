@@ -1,6 +1,9 @@
 import type { Clock, Timer } from '../runtime/clock.js';
 
-/** How long a check of the log stays valid. A takeover from an unresponsive owner takes at least this long. */
+/**
+ * How long the state counts as fresh after a *check*, a read that reaches the end of the log. A takeover from an
+ * unresponsive owner takes at least this long.
+ */
 const freshMs = 750;
 /** How long queries wait for a check of the log. */
 const waitMs = 1_000;
@@ -15,9 +18,9 @@ const silentMs = 2_000;
  * The state is fresh again after a *check*: a read that reaches the end of the log.
  *
  * If the log can't be checked in time, the broker is probably down. Queries are then answered from the last known
- * state, until the log is reachable again or the scheduler is found to be cut off (`Scheduler.setCutOff`). A query that
- * names a record by its offset waits for a check even while the log seems unreachable. The broker may have just
- * restarted with an older copy of the log, in which that offset refers to a different record.
+ * state, until the log is reachable again or the scheduler is found to be cut off (`Scheduler.setCutOff`). However, a
+ * query that names a record by its offset always waits for a check, because the broker may have just restarted with an
+ * older copy of the log, in which that offset refers to a different record.
  */
 export class StaleGuard {
   readonly #clock: Clock;

@@ -90,7 +90,7 @@ export class FrameWriter {
 
   #encode(frame: OutboundFrame, begin: number, limits: FrameLimits): void {
     const writer = this.#writer;
-    // Reserve room for the header. If it doesn't fit, write zeros instead, because only a write grows the slab.
+    // Reserve room for the header. If the slab is too small, write zeros, which makes the writer grow it.
     if (begin + headerBytes <= writer.buf.length) writer.pos += headerBytes;
     else writer.raw(new Uint8Array(headerBytes));
     if (frame.message instanceof Encoded) writer.raw(frame.message.bytes);

@@ -59,7 +59,7 @@ export class AttemptArtifacts {
     return Promise.reject(new NonRetryable(`${what}: update all schedulers`));
   }
 
-  /** Call this when an attempt has its report. */
+  /** Call this once an attempt's report has been created. */
   ended(attempt: Attempt): void {
     if (this.#transferring.size > 0) this.#transferring.delete(attempt);
   }

@@ -23,7 +23,7 @@ const stallMs = 1_000;
  */
 export class ClusterLink implements OwnerLink {
   readonly payloads: PayloadStore;
-  /** An attempt with larger arguments fails. */
+  /** Size limit for arguments. An attempt fails if its arguments are larger. */
   argumentsBytesMax: number = payloadBytesMax;
   readonly #runtime: Runtime;
   readonly #self: ClientIdentity;

@@ -130,11 +130,12 @@ function problemOf(given: unknown): string {
     const isClass = /^class\b/.test(Function.prototype.toString.call(given));
     return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
   }
-  if (isManaged(given)) return "has process, which a file can't export: export a function, or list it in processors";
+  if (isManaged(given))
+    return "is an object with a process() method, which a processor file can't export: export a function, or pass the object in the worker's 'processors' option";
   const { bytes, run } = (given ?? {}) as Partial<BytesProcessor>;
   if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
   if (bytes === true) return '';
-  return 'is an object with run but without bytes: true; give a function to get arguments as JSON';
+  return 'is an object with a run() method but without bytes: true; add that property, or give a function to get arguments as JSON';
 }
 
 export function isManaged(given: unknown): given is ManagedProcessor {

@@ -19,7 +19,7 @@ export function namedFinder(
     const asked = schedulers();
     const byRuns = asked && (await namedByRuns(asked, app, digests, Math.max(0, clock.wallMs() - historyMs)));
     const named = byRuns ?? new Uint8Array(digests.length / digestBytes);
-    // Ask the history second, because runs move from the scheduler to the history.
+    // Ask the history last, so that a run that moves there from the scheduler in the meantime isn't missed.
     markListed(named, digests, await history.artifactsOf(app));
     return named;
   };
@@ -46,7 +46,7 @@ async function namedByRuns(
   } catch (cause) {
     if (!isTaskdError(cause)) throw cause;
     if (cause.code === ErrorCode.NOT_FOUND && schedulers.known(app) === undefined) return undefined;
-    const message = `no scheduler says which artifacts the app "${app}" needs, so none was deleted: ${cause.message}`;
+    const message = `nothing was deleted, because no scheduler reported which artifacts the app "${app}" needs: ${cause.message}`;
     throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
   }
 }

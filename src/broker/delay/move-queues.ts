@@ -1,6 +1,6 @@
 import { assert } from '../../base/errors.js';
 
-/** A record to be moved; `offset` is its offset in the source, the partition that it is leaving. */
+/** A record to be moved. `offset` is its offset in the source partition. */
 export interface Moving {
   readonly offset: number;
   readonly bytes: number;

@@ -98,13 +98,13 @@ export class TargetPlanner {
     const { logger } = this.#runtime;
     const fields = { group: group.name, assignor: group.assignor };
     if (assignor === undefined) {
-      if (group.members.size > 0) logger.error(fields, 'this broker has no such assignor; the group stays as it is');
+      if (group.members.size > 0) logger.error(fields, 'this broker has no such assignor; the group is not rebalanced');
       return [];
     }
     try {
       return planTarget(group, assignor, this.#lookup, (key) => this.#host.loadOf(key, group.ownerOf(key)));
     } catch (error) {
-      logger.error({ ...fields, error }, 'an assignor failed; the group stays as it is');
+      logger.error({ ...fields, error }, 'an assignor failed; the group is not rebalanced');
       return [];
     }
   }

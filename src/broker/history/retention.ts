@@ -5,8 +5,8 @@
  * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
  * many tiny files, the surviving runs of adjacent files are merged into one file.
  *
- * Replaying a dead letter creates a new run, and only that run shows that the dead letter was replayed. So the new run
- * is kept while an older file may still hold the dead letter.
+ * Replaying a dead letter creates a new run, and only that run shows that the dead letter was replayed. The new run is
+ * therefore kept as long as an older file may still hold the dead letter.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -51,7 +51,7 @@ export class HistoryRetention {
   readonly #limits: RetentionLimits;
   /**
    * Files that hold only dead letters. Replaying a dead letter makes it removable, so such a file is checked again only
-   * after a new replay, or when it is beyond the limit on dead letters.
+   * after a new replay, or once newer files hold the maximum number of dead letters.
    */
   #complete = new WeakSet<BlockFile>();
   /** Ids of the replayed dead letters at the last check. */

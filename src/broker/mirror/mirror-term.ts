@@ -1,7 +1,7 @@
 /**
- * The mirror's work during one term as the leader. For each broker and each kind of file, a `Repair` runs *passes*. A
- * pass compares the broker's files with those that it should have, and removes the difference. Each repair has its own
- * loop, so a slow broker delays no other.
+ * Keeps artifacts and history files in sync across the brokers while this broker is the leader. There is one `Repair`
+ * for each broker and kind of file. A repair runs *passes*: each pass compares the broker's files with the expected
+ * set, and fixes any differences. Each repair has its own loop, so a slow broker delays no other.
  */
 import type { Runtime } from '../../runtime/runtime.js';
 import { copyMirrorFiles, mirrorStatus } from '../../wire/methods.js';
@@ -27,7 +27,7 @@ export interface RepairWork {
 export class Repair {
   /** The broker to repair. Undefined for the leader itself. */
   readonly peer: MirrorPeer | undefined;
-  /** Files that the broker lacks. Before its first pass, all files count as lacking. */
+  /** Number of files that the broker lacks. Before the first pass, all files count as missing. */
   missing: number;
   readonly #mirrorTerm: MirrorTerm;
   readonly #work: RepairWork;
@@ -118,12 +118,12 @@ export class MirrorTerm implements MirrorParts {
     this.lifetime = new Lifetime(runtime.clock);
   }
 
-  /** The number of missing files: the highest count of any broker, summed over the kinds of file. */
+  /** The number of missing files. For each kind of file, only the broker that lacks the most is counted. */
   get missing(): number {
     return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(({ missing }) => missing)), 0);
   }
 
-  /** Starts a repair for each of the `brokers`. Undefined stands for the leader. */
+  /** Starts a repair for each of the `brokers`. An undefined entry means this broker, the leader. */
   repair(brokers: readonly (MirrorPeer | undefined)[], work: RepairWork): Repair[] {
     const repairs = brokers.map((peer) => new Repair(this, peer, work));
     this.#repairs.push(repairs);
@@ -141,7 +141,7 @@ export class MirrorTerm implements MirrorParts {
     return (await this.lifetime.wait(peer.caller.call(copyMirrorFiles, { term: this.term, names }))).message.lacking;
   }
 
-  /** Resolves when the work of this term no longer changes the data folder. */
+  /** Cancels this term's work. Resolves once its pending disk operations have finished. */
   stop(): Promise<void> {
     return this.lifetime.end();
   }

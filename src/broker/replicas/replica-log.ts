@@ -2,7 +2,7 @@
  * Performs Raft's writes on a partition's log, and reads entries for followers.
  *
  * The steps from all results of `raft.ready()` form one queue. Appends go to the log without waiting, so that they
- * share syncs. Any other write first waits until all earlier appends are on disk, and ends before the next step begins.
+ * share syncs. Any other write waits until all earlier appends are on disk, and blocks the queue until it has finished.
  * A reply is sent when all writes before it are on disk.
  */
 import { readU64 } from '../../base/bytes.js';
@@ -85,7 +85,7 @@ export class ReplicaLog {
     this.#advance();
   }
 
-  /** Keeps a leader's new entry for `read`, until it is on disk. */
+  /** Holds a leader's new entry in memory until it is on disk, so that `read` can return it. */
   keep(entry: BatchEntry): void {
     this.#unsynced.push(entry);
   }

@@ -1,9 +1,9 @@
 /**
  * The programs that the operator allows with `--allow-exec`.
  *
- * Links in a command's folders are resolved before the check, so neither `..` nor a link to a folder leads out of an
- * allowed folder. The last part of the path is not resolved: a program may behave differently under each of its names,
- * as BusyBox and a Python virtual environment do.
+ * Symlinks in the folder part of a command's path are resolved before the check, so a command can't escape an allowed
+ * folder through `..` or a symlinked folder. The last part of the path is not resolved: a program may behave
+ * differently under each of its names, as BusyBox and a Python virtual environment do.
  */
 import { lstatSync, readdirSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
@@ -54,7 +54,7 @@ export class AllowedCommands {
     }
     const allowed = this.#entries.map(({ path }) => path).join(', ');
     const remedy = /\s/.test(command)
-      ? 'No shell reads the command, so put its arguments into "args"'
+      ? 'The command does not run in a shell, so put its arguments into "args"'
       : `Correct it, or add it to the worker's --allow-exec`;
     const problem = candidates.length > 0 ? 'is not allowed on' : 'was not found among the commands of';
     throw finalFailure(`${JSON.stringify(command)} ${problem} this worker, which allows ${allowed}. ${remedy}.`);

@@ -46,7 +46,7 @@ function closeInherited(): void {
   const closeOnExec = 0o2000000;
   for (const descriptor of existsSync('/proc/self/fd') ? readdirSync('/proc/self/fd').map(Number) : []) {
     const path = `/proc/self/fdinfo/${descriptor}`;
-    // Descriptor 3 is the connection to the worker. The descriptor of the listing itself is closed by now.
+    // Descriptor 3 is the connection to the worker. The one that `readdirSync` used is already closed.
     if (descriptor <= 3 || !existsSync(path)) continue;
     const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(readFileSync(path, 'utf8'))![1]!, 8);
     if ((flags & closeOnExec) === 0) closeSync(descriptor);

@@ -24,8 +24,8 @@ export function addNameServerNodes(ns: Command, withNameServers: WithNameServers
     .addHelpText(
       'after',
       `
-Asks the given name servers, and all others that they know. "*" marks values on which name servers disagree. For a
-short time, this is normal. The exit code is 1 if a name server does not answer, and 4 if none answers.
+Queries the given name servers and all their known peers. "*" marks values on which name servers disagree. Brief
+disagreements are normal. The exit code is 1 if a name server does not answer, and 4 if none answers.
 
 Examples:
   taskctl ns nodes

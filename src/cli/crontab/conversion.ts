@@ -147,7 +147,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
   if (zone !== options.zone) {
     draft.differs(
       `its zone is ${zone}, from CRON_TZ; cronie obeys this variable, but Debian's cron ignores it`,
-      `if the line has run in ${options.zone}, remove CRON_TZ and import again`,
+      `if cron has been running the line in ${options.zone}, remove CRON_TZ and import again`,
     );
   }
   let { cron } = translation;
@@ -158,7 +158,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
     if (listed !== undefined) cron = listed;
     else {
       draft.differs(
-        "when the clocks change, it omits the skipped times and fires twice at the repeated ones; Debian's cron doesn't",
+        "when the clocks change, the job doesn't fire in a skipped hour and fires twice in a repeated hour, unlike Debian's cron",
         'split it into lines with fewer times',
       );
     }
@@ -168,7 +168,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
   if (delay > 0 && delay <= randomDelayMinutesMax) {
     draft.job.jitterMs = delay * 60_000;
     draft.differs(
-      `RANDOM_DELAY delays each fire by up to ${delay} min; cronie keeps one delay until it restarts, and Debian's cron has none`,
+      `RANDOM_DELAY delays each fire by up to ${delay} min; cronie uses the same delay until it restarts, and Debian's cron ignores the variable`,
       'for exact times, remove RANDOM_DELAY and import again',
     );
   }
@@ -196,14 +196,14 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   const { text, waits } = scriptFor(entry!, user, line.variables);
   if (waits) {
     draft.differs(
-      "its & starts a background process: the run lasts until that has ended, and doesn't get its exit code",
+      'its & starts a background process: the run lasts until that process has ended, but ignores its exit code',
       'remove the &, and write >FILE 2>&1 instead of &>FILE; start a daemon with systemd',
     );
   }
   if (entry!.hasDoubleBackslash) {
     draft.differs(
       "its \\\\ becomes one backslash, as in Debian's cron; cronie keeps both",
-      `if it comes from cronie, correct ${path}`,
+      `if the crontab comes from cronie, correct ${path}`,
     );
   }
   if (isIgnoredByName(crontab)) draft.hold("Debian's cron ignores a file with this name", 'check that it should run');
@@ -212,7 +212,7 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   if (crontab.isPublic) return { ...script, mode: 0o755 };
   if (group.name === user) return { ...script, mode: 0o750, groupId: group.id };
   draft.hold(
-    `its script may contain secrets, and ${user} has no group of the same name that could get the right to read it`,
+    `its script may contain secrets, and ${user} has no group of the same name to grant read access to`,
     `run setfacl -m u:${user}:rx ${shellWord(path)}`,
   );
   return { ...script, mode: 0o700 };
@@ -237,7 +237,7 @@ function warningsFor(crontab: Crontab, hasWrongLine: boolean): string[] {
   const warnings: string[] = [];
   if (lines.some(({ variables }) => variables.get('MAILTO'))) {
     warnings.push(
-      `${file} sets MAILTO, but taskd keeps the output in the run's log, and doesn't mail it. Remedy: for a mail when a run fails, see docs/alarms.md.`,
+      `${file} sets MAILTO, but taskd keeps the output in the run's log, and doesn't mail it. Remedy: to get an email when a run fails, see docs/alarms.md.`,
     );
   }
   if (hasWrongLine || !/\n[ \t]*(?:#.*)?$/.test(crontab.text)) {

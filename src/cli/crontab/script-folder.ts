@@ -119,7 +119,7 @@ export class ScriptFolder {
   }
 }
 
-/** Returns the first folder from the root down to `path` that is not open to all users. */
+/** Walks from the root down to `path`, and returns the first folder that some users can't enter. */
 export function closedFolderTo(path: string): string | undefined {
   return foldersTo(path).find((each) => existsSync(each) && (statSync(each).mode & 0o001) === 0);
 }

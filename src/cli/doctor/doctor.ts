@@ -18,7 +18,7 @@ import { diagnose, reportJson, reportText } from './report.js';
 /** An estimate with room for bursts. An idle server uses about 110 MiB. */
 const baseMemoryBytes = 256 * 1024 * 1024;
 const connectionMemoryBytes = 64 * 1024;
-/** The server's settings that the doctor reads too, with their environment variables. */
+/** Server settings that the doctor also accepts, as flags or as environment variables. */
 const serverSettings = ['data', 'port', 'listen', 'minFree'] as const;
 const widthMin = 60;
 const widthMax = 120;
@@ -30,7 +30,7 @@ Examples:
   taskd doctor --connections 10000 --data /var/lib/taskd
       before the first start: is this machine ready for the load?
   taskd doctor --pid "$(systemctl show -P MainPID taskd)" --data /var/lib/taskd
-      while taskd runs: also checks its own limits and cgroups
+      while taskd runs: also checks that process's limits and cgroups
 
 Exit codes: 0 nothing to fix, 1 something to fix, 2 invalid flag or variable.`;
 
@@ -78,7 +78,7 @@ function parseFlags(argv: readonly string[]): Flags {
     .option(settings.data.flag, "taskd's data folder; it need not exist yet (default: ./taskd-data)")
     .option(settings.port.flag, "taskd's port (default: 7400)")
     .option(settings.listen.flag, "taskd's address, instead of --port")
-    .option('--pid <n>', "a running taskd, to check its limits and cgroups (default: this shell's)", parsePid)
+    .option('--pid <n>', 'check the limits and cgroups of this taskd process (default: those of this shell)', parsePid)
     .option('--memory <size>', 'memory that taskd needs (default: 256MiB, plus 64KiB per connection)', parseBytes)
     .option(settings.minFree.flag, "taskd's --min-free, such as 2GiB or 5% (default: 5%, at most 10GiB)")
     .option(

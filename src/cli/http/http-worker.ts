@@ -9,7 +9,7 @@ import type { WorkerDriver } from '../../worker/worker-driver.js';
 const storeMsMax = 20_000;
 /**
  * An HTTP worker identifies an attempt only by its lease token, but two shards of a split app can issue the same token.
- * To keep tokens unique, those of each extra shard are shifted into a separate range of this size.
+ * To keep tokens unique, each extra shard's tokens are shifted into a separate range of this size.
  */
 const tokensPerShard = 2 ** 42;
 
@@ -116,7 +116,7 @@ export class HttpWorker {
     else context.progress(progress, text);
   }
 
-  /** Like `failed`, resolves once the report is on disk. Rejects with OUTCOME_UNKNOWN if that takes too long. */
+  /** This method and `failed` resolve once the report is on disk, or reject with OUTCOME_UNKNOWN after a timeout. */
   succeeded(token: number, result: Uint8Array): Promise<void> {
     const run = this.#requireRun(token);
     this.#runs.delete(token);

@@ -66,7 +66,7 @@ function stepsOf(workflow: Workflow, whole: Draft, options: ImportOptions): Draf
       step.differs(`the workflow starts with ${first.length} jobs`, 'run, pause and resume them together');
   }
   first[0]?.differs(
-    'the workflow became separate jobs, without a shared context or a limit of instances',
+    'the workflow became separate jobs, without a shared context or a limit on concurrent instances',
     'read earlier results from context.after',
   );
   for (const id of used) workflow.usedJobs.add(id);

@@ -90,7 +90,7 @@ async function* blockBatches({ files }: Runtime, path: string): AsyncGenerator<O
     .catch((error: Error) => {
       throw new TaskdError(
         ErrorCode.DATA_LOSS,
-        `${path} is damaged (${error.message}): remove it, to move without its runs`,
+        `${path} is damaged (${error.message}): remove the file to complete the move without the runs in it`,
       );
     });
   const reader = await block.openEntries();

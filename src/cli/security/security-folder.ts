@@ -78,8 +78,8 @@ export class SecurityFolder {
   }
 
   /**
-   * Removes the file if it exists. ENOTDIR means that the data folder's path is invalid. That error is ignored here,
-   * because a later step of the start checks the data folder and reports the problem.
+   * Removes the file if it exists. Ignores ENOTDIR, which means that the data folder's path is invalid, because a later
+   * startup step reports that problem.
    */
   async remove(name: SecretName): Promise<void> {
     try {
@@ -108,7 +108,7 @@ export async function optionalWrite(logger: Logger, write: Promise<void>): Promi
     await write;
   } catch (error) {
     if (!isTaskdError(error, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED)) throw error;
-    logger.warn({ reason: error.message }, 'a file in the folder security is not up to date: the server continues');
+    logger.warn({ reason: error.message }, 'a file in the "security" folder is not up to date: the server continues');
   }
 }
 

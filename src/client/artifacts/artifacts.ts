@@ -135,7 +135,7 @@ export class Artifacts {
     return this.#putOne(app, bytesSource(bytes), keepOf(options));
   }
 
-  /** Returns the digests that the app doesn't have. Renews the leases of the others. */
+  /** Returns the digests for which the app has no artifact. Renews the leases of the artifacts that exist. */
   async findMissing(app: string, digests: readonly string[], options: KeepOptions = {}): Promise<string[]> {
     checkName(app, 'the app');
     checkOptions(options, 'artifacts.findMissing', keepNames);
@@ -223,7 +223,7 @@ export class Artifacts {
   async remove(app: string, digest: string): Promise<RemovedArtifacts> {
     const result = await this.#collect(app, parseDigest(digest));
     if (result.removed > 0) return result;
-    const message = `${digest} is in use: a job, a run, the history or a folder names it, or it was just asked for`;
+    const message = `${digest} is in use: a job, a run, the history or a folder names it, or a client has just requested it`;
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 

@@ -123,7 +123,10 @@ export class LogTable {
     return true;
   }
 
-  /** Begins a new, empty incarnation of a log. The old claims stay visible as ghosts for a while (rule `incGrace`). */
+  /**
+   * Begins a new, empty incarnation of a log. The old claims become *ghosts*, which stay visible to clients for a grace
+   * period (rule `incGrace`).
+   */
   restart(log: OwnerLog, incarnation: number, liveMs: number): void {
     this.#tombstones.keep(log);
     this.#entries -= log.entries.size;

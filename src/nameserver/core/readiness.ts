@@ -40,7 +40,7 @@ export class Readiness {
   readonly #logs: LogTable;
   readonly #owners: Owners;
   /**
-   * True if the cluster has two nodes, and this one is configured to continue if it loses the other
+   * True in a two-node cluster where this node is configured to continue after losing its peer
    * (`--on-peer-loss=expire`).
    */
   readonly #isLoneExpiry: boolean;

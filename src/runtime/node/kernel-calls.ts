@@ -55,7 +55,7 @@ export class KernelCalls {
   static async load(): Promise<KernelCalls> {
     // This code needs a 64-bit size_t, and little-endian file offsets.
     if (process.platform !== 'linux' || !['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch)) {
-      throw new Error(`it needs Linux on a 64-bit processor, this is ${process.platform} on ${process.arch}`);
+      throw new Error(`it needs Linux on a 64-bit processor, but this is ${process.platform} on ${process.arch}`);
     }
     return new KernelCalls((await import('koffi')).default);
   }

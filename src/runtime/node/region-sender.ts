@@ -161,7 +161,7 @@ export class RegionSender implements RegionStats {
     if (this.#ready.length > 0) this.#planTurn();
   };
 
-  /** If the source calls `ready` during `send`, it has to wait for a later turn. */
+  /** A source that calls `ready` from within its `send` is queued for a later turn. */
   #send(source: RegionSource, bytesMax: number): void {
     this.#isSending = true;
     this.#left -= source.send(bytesMax);

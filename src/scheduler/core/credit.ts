@@ -50,8 +50,8 @@ export class Credit {
   }
 
   /**
-   * The worker returned a lease, because it could not start the run. Lowers the slot limit, so the worker gets fewer
-   * leases.
+   * Call this when the worker returns a lease because it could not start the run. Lowers the slot limit, so that the
+   * worker gets fewer leases.
    */
   leaseReturned(): void {
     this.#slotLimit = Math.max(1, Math.min(this.#slotLimit, this.inUse) - 1);

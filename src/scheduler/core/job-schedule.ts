@@ -12,7 +12,7 @@ export interface Schedule {
 }
 
 const daySec = 86_400;
-/** The search for the next fire gives up after this many consecutive scheduled days that calendars exclude. */
+/** Stop searching for the next fire once calendars have excluded this many scheduled days in a row. */
 const excludedDaysMax = 4_000;
 
 export const noJobPolicy: taskd.JobPolicy = new taskd.JobPolicy();

@@ -60,8 +60,8 @@ export class JobStats {
 }
 
 /**
- * Statistics of a shard's runs, for metrics. They are computed from the log, so they continue when another scheduler
- * takes over the shard.
+ * Statistics of a shard's runs, for metrics. They are computed from the log, so they aren't reset when another
+ * scheduler takes over the shard.
  */
 export class RunStats {
   readonly #state: ShardState;

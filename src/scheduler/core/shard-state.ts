@@ -137,6 +137,6 @@ export class ShardState {
   }
 }
 
-/** Each timer in `ShardState.wheel` carries a number, its payload. Even payloads identify runs, odd ones jobs. */
+/** Each timer in `ShardState.wheel` carries a number, its payload. The payload is even for a run, and odd for a job. */
 export const runPayload = (row: number): number => row * 2;
 export const jobPayload = (index: number): number => index * 2 + 1;

@@ -130,7 +130,7 @@ export class Views {
     return (this.#sessions.find(sessionId)?.leasing ?? 0) > 0;
   }
 
-  /** Returns a job that is in force. `Dependencies` uses this to look up the jobs that another job runs after. */
+  /** Returns a job that is in force. `Dependencies` calls this to look up the jobs in another job's `after` setting. */
   upstream(appId: number, name: string): Job | undefined {
     const job = this.#state.jobs.find(appId, name);
     return job?.isInForce ? job : undefined;

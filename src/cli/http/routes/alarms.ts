@@ -8,7 +8,9 @@ const time = z.iso.datetime();
 
 const alarm = z.strictObject({
   kind: z.enum([...alarmKinds, ...directAlarmKinds]),
-  server: text.optional().describe('For stalled and unregistered: the node id of the scheduler. The app is then empty'),
+  server: text
+    .optional()
+    .describe('The node id of the scheduler, for the kinds "stalled" and "unregistered". Their "app" is empty'),
   ...{ app: text, job: text.nullable(), processor: text.nullable(), run: text.nullable() },
   since: time.describe('When the run failed or started, the fire was planned, or the oldest ready run was due'),
   error: text.nullable().describe("The beginning of the run's error"),
@@ -19,7 +21,7 @@ const alarm = z.strictObject({
 
 const receiver = z.strictObject({
   name: text,
-  waiting: z.int().describe('Number of unsent notifications that an alarm began or ended'),
+  waiting: z.int().describe('Number of unsent notifications about the start or end of an alarm'),
   error: text.nullable().describe('Why the last message could not be delivered'),
   failingSince: time.nullable(),
 });
