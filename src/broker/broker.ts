@@ -84,7 +84,10 @@ interface Parts {
 
 /** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
-/** A new leader waits at most this long for all partitions to open. Then it serves those that it already leads. */
+/**
+ * A new leader waits at most this long for all partitions to open. Then it starts serving the partitions that are
+ * ready.
+ */
 const sharedOpeningMs = 3_000;
 
 /** The broker of one process: topics and their logs, produce and fetch. */
@@ -248,7 +251,7 @@ export class Broker {
   async #openOwn(): Promise<void> {
     const { dataFolder } = this.#options;
     if (await this.#runtime.files.exists(`${dataFolder}/${brokersName}`)) {
-      const text = `${dataFolder} belongs to one of several brokers, and alone it may lack acknowledged records`;
+      const text = `${dataFolder} belongs to one of several brokers, so this copy may be missing acknowledged records`;
       throw new TaskdError(ErrorCode.CONFLICT, `${text}: add --brokers, or see "Restore" in docs/replicas.md`);
     }
     const store = await openStore(this.#runtime, this.#options, this.#identity.clusterId || undefined);

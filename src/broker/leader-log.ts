@@ -25,7 +25,10 @@ export interface LeaderEvents {
 export interface LeaderLog extends Pick<PartitionLog, 'append' | 'saveSnapshot' | 'trimTo'> {
   readonly log: PartitionLog;
   readonly readable: ReadableLog;
-  /** True if the log is replicated. The term has then already begun, and each batch is synced immediately. */
+  /**
+   * True if the log is replicated. In that case, the leader's term has already begun, and each batch is synced
+   * immediately.
+   */
   readonly hasFollowers: boolean;
   readonly term: number;
   readonly committedEnd: number;

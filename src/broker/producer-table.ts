@@ -29,9 +29,9 @@
  * Idle time is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch.
  * This cap keeps a clock jump from expiring all producers at once.
  *
- * Refused batches don't advance the log time, so a full table could stay full forever. To prevent this, it accepts a
- * new producer if its oldest producer has been idle for a day at the time of the new append. The oldest producer is
- * evicted when the new batch is committed or replayed.
+ * Refused batches don't advance the log time, so a full table could stay full forever. To prevent this, a full table
+ * still accepts a new producer if the oldest one has been idle for a day, measured at the time of the new append. The
+ * oldest producer is evicted when the new batch is committed or replayed.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';

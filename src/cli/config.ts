@@ -252,7 +252,7 @@ export function readConfig(
       if (given !== undefined && clusterOnlySettings.has(name)) {
         faults.push(
           `${given} is given, but "taskd standalone" runs all roles in a cluster of its own: leave it out, or start ` +
-            'a part of another cluster with "taskd --role=…"',
+            'a member of another cluster with "taskd --role=…"',
         );
       }
       continue;
@@ -321,8 +321,8 @@ export function readConfig(
   faults.push(...kafkaFaults({ ...given, isProtected: isProtected || (isUnprotected ? false : undefined) }));
   if (isProtected && !hasLog && areValid('security', 'join') && values.join === undefined && lacks('nameserver')) {
     faults.push(
-      'this server requires TLS and tokens (--security), and no name server runs in it: say which cluster it belongs ' +
-        'to, with --join and a connection string for nodes ("taskctl tokens add NAME --node")',
+      'this server requires TLS and tokens (--security), but has no name server of its own: say which cluster it ' +
+        'belongs to, with --join and a connection string for nodes ("taskctl tokens add NAME --node")',
     );
   }
   if (isUnprotected && values.join !== undefined) {

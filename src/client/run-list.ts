@@ -16,7 +16,8 @@ export interface RunQuery {
 
 /**
  * Returns runs, newest first. Offsets of different shards can't be compared, so the runs of a split app are ordered by
- * creation time, then by shard, then by offset. `find` is used to look up the creation time of the run `before`.
+ * creation time, then by shard, then by offset. `find` is used to look up the creation time of the run given in
+ * `before`.
  */
 export async function runList(
   schedulers: Schedulers,

@@ -408,8 +408,8 @@ export class SendQueue<T> {
     this.#sent = [];
     this.#ready = [...again, ...this.#ready];
     this.#settledMs = nowMs;
-    // If the broker doesn't know this producer, drop the id, so that a new one is requested. The broker may have issued
-    // the old id while it used a different data folder. It would then reject that id in every epoch.
+    // If the broker doesn't know this producer, drop the id, so that a new one is requested. The old id may date from
+    // when the broker used a different data folder, in which case no new epoch would make it valid.
     if (this.#resetting?.code === ErrorCode.UNKNOWN_PRODUCER) this.#producerId = 0;
     else this.#raiseEpoch();
     this.#resetting = undefined;

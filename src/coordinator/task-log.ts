@@ -13,8 +13,8 @@ export interface CommittedBatch {
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
   /**
-   * True if `batch` may be slow. If more than a few records are new, an in-process log then starts its next write
-   * before it calls `batch`.
+   * True if the `batch` callback may be slow. An in-process log then starts its next write before calling `batch`,
+   * unless there are only a few new records.
    */
   readonly isSlow?: boolean;
   batch(batch: CommittedBatch): void;
@@ -65,7 +65,7 @@ export interface TaskLog {
    * outcome is still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
    *
    * `sources` are the logs from which the records were derived, by default this log. Rejects with DATA_REPLACED if a
-   * source was replaced by an older copy that lacks records which the source's oldest open reader has already read.
+   * source was replaced by an older copy and has lost records that were already read (by its oldest open reader).
    */
   append(
     records: readonly NewRecord[],
@@ -83,8 +83,8 @@ export interface TaskLog {
    */
   offsetAt(timeMs: number): Promise<number>;
   /**
-   * Deletes the records below `offset`, which must be the start of a batch that a reader of this object has reached.
-   * Durable when it resolves. Does nothing if the records are already deleted.
+   * Deletes the records below `offset`, which must be the start of a batch. A reader of this object must already have
+   * reached that batch. Durable when it resolves. Does nothing if the records are already deleted.
    */
   trimBefore(offset: number): Promise<void>;
 }

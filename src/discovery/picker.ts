@@ -12,8 +12,8 @@ export interface Candidate {
   readonly isSuspect: boolean;
   /**
    * True if the candidate is draining or disabled by an operator. It is never chosen, but a picker must keep the
-   * candidate's state as long as the list passed to `pick` includes it. Its calls in flight, its latency and its place
-   * on the hash ring must still be correct when it is enabled again.
+   * candidate's state as long as the list passed to `pick` includes it. That state (calls in flight, latency, place on
+   * the hash ring) must still be correct when the candidate is enabled again.
    */
   readonly isDisabled?: boolean;
   /** The zone where the candidate runs; empty or omitted if it is unknown. */

@@ -76,7 +76,7 @@ export class Source {
     this.isStale = this.unread > 0;
   }
 
-  /** Returns a source that hasn't been read, or undefined if the file has no content yet. */
+  /** Creates a new, unread source for `file`. Returns undefined if the file has no content yet. */
   static async of(
     file: LogFile,
     { path, device, inode, bornMs, group, name }: FileInfo & Pick<SavedSource, 'group' | 'name'>,
@@ -131,8 +131,8 @@ export class Source {
   }
 
   /**
-   * True if `copy` appears to be a prefix of `own`, this source's file. Compares only the first and last bytes of
-   * `copy`.
+   * True if the file `copy` appears to be a prefix of this source's file (`own`). Compares only the first and last
+   * bytes of `copy`.
    */
   async hasCopy(own: LogFile, copy: LogFile): Promise<boolean> {
     const { size } = copy.state();

@@ -131,8 +131,8 @@ export class Gateway {
   }
 
   /**
-   * Substitute for a taskd broker's start id, which changes whenever records may have been lost. Kafka can lose records
-   * only when a leader changes, so this is a sum of the leader epochs.
+   * Emulates a taskd broker's start id: a number that changes whenever records may have been lost. Kafka can lose
+   * records only when a leader changes, so this is a sum of the leader epochs.
    */
   get #startId(): number {
     const { apps, jobs } = this.#parts;
@@ -232,6 +232,6 @@ function forServers<Q>({ principal }: Peer, request: Q): Q {
 function noTopics(): TaskdError {
   const message =
     "this cluster runs on Kafka, so it has no topics, consumer groups or delayed records of taskd's own: use a Kafka " +
-    'client for them. If this error stops a scheduler, give it --log (see docs/kafka.md)';
+    'client for them. If this error stops a scheduler, start the scheduler with --log (see docs/kafka.md)';
   return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -189,10 +189,9 @@ class Recovery {
   async #scan(): Promise<void> {
     const { recoveryPoint, logStart, term } = this.#state;
     const segments = this.#segments;
-    // Begin in a segment whose base is strictly below the recovery point. A segment that begins at the recovery point
-    // may be empty, and the scan needs at least one batch to learn the last term and timestamp. But never begin in a
-    // trimmed segment. A power loss may restore that segment while the next one stays deleted, which would look like
-    // lost data.
+    // The scan needs at least one batch, to learn the last term and timestamp. A segment that starts exactly at the
+    // recovery point may be empty, so begin in an earlier one. However, skip segments that were trimmed from the log. A
+    // power loss can undo the deletion of one trimmed segment but not the next, and the hole would look like lost data.
     let at = segments.length - 1;
     while (at > 0 && segments[at]!.base >= Math.max(recoveryPoint, logStart + 1)) at--;
     this.#point = await this.#startIn(segments[at]!);

@@ -7,7 +7,7 @@
  * `Overrides`. Each change replaces the whole file.
  *
  * A damaged file is renamed to `NAME.damaged`, and the name server starts without it. This is safe because the other
- * name servers have the overrides. They also tell this server its old incarnation, so it can choose a higher one.
+ * name servers have the overrides. They also report this server's old incarnation, so that it can choose a higher one.
  *
  * If the folder exists, a name server starts even on a full disk.
  */
@@ -170,7 +170,7 @@ function explain(error: unknown, path: string): unknown {
   const isForbidden = error.code === 'EACCES' || error.code === 'EROFS';
   return new TaskdError(
     ErrorCode.STORAGE_FAILED,
-    `a name server keeps its incarnation in ${path}, which can't be used (${error.code}): ` +
+    `a name server keeps its state in ${path}, which can't be used (${error.code}): ` +
       `${isForbidden ? 'give this user write permission' : 'repair it'}, or choose another folder with --data`,
     { cause: error },
   );

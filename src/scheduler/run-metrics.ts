@@ -62,7 +62,7 @@ export function addRunMetrics(
   });
   metrics.family({
     name: 'run_duration_seconds',
-    help: 'Duration of the last attempts of ended runs',
+    help: 'Duration of the last attempt of each ended run',
     kind: 'histogram',
     read: perJob(({ durations }, labels) => histogram(durations, labels)),
   });

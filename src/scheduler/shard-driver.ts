@@ -46,7 +46,7 @@ const rulesCheckMs = 10_000;
 
 /** The shard's state is considered stale after this long without a `caughtUp` notification. */
 const silentMs = 5_000;
-/** If this process doesn't know its assignment, it acquires any shard that has had no owner for this long. */
+/** While its shard assignment is unknown, this process acquires any shard that has had no owner for this long. */
 const unassignedMs = 10_000;
 
 export type DriverState = 'reading' | 'following' | 'acquiring' | 'active' | 'lost' | 'stopped';

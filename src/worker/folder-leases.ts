@@ -24,9 +24,9 @@ export class FolderLeases<L> {
   #deletions = 0;
 
   /**
-   * Removes a lease, and now and then replaces the map with a copy. Once a Map is in V8's old generation, it allocates
-   * all its future hash tables there. Discarded tables then keep removed leases alive until the next full garbage
-   * collection, which makes each minor collection several times slower. A copy starts in the young generation.
+   * Removes a lease, and now and then replaces the map with a copy. Once a Map is in V8's old generation, V8 allocates
+   * all of the Map's future hash tables there too. Discarded tables then keep removed leases alive until the next full
+   * garbage collection, which makes each minor collection several times slower. A copy starts in the young generation.
    */
   delete(token: number): void {
     this.byToken.delete(token);

@@ -167,8 +167,8 @@ export class WorkerDriver {
         if (this.#isHome && this.#state === 'working') this.#shards.follow(shards);
       },
       ended: () => {
-        // Forget the leases that were waiting to be returned. The owner may dispatch them again on the next session, so
-        // they must not be returned there.
+        // Forget the leases that were waiting to be returned. Returning them on the next session would be wrong,
+        // because the owner may dispatch them again on that session.
         this.#returnedRuns = [];
         this.#returnedTokens = [];
         for (const attempt of this.#begun.splice(0)) this.#core.drop(attempt);
@@ -448,9 +448,9 @@ export class WorkerDriver {
     // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
     // they get no announcement.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // Use `sendNow`, because `send` would schedule this connection's next write before the processors run. That write
-    // also carries the reports. If a processor submitted a new run, the submission would be written only after the
-    // reports.
+    // Use `sendNow` to keep the order of writes. With `send`, this connection's next write, which also carries the
+    // reports, would be scheduled before the processors run. A new run submitted by a processor would then be written
+    // only after the reports.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }

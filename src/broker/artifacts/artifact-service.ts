@@ -174,7 +174,7 @@ export class ArtifactService {
     const host = this.#needHost();
     const own = this.#calls.get(peer) ?? 0;
     if (own >= peerCallsMax || this.#callCount >= callsMax) {
-      const message = `at most ${callsMax} requests for artifacts run at once, and ${peerCallsMax} on one connection`;
+      const message = `at most ${callsMax} artifact requests may run at once (${peerCallsMax} on one connection)`;
       throw new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 20 });
     }
     this.#callCount++;
@@ -217,13 +217,13 @@ export class ArtifactService {
     };
     this.#parts = parts;
     this.#plan(parts);
-    // With replicas, the mirror removes orphans.
+    // On replicated brokers, `FileMirror` removes orphaned files instead.
     if (mirrorTerm !== undefined) return parts;
     store.files
       .removeOrphans(isNamed, () => this.#isStopped)
       .then(
-        (count) => count > 0 && logger.info({ count }, 'removed files of artifacts that a crash had left behind'),
-        (error: unknown) => logger.warn({ error: String(error) }, 'unused files of artifacts could not be removed'),
+        (count) => count > 0 && logger.info({ count }, 'removed artifact files left behind by a crash'),
+        (error: unknown) => logger.warn({ error: String(error) }, 'unused artifact files could not be removed'),
       );
     return parts;
   }

@@ -15,8 +15,8 @@ import { eachDelayed } from './delayed-record.js';
  *
  * Normally the target is read from the record itself. The parameter `stored` is the partition to which the record was
  * first written. If the record has since been trimmed from that partition, the target is taken from `id`. The client
- * supplies `id`, so it could name a false target. That does no harm: `LastLevelCore` ignores a cancellation whose
- * target differs from the record's.
+ * supplies `id`, so the target could be forged. This is harmless: `LastLevelCore` ignores a cancellation whose target
+ * differs from the record's.
  */
 export async function cancelTarget(
   stored: Partition,

@@ -48,7 +48,7 @@ import { parkingLevel } from './parked-record.js';
 import { Pump } from './pump.js';
 import type { StuckTargets } from './stuck-targets.js';
 
-/** Converts a delayed record to the record that its target gets. */
+/** Converts a delayed record to the form in which it is delivered. */
 export type Rewrite = (record: Pending, timestampDelta: number) => ForwardedRecord;
 
 /** The destination of a Fire's records. */
@@ -70,12 +70,16 @@ export interface LastLevelHost {
   readonly trimBytes: number;
   /** See `DelayLevelsOptions.heldMax`. */
   readonly heldMax: number | undefined;
-  /** Number of records that were parked (see parked-record.ts). `LastLevel` increases it. */
+  /**
+   * Number of undeliverable records moved back to a higher level (*parked*, see parked-record.ts). `LastLevel`
+   * increases it.
+   */
   parked: number;
   target(topicId: number, partition: number): Destination;
   /**
-   * Returns the topic id of the given level, so that records can be parked there. Returns undefined if the given
-   * partition of that level accepts no records. If the level's topic doesn't exist, starts to create it.
+   * Returns the topic id of a higher level in which to *park* due records that can't be delivered yet (see
+   * parked-record.ts). Returns undefined if that level's partition is not accepting records. If the level's topic
+   * doesn't exist, starts to create it.
    */
   parking(level: number, partition: number): number | undefined;
   /** True once all records of this partition that are due by `dueMs` have left the higher levels. */
@@ -99,8 +103,8 @@ const lookMs = 1_000;
 /** Bytes of the log that are read back in one turn. */
 const turnBytes = 4 * 1024 * 1024;
 /**
- * A Cancel must stay in the log while its delayed record may still arrive. So that old Cancels don't block a trim, they
- * are copied to the end of the log. This is the maximum number of copies in one batch.
+ * Maximum number of Cancels copied in one batch. A Cancel must stay in the log while its delayed record may still
+ * arrive. Old Cancels are copied to the end of the log, so that they don't block a trim.
  */
 const carriedMax = 10_000;
 
@@ -413,7 +417,7 @@ export class LastLevel implements CommitListener {
 }
 
 function notReady(): TaskdError {
-  const message = 'this broker is still reading its delayed records after a start; try again in a moment';
+  const message = 'this broker has just started and is still reading its delayed records; try again in a moment';
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }
 
@@ -423,6 +427,6 @@ function lostCancel(): TaskdError {
 }
 
 function tooManyCancels(): TaskdError {
-  const message = `there are already ${liveCancelsMax} cancels for records that are not due yet, which is the limit; try again later`;
+  const message = `there are already ${liveCancelsMax} cancellations for records that are not due yet, which is the limit; try again later`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 5_000 });
 }

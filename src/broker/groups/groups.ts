@@ -98,7 +98,8 @@ export class Groups {
     const dueMs = clock.monotonicMs() + waitMs;
     this.#rejoinTimer = clock.timer(waitMs, () => {
       const nowMs = clock.monotonicMs();
-      // If the timer fired late, this process was paused and could not receive joins. Expire no scheduler then.
+      // If the timer fired late, this process was paused and could not receive joins. In that case, expire no
+      // schedulers.
       if (nowMs - dueMs >= rejoinMs / 2) return;
       const coordinator = this.#of(schedulersGroup);
       for (const member of this.#group(schedulersGroup)?.members.values() ?? [])

@@ -42,7 +42,7 @@ export class FileMirror {
   #mirrorTerm: MirrorTerm | undefined;
 
   /**
-   * Registers the handlers. A process has one mirror, whether it leads or follows. `peers` are the other brokers.
+   * Registers the handlers. Each broker process, leader or follower, has one mirror. `peers` are the other brokers.
    * `leader` returns the current leader, if known. `isMember` says whether a connection comes from one of `peers`.
    */
   constructor(
@@ -116,7 +116,7 @@ export class FileMirror {
     return this.#mirrorTerm;
   }
 
-  /** Resolves when the mirror no longer changes the data folder. */
+  /** Stops the mirror. Resolves once its pending disk operations have finished. */
   async stop(): Promise<void> {
     await Promise.all([this.#mirrorTerm?.stop(), this.#lifetime.end()]);
   }

@@ -42,8 +42,8 @@ export class Link {
   /** The other broker's answer to `meet`. Undefined while there is no connection. */
   answer: taskd.MeetResponse | undefined;
   /**
-   * Identify the incoming connection from the other broker: its `Peer.id`, the sender's process and its client id.
-   * Frames on any other connection are ignored.
+   * These three fields identify the incoming connection from the other broker: its `Peer.id`, the sender's process and
+   * its client id. Frames on any other connection are ignored.
    */
   peerId: number | undefined;
   process: number | undefined;
@@ -158,7 +158,7 @@ export class Link {
     const connection = this.#connection;
     this.#retry?.cancel();
     this.#connection = this.answer = undefined;
-    connection?.abort('the connection between two brokers is opened again');
+    connection?.abort('reconnecting to the other broker');
   }
 
   async #connect(): Promise<void> {
@@ -169,8 +169,8 @@ export class Link {
       connection = await dial(this.#runtime, this.address, this.#client, dialMs);
       const sender = this.#host.identity();
       const { message } = await connection.call(meetBroker, { sender, to: this.id }, { deadlineMs: 2 * dialMs });
-      // Discard the connection if this broker has joined the cluster during the call. It introduced itself as a
-      // non-member, so the other broker would ignore its frames.
+      // Discard the connection if this broker has joined the cluster during the call. The call introduced this broker
+      // as a non-member, so the other broker would ignore frames on this connection.
       if (!this.#isClosed && sender.folder === this.#host.identity().folder) this.#opened(connection, message);
     } catch (error) {
       if (isTaskdError(error, ...refusals)) refusal = error;

@@ -1,7 +1,7 @@
 /**
  * Copies the snapshot of a partition's state (see partition-state.ts) from its leader to the followers. Followers don't
- * compute that state. A follower needs the snapshot before it may trim its log. The snapshot also speeds up its start
- * if it becomes the leader.
+ * compute that state. A follower needs the snapshot before it may trim its log. The snapshot also lets a follower take
+ * over faster as leader.
  *
  * A snapshot has only committed state. So a follower stores it immediately, even if its own log ends before the
  * snapshot. This is safe, because the follower can't become the leader until it has all committed records.

@@ -38,7 +38,7 @@ export class FileOutlet implements AlarmOutlet {
     if (receiver === undefined) throw new Error('the receiver is no longer in the --alarms file');
     const problem = await deliver(receiver, message);
     if (problem === undefined) return;
-    // Don't fail a real alarm: each retry would send it again to the other recipients.
+    // Throw only for test messages. Retrying a real alarm would resend it to recipients that already have it.
     if (message.kind === 'test') throw new Error(problem);
     this.#logger.warn({ receiver: name, problem }, 'an alarm did not reach all its recipients');
   }

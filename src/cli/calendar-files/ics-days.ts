@@ -17,7 +17,7 @@ export interface CalendarFile {
 
 /** Rules are expanded to the end of the current year plus this many years. */
 export const yearsAhead = 20;
-/** Maximum number of RRULEs in a file. Limits the time for their expansion. */
+/** Maximum number of RRULEs in a file. Bounds the time spent expanding them. */
 const rulesMax = 1_000;
 const daySeconds = 86_400;
 
@@ -53,12 +53,12 @@ export function icsDays(text: string, path: string, nowMs: number): CalendarFile
       const event = eventDays(entry, instances ?? [], today, lastDay);
       for (const day of event.days) {
         if (days.add(day).size <= calendarDaysMax) continue;
-        const limit = `the calendar gets more than ${calendarDaysMax} days, which is the limit`;
+        const limit = `the calendar would have more than ${calendarDaysMax} days, which is the limit`;
         throw new InvalidArgumentError(`${place(entry.line)}: ${limit}: shorten or remove events`);
       }
       if (event.isCut) {
         notes.push(
-          `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; put the file again before then`,
+          `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; load the file again before then`,
         );
       }
     } catch (error) {

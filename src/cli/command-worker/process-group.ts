@@ -1,7 +1,7 @@
 /**
- * Finds and ends the processes of a command. The command is the leader of a process group and of a Unix session. Both
- * have the command's process id as their id. On Linux, other groups in that session also count as part of the command,
- * because `timeout` and `set -m` create such groups.
+ * Finds and ends the processes of a command. The command is the leader of a process group and of a Unix session. Its
+ * process id is also the group id and the session id. On Linux, other groups in that session also count as part of the
+ * command, because `timeout` and `set -m` create such groups.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -106,7 +106,10 @@ export async function endGroup(leader: number): Promise<string[]> {
   ];
 }
 
-/** Finds a command whose process id is unknown. Returns the sessions of the processes that have all these variables. */
+/**
+ * Finds a command whose process id is unknown. Returns the session ids of the processes whose environment contains all
+ * of `variables`.
+ */
 export function leadersWith(variables: readonly string[]): number[] {
   const hasAll = ({ pid }: Member): boolean => {
     try {

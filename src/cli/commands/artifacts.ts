@@ -23,7 +23,7 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
   artifacts
     .command('put <app>')
     .argument('<path>', 'a file or a folder', parsePath)
-    .description('upload what the app does not have yet, and print the digest')
+    .description('upload a file or folder and print its digest; skips content that the app already has')
     .option('--keep <duration>', 'keep it at least this long even if unused, such as 90d, or "forever"', parseKeep)
     .addHelpText('after', '\nExample:\n  digest=$(taskctl artifacts put reports ./templates --keep 90d)')
     .action((app: string, path: string, { keep = 0 }: { keep?: number }) =>
@@ -61,7 +61,7 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
     );
   artifacts
     .command('ls <app>')
-    .description('list the artifacts of an app, newest first; each file of a folder is one too')
+    .description('list the artifacts of an app, newest first; files inside folders are listed too')
     .option('--limit <n>', 'maximum number to list', parseCount(1, 100_000), 50)
     .addHelpText('after', '\nExample:\n  taskctl artifacts ls reports')
     .action((app: string, { limit }: { limit: number }) =>
@@ -90,16 +90,14 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
   artifacts
     .command('rm <app>')
     .addArgument(digestArgument())
-    .description('delete an artifact before its time, unless a job, a run, the history or a folder names it')
+    .description('delete an artifact now, unless a job, a run, the history or a folder refers to it')
     .addHelpText('after', '\nExample:\n  taskctl artifacts rm reports "$digest"')
     .action((app: string, digest: string) =>
       withSession(async ({ client, output }) => showRemoved(output, await client.artifacts.remove(app, digest))),
     );
   artifacts
     .command('gc <app>')
-    .description(
-      'delete the artifacts whose time has ended and that nothing names; the broker also does this by itself',
-    )
+    .description('delete expired artifacts that nothing refers to; the broker also does this automatically')
     .addHelpText('after', '\nExample:\n  taskctl artifacts gc reports')
     .action((app: string) =>
       withSession(async ({ client, output }) => showRemoved(output, await client.artifacts.collect(app))),
@@ -107,7 +105,7 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
   artifacts
     .command('verify <app>')
     .addArgument(digestArgument('[digest]'))
-    .description("read artifacts from the broker's disk; deletes damaged ones, and then exits with 1")
+    .description("check artifacts on the broker's disk and delete damaged ones; exit code 1 if any were damaged")
     .addHelpText('after', '\nExample:\n  taskctl artifacts verify reports')
     .action((app: string, digest: string | undefined) =>
       withSession(async ({ client, output }) => {
@@ -116,7 +114,7 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
         output.done(`checked ${counted(checked)} (${byteSize(checkedBytes)}): ${damaged.length} damaged`, {
           ...verified,
         });
-        for (const each of damaged) output.understood(`${each} was damaged and is deleted: upload it again`);
+        for (const each of damaged) output.understood(`${each} was damaged and has been deleted: upload it again`);
         return damaged.length === 0 ? undefined : ExitCode.FAILED;
       }),
     );

@@ -37,7 +37,7 @@ function nodeJson(node: GraphNode): Record<string, unknown> {
 export function addJobGraph(jobs: Command, withSession: WithSession): void {
   jobs
     .command('graph <app> [name]')
-    .description('show the jobs that run after each other; with a name, only the jobs before and after that job')
+    .description('show dependencies between jobs; with a name, only the jobs before and after that job')
     .option('--format <name>', 'text, dot (Graphviz) or mermaid', parseChoice(formats), 'text')
     .addHelpText(
       'after',

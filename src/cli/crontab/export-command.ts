@@ -62,7 +62,8 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
     String(each).includes('\n'),
   );
   const line = [
-    // A crontab line can't contain a line break, so store one in $1. The dot stops the shell from stripping it.
+    // A crontab line can't contain a line break, so store one in $1. The trailing dot keeps the shell from stripping
+    // the line break.
     ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
     ...(cwd === undefined ? [] : ['cd', cronWord(cwd), '&&']),
     ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),

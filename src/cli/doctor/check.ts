@@ -1,4 +1,7 @@
-/** What a check is, and the helpers that all checks use. A check is a pure function of the readings and the load. */
+/**
+ * Types and helpers for the checks of `taskd doctor`. A check is a pure function of the values read from the machine
+ * (`Readings`) and the expected workload (`Load`).
+ */
 import { shellWord } from '../shell-word.js';
 import type { Load, Readings, SysctlName } from './readings.js';
 
@@ -16,7 +19,7 @@ export interface Remedy {
 
 export interface Result extends Remedy {
   readonly status: Status;
-  /** What was read, and how it compares with the need. */
+  /** The measured value, compared with what the workload needs. */
   readonly found: string;
 }
 

@@ -67,8 +67,8 @@ const systemFiles: Check = {
 const clock: Check = {
   id: 'clock',
   why:
-    "Jobs and delayed records become due by the server's clock, and tokens and certificates expire by it. A clock " +
-    'without a time service drifts.',
+    "The server's clock decides when jobs and delayed records are due, and when tokens and certificates expire. " +
+    'A clock without a time service drifts.',
   run({ clockErrorMs }) {
     if (clockErrorMs === undefined) return unavailable();
     // Don't rely on the kernel's STA_UNSYNC flag: a time service may set it to keep the hardware clock unchanged.
@@ -166,7 +166,10 @@ function checkCpu(level: CpuCgroup, { sampleMs }: Load): Result {
   }
   if (throttled.total <= 0.05 * periods.total) return ok(found);
   const share = `${count(throttled.total)} of ${counted(periods.total, 'period')}`;
-  return note(`${found}; throttled in ${share} since the cgroup was created, but hardly or not at all now`, remedy);
+  return note(
+    `${found}; throttled in ${share} since the cgroup was created, but rarely or never during this check`,
+    remedy,
+  );
 }
 
 function checkPids(level: PidsCgroup, { sampleMs }: Load): Result {

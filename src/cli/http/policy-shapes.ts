@@ -51,10 +51,12 @@ export const jobPolicy: Shape<JobPolicyJson> = {
   end: instant.describe('No fires after this time'),
   jitterMs: z.int().describe('Delay each fire by up to this long'),
   calendars: names.describe('No fires on the days of these calendars'),
-  overlap: z.enum(overlapNames).describe('What a fire does while an earlier run is unfinished. Default queue-one'),
+  overlap: z
+    .enum(overlapNames)
+    .describe('What happens if the job fires while an earlier run is unfinished. Default queue-one'),
   queueMax: z.int().describe('Maximum number of runs for the overlaps queue-all and allow. Default 1,000'),
   missed: z.enum(missedNames).describe('What happens to fires that are more than a minute late. Default once'),
-  missedWithinMs: z.int().describe('Fires that are later than this are skipped'),
+  missedWithinMs: z.int().describe('Skip fires that are late by more than this'),
 };
 
 /** Makes each setting optional and nullable, for requests. */
@@ -73,7 +75,7 @@ export const jobPolicyAnswer: z.ZodRawShape = z
     ...jobPolicy,
     skips: z
       .array(z.strictObject({ reason: z.enum(skipReasons), fire: instant.nullable(), count }))
-      .describe('The last 20 times that fires created no run, oldest first'),
+      .describe('The last 20 times that fires were skipped, oldest first'),
     skippedBy: z.record(z.enum(skipReasons), count).describe('"skipped" by reason'),
     waitsFor: text.describe('For a job with "after": what its next fire waits for'),
   })
@@ -81,7 +83,7 @@ export const jobPolicyAnswer: z.ZodRawShape = z
 
 export const partOf: z.ZodType = z
   .strictObject({ parent: text, index: count, total: count })
-  .describe("For a part: its parent's id, and its place, counted from 0");
+  .describe("For a part: its parent's id, and its index among the parts, counted from 0");
 
 export const partCounts: z.ZodType = z
   .strictObject({ total: count, succeeded: count, failed: count })

@@ -147,7 +147,7 @@ export function serverZone({ zone, file }: ImportOptions): string {
   );
 }
 
-/** Returns the app of --app, or else the one that the file names. */
+/** Returns the app given with --app, or else the app named in the file. */
 export function appOf({ app, file }: ImportOptions, named: string | undefined): string {
   const found = app ?? plainName(named ?? '');
   if (found !== '') return found;

@@ -1,4 +1,4 @@
-/** Converts the schedule of one trigger of Quartz. */
+/** Converts the schedule of one Quartz trigger. */
 import { isTaskdError } from '../../base/errors.js';
 import type { JobPolicy } from '../../client/policy.js';
 import { readZone } from '../../timer/zone-names.js';
@@ -33,7 +33,7 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   if (missed !== 'once') draft.job.missed = missed;
   let period = { startMs: instantOf(row, 'start_time', options), endMs: instantOf(row, 'end_time', options) };
   if (row.has('start_time_seconds_in_future')) {
-    draft.differs('its start was relative to the start of the application, and is dropped', 'set one with --start');
+    draft.differs('its start time is dropped, because it was relative to application startup', 'set one with --start');
   }
   if (type === 'CRON') {
     const zone = zoneOf(draft, schedule.word('time_zone_id'), options);
@@ -54,7 +54,10 @@ function missedOf(instruction: string, isSimple: boolean, schedule: Row): NonNul
   return /^[45]$|RESCHEDULE_NEXT/.test(instruction) ? 'skip' : 'once';
 }
 
-/** Reads a timestamp. SQL has milliseconds. XML has a date and time, in the server's zone unless it has an offset. */
+/**
+ * Reads a timestamp. SQL dumps use milliseconds. XML files use a date and time, which is in the server's zone unless an
+ * offset is given.
+ */
 function instantOf(row: Row, column: string, options: ImportOptions): number {
   const text = row.word(column);
   const [date, offset] = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? [];
@@ -112,7 +115,10 @@ function setCalendarInterval(draft: Draft, schedule: Row, startMs: number, optio
   if (unitMs !== undefined && (unitMs < dayMs || count !== 1 || startMs === 0)) {
     draft.job.everyMs = count * unitMs;
     if (unitMs < dayMs) return;
-    draft.differs('its days have 24 hours, also when the clocks change', 'use --cron for a fixed time of day');
+    draft.differs(
+      'its interval counts a day as 24 hours, even when the clocks change',
+      'use --cron for a fixed time of day',
+    );
     return;
   }
   const zone = zoneOf(draft, schedule.word('str_prop_2'), options);
@@ -123,7 +129,7 @@ function setCalendarInterval(draft: Draft, schedule: Row, startMs: number, optio
     // Refuse days after the 28th: Quartz moves them to an earlier day in shorter months, and cron doesn't.
     if (startMs === 0 || months < 1 || 12 % months !== 0 || start.getUTCDate() > 28) {
       throw new Refusal(
-        `no cron expression has its interval of ${count} ${unit}`,
+        `its interval of ${count} ${unit} cannot be written as a cron expression`,
         'create the job with a similar --cron',
       );
     }

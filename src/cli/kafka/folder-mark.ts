@@ -47,7 +47,7 @@ export function otherCluster(folder: string, mark: Named, cluster: Named): Taskd
 export async function checkBrokerFolder(files: Files, folder: string): Promise<void> {
   const mark = await readMark(files, folder);
   if (mark === undefined) return;
-  const remedy = `start taskd with --log, or bring them back with "taskd move --from ${mark.name} --data ${folder}"`;
+  const remedy = `start taskd with --log, or bring the jobs back with "taskd move --from ${mark.name} --data ${folder}"`;
   throw new TaskdError(ErrorCode.CONFLICT, `the jobs of ${folder} are in Kafka: ${remedy}`);
 }
 

@@ -84,7 +84,7 @@ export class StoppedBroker {
   }
 }
 
-/** Fills a gap before the batch with control records, which readers skip. */
+/** Appends a batch at its original offset. Fills any gap before it with control records, which readers skip. */
 function append(log: PartitionLog, { baseOffset, records, batchClass, appendTimestampMs }: CommittedBatch): void {
   const builder = new BatchBuilder();
   const fields = { baseTimestamp: appendTimestampMs, batchClass };

@@ -13,9 +13,9 @@ import { SecurityFolder } from './security-folder.js';
 const probeMs = 2_000;
 
 /**
- * Adds the other brokers to the servers that this broker asks when it joins, because the `--join` string may predate
- * them. Adds nothing unless the string has the hash of the cluster's certificate authority, which is needed to verify
- * those brokers.
+ * Adds the other brokers to the server list from the `--join` string, which may have been issued before they existed.
+ * Adds nothing unless the string has the hash of the cluster's certificate authority, which is needed to verify those
+ * brokers.
  */
 export function withOtherBrokers(join: ClusterEntry, others: readonly Address[]): ClusterEntry {
   if (!join.credentials?.authority?.startsWith('sha256:')) return join;

@@ -285,5 +285,8 @@ async function readExactly(source: Source, offset: number, length: number): Prom
 }
 
 function changed({ name }: Source): TaskdError {
-  return new TaskdError(ErrorCode.CONFLICT, `${name} changed during the upload: upload it when it no longer changes`);
+  return new TaskdError(
+    ErrorCode.CONFLICT,
+    `${name} changed during the upload: try again once it has stopped changing`,
+  );
 }

@@ -1,4 +1,4 @@
-/** Describes the records that block their keys while they are retried in place, for `stats` and for messages. */
+/** Describes blocking records (see `BlockingRecord`) for `stats` and for error messages. */
 import { shown } from '../../base/options.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { aheadMax, type PartitionWork, type Task } from './work-queue.js';

@@ -59,7 +59,7 @@ export type MemberEffect<W> =
   | { readonly kind: 'join'; readonly epoch: number; readonly owned: readonly PartitionId[] }
   /** Stop work on these partitions immediately: other members may have them. */
   | { readonly kind: 'lose'; readonly holdings: readonly Holding<W>[] }
-  /** Let the handlers of these partitions end, commit, then call `released`. */
+  /** Wait for the handlers of these partitions to finish. Then commit, and call `released`. */
   | { readonly kind: 'release'; readonly holdings: readonly Holding<W>[] }
   /** Start to work on these partitions. */
   | { readonly kind: 'take'; readonly holdings: readonly Holding<W>[] }
@@ -216,7 +216,7 @@ export class MemberCore<W> {
     this.#beatNow(nowMs);
   }
 
-  /** The driver has released a partition: none of its handlers runs, and its progress is committed. */
+  /** The driver has released a partition: its handlers have finished, and its progress is committed. */
   released(holding: Holding<W>, nowMs: number): void {
     if (holding.isGone) return;
     assert(holding.isReleasing, 'released() requires a holding that is being released');

@@ -220,9 +220,9 @@ export class WorkQueue<R> {
   }
 
   /**
-   * Suspends normal dispatch for all partitions, so that `CrashGuard` can take records one at a time with `nextOf` to
-   * find the record that crashes the process. `next` returns nothing until every reserved partition has been passed to
-   * `release`.
+   * Suspends normal dispatch for all partitions, so that `CrashGuard` can find the record that crashes the process.
+   * `CrashGuard` takes records one at a time with `nextOf`. `next` returns nothing until every reserved partition has
+   * been passed to `release`.
    */
   reserve(work: PartitionWork<R>): void {
     this.#reserving.add(work);

@@ -16,8 +16,8 @@ export const hearsayMax: number = 2 ** 47;
  */
 const riseMax = 1_024;
 /**
- * If peers report a higher incarnation more often than this within `raiseWindowMs`, this node concludes that another
- * process is using its id.
+ * Limit on how often peers may report a higher incarnation within `raiseWindowMs`. Above the limit, this node concludes
+ * that another process is using its id.
  */
 const raisesMax = 8;
 const raiseWindowMs = 60_000;

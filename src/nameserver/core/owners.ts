@@ -51,8 +51,8 @@ export class Owner {
    * This node tells its peers how long the owner has been silent. That age must include pauses, which live time leaves
    * out. So `Owners.ageMs` adds all pauses that are not counted in `aliveSkippedMs`.
    *
-   * A frame that is read right after a pause may have waited for the whole pause. That pause is therefore left out of
-   * `aliveSkippedMs`, which adds it to the age.
+   * A frame that is read right after a pause may have waited for the whole pause. That pause must count towards the
+   * age, so it is left out of `aliveSkippedMs`.
    */
   aliveMs: number = Number.NEGATIVE_INFINITY;
   aliveSkippedMs = 0;
@@ -336,15 +336,15 @@ export class Owners {
   }
 
   /**
-   * True if any node has recently heard from the owner. If a peer relays a live owner's log marked as hidden, this node
-   * rejects the copy and pulls the log from the owner.
+   * True if any node has recently heard from the owner. In that case, this node rejects relayed copies of the owner's
+   * log that are marked as hidden, and pulls the log directly from the owner.
    */
   isAlive(owner: Owner): boolean {
     return this.#time.nowMs - owner.aliveMs < goneMs;
   }
 
   /**
-   * Hides the owner's log up to `sequence`, because the peer that sent the log to this node hides it too (rule
+   * Hides the owner's log up to `sequence`, because the peer that relayed the log has hidden that part (rule
    * `hidMark`).
    */
   takeHiddenMark(owner: Owner, sequence: number): void {

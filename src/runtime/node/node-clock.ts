@@ -85,7 +85,7 @@ export class NodeClock implements Clock {
   readonly #wake = (): void => {
     this.#disarm();
     try {
-      // Callbacks that the last turn has deferred must run before any timer of this turn.
+      // Callbacks deferred in the previous turn must run before any timer of this turn.
       if (this.#deferred.length > 0) this.#flush();
       const nowMs = this.monotonicMs();
       const end = this.#order;

@@ -102,8 +102,9 @@ function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
 }
 
 /**
- * Saves the order of due, dead and ended runs. Enqueuing the due runs in the saved order rebuilds each queue. Runs that
- * held a permit (see gates.ts) are listed before runs that waited for one, so the same runs get the permits again.
+ * Saves the order of due, dead and ended runs. Enqueuing the due runs in the saved order rebuilds each queue. A run
+ * with a concurrency or rate limit needs a permit (see gates.ts). Runs that held one are listed before runs that waited
+ * for one, so the same runs get the permits again.
  */
 export function savedOrder({ runs, deadLetters, ended }: ShardState, rows: Uint32Array): taskd.SavedOrder.$Properties {
   const stages: number[][] = [[], [], [], []];

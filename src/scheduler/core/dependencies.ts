@@ -3,9 +3,9 @@
  * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind* (still
  * missing the latest result of a shared ancestor; see rounds.ts).
  *
- * An upstream job may be in another shard. Every scheduler replays all shards, so the owner looks the job up in its own
- * copy of that shard. The fire's record lists the upstream successes that it consumed, so replay doesn't depend on
- * other shards.
+ * An upstream job may be in another shard. Every scheduler replays all shards, so the owner of the downstream job's
+ * shard can look up the upstream job in a local copy. The fire's record lists the upstream successes that it consumed,
+ * so replay doesn't depend on other shards.
  */
 
 import { formatRunId } from '../../client/run-id.js';

@@ -23,7 +23,7 @@ class Carries {
   bytes = 0;
 }
 
-/** A candidate for the log's new start. `gain` is the bytes freed, minus `freedPerCopied` times the bytes copied. */
+/** A candidate for the log's new start. `gain` = bytes freed - `freedPerCopied` * bytes copied. */
 export interface Cut {
   readonly base: number;
   readonly gain: number;

@@ -19,8 +19,8 @@ const noCalendars: App['calendars'] = new Map();
 
 /**
  * A run is a *suspect* after two of its workers have disappeared. The run itself may be crashing them, so it gets a
- * worker to itself. A worker that was stopped, as opposed to one that vanished, counts as half a loss. A stop usually
- * means a deployment, but some programs also stop their worker after an uncaught error.
+ * worker to itself. A worker that was stopped deliberately counts as half a loss: the cause is usually a deployment,
+ * but some programs also stop their worker after an uncaught error.
  */
 export function isSuspect(runs: RunTable, row: number): boolean {
   return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
@@ -54,7 +54,8 @@ export class App {
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
   /**
-   * When a suspect run was last isolated on a worker. `SessionTable.limitIsolation` clears it once none is isolated.
+   * When a suspect run was last given a worker to itself. `SessionTable.limitIsolation` clears this field once no run
+   * is isolated any more.
    */
   isolatedMs: number | undefined;
   /**

@@ -106,9 +106,9 @@ export class Router {
       choice.problem = picker === undefined ? `${strategy} is unknown: start the scheduler with its --plugin` : '';
       const id = picker?.pick(key === '' ? undefined : key, candidates)?.id;
       for (const session of free) if (session.info.workerId === id) return session;
-      choice.problem ||= `${strategy} has chosen none of the workers with a free slot`;
+      choice.problem ||= `${strategy} did not choose any of the workers with a free slot`;
     } catch (error) {
-      // A fault of a plugin must not stop the other runs of the shard.
+      // A faulty plugin must not stop the other runs of the shard.
       choice.problem = `${strategy} has thrown ${describeThrown(error, 200).split('\n', 1)[0]}`;
     }
     return undefined;

@@ -32,7 +32,7 @@ export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: num
 /** Size limit for an encoded policy. Every valid policy is smaller. */
 export const policyBytesMax = 8_192;
 
-/** Like `submitProblem`, for the fields that `replayRulesPolicies` has added. */
+/** Like `submitProblem`, but for the policy and idempotency fields (added in replay rules `replayRulesPolicies`). */
 export function keysProblem({ policy, idempotencyKey, idempotencyMs }: SubmitFields): string {
   if (policy.end - policy.start > policyBytesMax) return `the policy has more than ${policyBytesMax} bytes`;
   if (idempotencyKey.end - idempotencyKey.start > runKeyBytesMax) {

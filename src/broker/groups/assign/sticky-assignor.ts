@@ -67,8 +67,8 @@ function quotas(counts: readonly number[], partitionCount: number): number[] {
 }
 
 /**
- * Returns the `count` partitions that a member gives away. Prefers partitions that are planned for the member but that
- * it doesn't consume yet. Picks the rest at even intervals, to spread them over the topics.
+ * Returns the `count` partitions that a member gives away. Prefers partitions that the member was assigned but hasn't
+ * started consuming. Picks the rest at even intervals, to spread them over the topics.
  */
 function chosen(list: readonly number[], count: number, holder: Int32Array, member: number): number[] {
   const out = list.filter((partition) => holder[partition] !== member).slice(0, count);
