@@ -17,7 +17,7 @@ const roundBytes = 4 * 1024 * 1024;
 const batchBytes = 1024 * 1024;
 const partial = [{ name: partialHeader, value: new Uint8Array(0) }];
 
-/** Collects the records of one round into batches, which have no producer id yet. */
+/** Collects the records from one pass over the log files into batches. The batches have no producer id yet. */
 export class Round implements LineSink {
   lines = 0;
   bytes = 0;

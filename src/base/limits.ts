@@ -60,8 +60,8 @@ export const queuedCallsMax: number = 65_536;
 export const writeHighWaterBytes: number = 1 * MIB;
 export const writeLowWaterBytes: number = 256 * KIB;
 /**
- * A peer is disconnected unless it reads at least `writeStallBytes` within this time. If fewer bytes are queued,
- * reading all of them is enough.
+ * Within this time, a peer must read `writeStallBytes`, or everything that is queued if that is less. Otherwise it is
+ * disconnected.
  */
 export const writeStallMs: number = 30_000;
 export const writeStallBytes: number = 256 * KIB;

@@ -36,7 +36,7 @@ export class ProduceService {
   readonly #throttled: ThrottledAnswers;
   /** Requests that were refused, for metrics. */
   refused = 0;
-  /** Bytes of requests that were appended and not answered yet. */
+  /** Total size of the requests that have been appended but not answered yet. */
   waitingBytes = 0;
   /** `waitingBytes` by connection. */
   readonly #peerBytes = new Map<number, number>();

@@ -132,10 +132,10 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
   const emptied = brokers.filter(({ isUp, problem }) => isUp && problem.includes('is catching up'));
   if (leader === 0 && emptied.length > brokers.length / 2) {
     const remedy =
-      'if their disks were emptied, this does not heal: restore the cluster from the folder of another broker';
+      'if their disks were emptied, the cluster cannot recover by itself: restore it from the folder of another broker';
     problems.push(`there is no leader, because most brokers lack records; ${remedy} (see docs/replicas.md)`);
   } else if (leader === 0) problems.push(`broker ${id} knows no leader: a majority must be running and connected`);
-  else if (leader !== id) problems.push(`the leader does not answer, so this is what broker ${id} knows`);
+  else if (leader !== id) problems.push(`the leader does not answer, so this report comes from broker ${id}`);
   else if (!isServing) problems.push('the leader does not serve clients yet');
   for (const each of brokers) {
     if (!each.isUp) problems.push(`broker ${each.id} is down or cut off`);
@@ -144,7 +144,8 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
   for (const each of keyless)
     problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers run`);
   if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
-  if (underReplicated > 0) problems.push(`partitions that some broker lacks: ${underReplicated} of ${partitions}`);
-  if (missingFiles > 0) problems.push(`artifacts and history files that some broker lacks: ${missingFiles}`);
+  if (underReplicated > 0)
+    problems.push(`partitions that are not fully replicated: ${underReplicated} of ${partitions}`);
+  if (missingFiles > 0) problems.push(`artifacts and history files that are not fully replicated: ${missingFiles}`);
   return { kind: 'replicated', brokers, partitions, problems };
 }

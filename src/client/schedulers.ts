@@ -17,7 +17,7 @@ export interface App {
   readonly name: string;
   readonly appId: number;
   readonly shard: number;
-  /** The id of the topic `taskd.jobs`. It differs between data folders, so it also identifies the broker's folder. */
+  /** The id of the topic `taskd.jobs`. Each data folder has a different one, so it also identifies the folder. */
   readonly jobsTopicId: number;
   /**
    * Identifies the record that created the app, so that a restored log can be detected. Undefined if the scheduler runs
@@ -52,7 +52,7 @@ const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
 const replacedPauseMs = 100;
-/** A broker can't restart faster than this. So `confirm` skips its check for a restored log after a faster answer. */
+/** Minimum time for a broker restart. If an answer arrives sooner, `confirm` doesn't check for a restored log. */
 const restartMsMin = 100;
 const markCheckMs = 2_000;
 /** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */

@@ -1,7 +1,7 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
- * finds that a leader has changed. Only one refresh is in flight at a time, and it looks up the waiting topics
- * together. With replicated brokers, all requests go to their leader (see `leading-broker.ts`).
+ * finds that a leader has changed. Only one refresh is in flight at a time; it covers the pending topics in one
+ * request. With replicated brokers, all requests go to the leading broker (see `leading-broker.ts`).
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';

@@ -27,7 +27,7 @@ import { firstWaitMs, ServerOrder } from './server-order.js';
 export const beatMs = 3_000;
 /** The session ends if the name server sends nothing for this many beats. */
 const unansweredMax = 2;
-/** Timeout for connecting, and again for the first request. A live name server needs only milliseconds. */
+/** Timeout for connecting. The first request gets the same timeout. A live server needs only milliseconds. */
 const tryMs = 1_000;
 
 /** The callbacks of a session. None of them is called in the session's constructor. */

@@ -3,8 +3,9 @@
  * broker's copy of a partition. A *generation* of the journal begins with a snapshot of all these states. Later changes
  * are appended to the generation.
  *
- * `replica-state.ts` explains the fields of kind 2. All integers are big-endian. Positions and lengths of records are
- * multiples of 64.
+ * All integers are big-endian. Positions and lengths of records are multiples of 64. In a start record (kind 1),
+ * `snapshotRecords` is the number of records in the snapshot, including the start record itself. `replica-state.ts`
+ * explains the fields of a state record (kind 2).
  *
  * ```
  *  0 u32 crc         CRC-32 of bytes 4..length
@@ -12,11 +13,11 @@
  *  8 u32 length
  * 12 u32 generation
  * 16 u32 number      within the generation, from 0
- * 20 u32 flushStart  number of the first record of its flush; a flush is written and synced together
+ * 20 u32 flushStart  number of the first record in the same flush (records that are written and synced together)
  * 24 u16 kind        1 start of a generation, 2 state of a replica, 3 replica removed (only replicaId is set)
  * 26 u16 0
  *    kind 1                                kind 2
- * 28 u32 snapshotRecords, this included   28 u32 partition
+ * 28 u32 snapshotRecords                  28 u32 partition
  * 32 16 bytes diskId                      32 u64 topicId
  * 48 u64 highest replica id ever used     40 u64 replicaId
  *                                         48 u32 salt

@@ -194,7 +194,7 @@ export class PeerLinks {
       if (wasLate) link.heardMs = nowMs;
       if (nowMs - link.heardMs < silentMs) continue;
       if (!link.isSilenceLogged) {
-        const hint = 'no frames from a name server: it is cut off, or this one is missing from its --name-servers';
+        const hint = 'no frames from a name server: it is cut off, or its --name-servers list lacks this server';
         this.#logger.warn({ peer: link.nodeId, address: formatAddress(link.address) }, hint);
       }
       link.isSilenceLogged = true;
@@ -273,7 +273,7 @@ export class PeerLinks {
     if (nodeId === this.#identity.nodeId && incarnation === this.#identity.incarnation) {
       link.isSelf = true;
       connection.close();
-      const remedy = 'write it in --name-servers as in --listen, or leave it out';
+      const remedy = 'use the same address in --name-servers as in --listen, or omit it from --name-servers';
       this.#logger.error({ address: peer }, `this name server is its own peer: ${remedy}`);
       return;
     }

@@ -28,8 +28,8 @@ export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
  */
 export const behindMs = 500;
 /**
- * Stop marking a watcher as behind after this long, even if the client's log positions were never reached. Applies only
- * while this node knows all live instances (rule `behindEnd`).
+ * A watcher is marked as *behind* while its client has seen newer data than this node. After this long, the mark is
+ * cleared anyway, provided that this node knows all live instances (rule `behindEnd`).
  */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;

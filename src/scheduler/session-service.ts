@@ -70,9 +70,9 @@ export class SessionService {
   }
 
   /**
-   * Sends the buffered messages. Skips a session that has only acknowledgements to send while new leases for it are
-   * being written. The acknowledgements then go out with those dispatches, because a separate socket write would delay
-   * the dispatches.
+   * Sends the buffered messages. If new leases are being written for a session that has only acknowledgements to send,
+   * the acknowledgements wait and go out with the dispatches of those leases. A separate socket write would delay the
+   * dispatches.
    */
   flush(): void {
     for (const session of this.#touched) {
@@ -155,7 +155,7 @@ export class SessionService {
     if (other === undefined || other.incarnation === session.incarnation || other.isDraining) return;
     this.#runtime.logger.warn(
       { worker: workerId, peer: this.peerOf(session.id), otherPeer: this.peerOf(other.id) },
-      'two connected workers have the same id, so only one at a time gets runs: if both are alive, change --worker-id or workerId',
+      'two connected workers have the same id, so only one of them gets runs at a time: if both are alive, change --worker-id or workerId',
     );
   }
 

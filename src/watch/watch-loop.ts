@@ -20,7 +20,7 @@ export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'i
     isRefused = true;
     thread = undefined;
     const message =
-      'no thread watches this event loop: if it is blocked for many seconds, its work may be repeated by other processes';
+      'no thread watches this event loop: if the loop is blocked for many seconds, other processes may repeat its work';
     logger.warn({ how, error: String(cause) }, message);
   };
   try {

@@ -1,4 +1,4 @@
-/** Loads the worker's codec in a processor's thread or process. Functions can't be sent there, so it is imported. */
+/** Loads the worker's codec in a processor's thread or process. It is imported there, as functions can't be sent. */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isCodec, type PayloadCodec } from '../client/payload.js';
 import { programFile } from '../runtime/node/program-file.js';
@@ -6,7 +6,7 @@ import { programFile } from '../runtime/node/program-file.js';
 /** Returns the URL of the codec's file. Throws INVALID if it has none, or if the file doesn't exist. */
 export function codecUrl({ file }: PayloadCodec): string {
   if (file === undefined) {
-    const remedy = 'make it the default export of a module, and give it the field file: import.meta.url';
+    const remedy = 'make it the default export of a module, and add "file: import.meta.url" to the codec';
     throw new TaskdError(ErrorCode.INVALID, `processors in threads and processes must import the codec: ${remedy}`);
   }
   try {

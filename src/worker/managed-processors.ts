@@ -31,7 +31,7 @@ export class ManagedProcessors {
         await processor.start?.();
       } catch (cause) {
         await this.close();
-        const message = `processor "${name}" could not start (${thrownLine(cause)}): remove the cause, and create a new worker`;
+        const message = `processor "${name}" could not start (${thrownLine(cause)}): fix the problem, then create a new worker`;
         throw new TaskdError(ErrorCode.NOT_READY, message, { cause });
       }
       // The worker may have stopped while this processor was starting.

@@ -61,7 +61,7 @@ export class ArtifactFiles {
     this.#root = `${folder}/files`;
   }
 
-  /** No file with a number below this one will be added to an `ArtifactTable` any more. */
+  /** The lowest file number that may still be added to an `ArtifactTable`. */
   get settledBefore(): number {
     const [lowest = this.#nextNumber] = this.#unsettled;
     return lowest;

@@ -31,7 +31,7 @@ export interface Part {
 export interface UploadTarget {
   /** True if the artifact exists, so that nothing needs to be uploaded. */
   isStored(): boolean;
-  /** Throws if the artifact may not be stored. `stored` bytes of it are on the disk already. */
+  /** Throws if the artifact may not be stored. `stored` is the number of bytes that are already on disk. */
   admit(stored: number): void;
   /** Takes over the complete, synced file at `path`. */
   adopt(path: string): Promise<void>;

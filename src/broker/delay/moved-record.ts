@@ -12,8 +12,8 @@ import type { Partition } from '../partition.js';
 const moved = 1;
 
 /**
- * The positions of the two cursors. Each delayed record is moved by exactly one of them. If the record is below that
- * cursor's position, it has been moved.
+ * The positions of the two cursors. Exactly one cursor is responsible for each delayed record. The record has been
+ * moved once that cursor has passed it.
  */
 export interface Moved {
   readonly express: number;

@@ -8,7 +8,7 @@ import { type BlockIndex, blockRunsMax, type GrowingIndex, newIndex } from './bl
 import type { Entry } from './entry.js';
 import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.js';
 
-/** A *block* is one file of the history, with one entry per run. It is full when its entries reach this size. */
+/** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
 const entryBytesMax = 4 * 1024 * 1024;
 /** A block is also full at this many runs, unless they all ended within `spanMsMin`. */
 const runsUsual = 4_096;

@@ -29,18 +29,18 @@ export type Plan =
       readonly kind: 'join';
       readonly clusterId: string;
       readonly founding: number;
-      /** The highest stamp of this broker's id that another broker has seen, or 0. */
+      /** Highest stamp (a counter of data folder changes) that any other broker has seen from this id, or 0. */
       readonly seenStamp: number;
       readonly replicas: readonly taskd.KnownReplica[];
     };
 
-/** `answers` are those of all other brokers. Throws CONFLICT if the folders don't fit together. */
+/** Decides what to do, given the `answers` of all other brokers. Throws CONFLICT if the folders are incompatible. */
 export function planJoining(id: number, hasData: boolean, answers: readonly taskd.MeetResponse[]): Plan {
   const others = answers.map(({ receiver }) => receiver as taskd.BrokerIdentity);
   const members = others.filter(({ folder }) => folder === BrokerFolder.FOLDER_MEMBER);
   const rival = members[0] ?? others.find(({ folder }) => folder === BrokerFolder.FOLDER_SINGLE);
   if (hasData && rival !== undefined) {
-    const text = `this broker's folder has data, but so has that of broker ${rival.id}, and they can't be merged`;
+    const text = `this broker and broker ${rival.id} both have data in their folders, and they can't be merged`;
     throw new TaskdError(
       ErrorCode.CONFLICT,
       `${text}: keep the folder with the right data, and start the others with empty ones`,
@@ -99,7 +99,7 @@ export async function assertCopyable(store: LogStore): Promise<void> {
   }
 }
 
-/** Makes this broker the only voter of the logs that it had before the founding. Can be repeated after a crash. */
+/** Makes the founding broker the only voter of its existing logs. Can be repeated after a crash. */
 export async function adoptLogs(store: LogStore, id: number, founding: number): Promise<void> {
   const logs = store.replicas().map(({ topicId, partition }) => ({ topicId, partition }));
   const stored: Promise<void>[] = [];

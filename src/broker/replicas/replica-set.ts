@@ -29,7 +29,7 @@ const { ReplicaKind: Kind } = taskd;
 
 /** Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
-/** A tick that is this late means that the process was paused. */
+/** If a tick is late by more than this, assume that the process was paused. */
 const lateMs = 200;
 /** How often the broker looks for its own problems. */
 const checkTicks = 10;
@@ -48,7 +48,7 @@ const openingMax = 16;
 const clockErrorMsMax = 30_000;
 
 export interface ReplicaSetEvents {
-  /** The leading broker has changed, or has established its term. */
+  /** The leading broker has changed, or has committed the first record of its term. */
   leaderChanged(): void;
   /** A partition that is in use is about to lose its leadership. */
   lost(): void;
@@ -71,7 +71,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   problem = '';
   /** True if each replica has all committed records. */
   isComplete = false;
-  /** Set while the broker stops. */
+  /** True while the broker is stopping. */
   isLeaving = false;
   readonly contact: LeaderContact;
   readonly #links: readonly Link[];
@@ -89,9 +89,9 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #control!: Replica;
   #isEstablished = false;
   #isPumpPlanned = false;
-  /** True while running code that calls `#pump` at its end. `#planPump` then needn't schedule another call. */
+  /** True if the current code path will call `#pump` anyway, so `#planPump` doesn't need to schedule a call. */
   #willPump = false;
-  /** Incremented by `release`, so that pending calls of `lead` can detect it. */
+  /** Incremented by `release()`, so that a pending `lead()` can tell that it was cancelled. */
   #use = 0;
   #ticks = 0;
   #timer: Timer | undefined;
@@ -310,7 +310,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     if (leader === this.leader && isEstablished === this.#isEstablished) return;
     const isNew = leader !== this.leader;
     if (this.#isEstablished && leader === undefined && !this.hasLease) {
-      this.logger.warn({}, 'this broker has stopped leading: check that the other brokers run and can be reached');
+      this.logger.warn({}, 'this broker has stopped leading: check that the other brokers are running and reachable');
     }
     this.leader = leader;
     this.#isEstablished = isEstablished;

@@ -58,7 +58,7 @@ export class AllowedHosts {
     return this.#patterns.map(({ text }) => text).join(', ');
   }
 
-  /** The values of all headers in the settings, and their last words, such as the token in `Bearer TOKEN`. */
+  /** All configured header values, plus the last word of each value, such as the token in `Bearer TOKEN`. */
   get secrets(): string[] {
     const values = [...this.#headers.values()].flatMap((headers) => Object.values(headers));
     return values.flatMap((value) => [value, value.split(' ').at(-1)!]);
@@ -76,7 +76,7 @@ export class AllowedHosts {
   }
 
   /**
-   * Returns the `--headers` of this origin only, so that no run or redirect can send their secrets to another origin.
+   * Returns only the `--headers` configured for this origin, so that no run or redirect can leak them elsewhere.
    */
   headersFor({ origin }: URL): Headers {
     return this.#headers.get(origin) ?? {};

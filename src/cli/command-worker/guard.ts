@@ -6,7 +6,7 @@ import type { FromGuard, ToGuard } from './guard-main.js';
 import { endGroup, leadersWith } from './process-group.js';
 import type { User } from './users.js';
 
-/** The guard has died while the command ran. Its group has been ended. */
+/** The guard (the process that starts commands) died during a command. The command's process group was ended. */
 export interface GuardLost {
   readonly kind: 'guard-lost';
   readonly problem: string;
@@ -122,7 +122,7 @@ export class Guard {
   }
 }
 
-/** Ends a command of a dead guard. The guard may have died before it reported the command's group. */
+/** Ends a command whose guard has died. If the guard never reported the process group, searches by environment. */
 async function endOrphan({ group, spec: { env } }: Running): Promise<void> {
   const variables = ['RUN_APP', 'RUN_ID', 'RUN_LEASE_TOKEN'].map((name) => `${name}=${env[name]}`);
   await Promise.all((group === undefined ? leadersWith(variables) : [group]).map(endGroup));

@@ -47,8 +47,8 @@ const keys = {
 export function addConnections(program: Command, withNameServers: WithNameServers): void {
   program
     .command('connections')
-    .description('list the connections that each server has accepted; those with most queued bytes and requests first')
-    .addOption(new Option('--by <what>', 'add up the connections').choices(Object.keys(keys)))
+    .description('list the connections that each server has accepted, sorted by queued bytes, then by requests')
+    .addOption(new Option('--by <what>', 'group the connections and show totals').choices(Object.keys(keys)))
     .option('--limit <n>', 'maximum number of rows', parseCount(1, 1_000_000), 100)
     .addHelpText('after', '\nExamples:\n  taskctl connections\n  taskctl connections --by host --json')
     .action(({ by, limit }: { by?: keyof typeof keys; limit: number }) =>

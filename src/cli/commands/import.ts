@@ -47,7 +47,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
     .argument('<file...>', 'crontabs, or one SQL dump, JSON or XML file; - for standard input', addPath)
     .option('--app <name>', 'put all jobs into this app (default: the apps in the file, or cron)', asFlag(parseApp))
     .option('--zone <zone>', 'the time zone of the old server, such as Asia/Shanghai', parseKnownZone)
-    .option('--active', 'start the jobs that were running there (default: all jobs are paused)')
+    .option('--active', 'start the jobs that were enabled in the old scheduler (default: all jobs are paused)')
     .option('--replace', 'replace jobs that exist already (default: leave them unchanged)')
     .option('--dry-run', 'print the jobs as a job file, without a server')
     .option('--system', 'crontab: the lines have a column for the user, as in /etc/crontab')

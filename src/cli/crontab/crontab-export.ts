@@ -54,7 +54,10 @@ function lineOf(job: Job, options: ExportOptions): { line: string; differences: 
   const { zone, nowMs } = options;
   if (!haveSameClocks(job.zone, zone, nowMs)) {
     const own = job.zone || 'UTC';
-    throw new Refusal(`its zone is ${own}, but cron uses ${zone}`, `export it with --zone ${own} for such a machine`);
+    throw new Refusal(
+      `its zone is ${own}, but cron uses ${zone}`,
+      `export it with --zone ${own} for a machine in that zone`,
+    );
   }
   const exec = readExecArguments(job.arguments);
   const line = [fields, ...userColumn(exec.user, options), commandText(exec)].join(' ');
@@ -77,7 +80,7 @@ function refuseOtherKinds(job: Job): void {
   }
   if (job.cron === '') {
     const isInterval = (job.everyMs ?? job.afterEndMs) !== undefined;
-    const reason = job.after?.length ? 'cron has no jobs after other jobs' : 'it has no schedule';
+    const reason = job.after?.length ? 'cron has no dependencies between jobs' : 'it has no schedule';
     throw new Refusal(isInterval ? 'cron has no intervals' : reason, 'give the job a cron expression');
   }
   if (job.parts !== undefined) throw new Refusal('cron has no parts', 'write one line for each part');

@@ -15,7 +15,7 @@ const somaxconn: Check = {
   id: 'somaxconn',
   why:
     'This limits the accept queue, where new connections wait for taskd. After a restart, all clients reconnect at ' +
-    'once. Those that find the queue full wait a second or more for their next try.',
+    'once. If the queue is full, a client waits a second or more before it tries again.',
   run({ sysctls }, load) {
     const value = sysctls['net.core.somaxconn'];
     if (value === undefined) return unavailable();

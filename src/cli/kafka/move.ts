@@ -48,7 +48,7 @@ interface Moved {
   readonly to: readonly TaskLog[];
 }
 
-/** How long to keep trying to find out whether schedulers are running. */
+/** Time limit for checking whether any scheduler is running, retries included. */
 const listeningMs = 30_000;
 
 const count = (value: number): string => value.toLocaleString('en');
@@ -68,7 +68,7 @@ export async function moveToKafka(cluster: KafkaCluster, options: MoveOptions): 
     const keysFolder = await keysOf(runtime, options);
     if (keysFolder === undefined && (await runtime.files.exists(`${folder}/security/server.pem`))) {
       const remedy =
-        'copy the subfolder "security" from the server that created the cluster, and name the copy in --keys';
+        'copy the subfolder "security" from the server that created the cluster, and pass its path with --keys';
       throw new TaskdError(ErrorCode.INVALID, `this cluster uses TLS and tokens: ${remedy}`);
     }
     const mark = await readMark(runtime.files, folder);
@@ -244,7 +244,7 @@ async function check(runtime: Runtime, moved: readonly Moved[], say: MoveOptions
   const differs = (what: string): TaskdError =>
     new TaskdError(
       ErrorCode.DATA_LOSS,
-      `the copy of ${what} differs from the original, which is still valid: move it to another place`,
+      `the copy of ${what} differs from the original; the original is still valid, so move it to another destination`,
     );
   for (const { name, sources, to } of moved) {
     let records = 0;

@@ -2,8 +2,8 @@
  * A *keeper* is a server that holds the CA key and the token signing key. It issues certificates to servers that join,
  * and it issues and revokes tokens.
  *
- * The keepers are: the server that created the cluster, every replicated broker (see broker-keys.ts), and on Kafka
- * every server with `--keys`.
+ * The server that created the cluster is a keeper, and so is every replicated broker (see broker-keys.ts). On Kafka,
+ * every server started with `--keys` is a keeper.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -167,7 +167,7 @@ export class ClusterKeeper {
     await this.tokens.settle(this.#now());
   }
 
-  /** Merges another broker's token list. Its revocations apply immediately, even if they can't be saved. */
+  /** Merges another broker's token list. Revocations in the list apply immediately, even if they can't be saved. */
   merge(tokens: readonly IssuedToken[]): void {
     if (this.tokens.merge(tokens, this.#now())) this.#applyRevocations();
   }

@@ -60,8 +60,8 @@ const extensionsMax = 10;
 const slowMs = 60_000;
 const sweepMs = 5_000;
 /**
- * If a handler closes its own consumer, `close()` waits this long for the handler to end. A handler that still runs
- * then is probably awaiting `close()`, so waiting longer would deadlock.
+ * If a handler closes its own consumer, `close()` waits this long for the handler to end. If the handler is still
+ * running after that, it is probably awaiting `close()`, so waiting longer would deadlock.
  */
 const callerGraceMs = 500;
 const callerPollMs = 10;

@@ -42,7 +42,7 @@ export class Digests {
   readonly #boot: number;
   #nextBeatMs: number;
   #nextDigestMs: number;
-  /** Number of times that this node's copy of a log had different checksums than the owner's, at the same position. */
+  /** Counts checksum mismatches between this node's copy of a log and the owner's copy at the same position. */
   mismatches = 0;
 
   constructor(time: LiveTime, logs: LogTable, owners: Owners, readiness: Readiness, random: Random, boot: number) {
@@ -155,8 +155,8 @@ export class Digests {
   }
 
   /**
-   * Returns this node's stamp as echoed in a digest, or -infinity if there is none. The digest was made after that
-   * time.
+   * Returns the time stamp of this node that a digest echoes, or -Infinity if there is no echo. The digest was made
+   * after the returned time.
    */
   #echoed(echoes: readonly taskd.Echo.$Properties[]): number {
     for (const { node, boot, stamp } of echoes) {

@@ -4,10 +4,9 @@ import type { Owners } from './owners.js';
 import type { VisibleInstance } from './view-state.js';
 
 /**
- * Grace period for a conflict between two client processes that use the same instance id. If one process would hide the
- * other's registration, that registration stays visible for this long. Its client can then learn of the conflict from a
- * heartbeat response, and register again with a higher version. This is rule `tombWait`; ../README.md explains all
- * named rules.
+ * Grace period for a conflict between two client processes that use the same instance id. The losing registration
+ * stays visible for this long. That gives its client time to learn of the conflict from a heartbeat response, and to
+ * register again with a higher version. This is rule `tombWait`; ../README.md explains all named rules.
  */
 export const conflictGraceMs = 5_000;
 /** Another name server counts as reachable if a frame from it arrived within this time. */

@@ -21,7 +21,7 @@ export interface LocalEntry {
   readonly path: string;
   readonly kind: 'file' | 'executable' | 'folder' | 'link';
   readonly size: number;
-  /** For files: changes whenever the content may have changed. Empty if the file is too new to tell. */
+  /** For files: changes whenever the content may have changed. Empty if the file changed within `racyMs`. */
   readonly stamp: string;
   /** For links. */
   readonly target: string;
@@ -99,7 +99,7 @@ export async function scan(root: string, entriesMax: number): Promise<LocalEntry
   return entries;
 }
 
-/** Reads `length` bytes at `offset`. Returns fewer if the file ends before. */
+/** Reads `length` bytes at `offset`. Returns fewer bytes if the file is too short. */
 export async function readRange(path: string, offset: number, length: number): Promise<Uint8Array> {
   const bytes = Buffer.allocUnsafe(length);
   try {

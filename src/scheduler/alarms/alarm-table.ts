@@ -14,15 +14,16 @@ export interface LastingAlarm {
   readonly writtenMs: number;
 }
 
-/** A change is the beginning or the end of an alarm. It waits in an outbox until it is sent to the receiver. */
+/** A *change* is the beginning or the end of an alarm. Changes wait in an `Outbox` until they are sent. */
 export interface WaitingChange {
   readonly offset: number;
   readonly atMs: number;
   readonly count: number;
   readonly change: AlarmChange;
   /**
-   * A full outbox merges further changes into its last entry, which keeps the details of only one `change`. This field
-   * is that change's offset, and `offset` is that of the newest merged change. Undefined in other entries.
+   * Set only in a *merged* entry. When an outbox is full, further changes are merged into its last entry, which keeps
+   * the details of only one of them in `change`. `changeOffset` is the offset of the kept change. `offset` is the
+   * offset of the newest merged change.
    */
   readonly changeOffset?: number;
 }
@@ -88,9 +89,9 @@ export class AlarmTable implements Shard<void> {
 
   /**
    * Returns the changes at the front of the outbox that may be sent now. An alarm's beginning and end wait in different
-   * outboxes, but must be sent in order. So the result stops before the first change whose alarm has an older change in
-   * the other outbox. A merged entry is assumed to involve every alarm, because it doesn't list the alarms that it
-   * covers.
+   * outboxes, but must be sent in order. So a change is held back, along with everything after it, while the other
+   * outbox has an older change of the same alarm. A merged entry doesn't list its alarms, so it counts as a change of
+   * every alarm.
    */
   sendable(outbox: Outbox): WaitingChange[] {
     const idOf = ({ change: { alarm } }: WaitingChange): string => `${alarm.shard} ${alarm.key}`;
@@ -210,8 +211,8 @@ export class AlarmTable implements Shard<void> {
 }
 
 /**
- * Merges two entries. For beginnings, keeps the details of the older change; for ends, those of the newer one. This
- * ensures that an alarm's end is never sent before its beginning.
+ * Merges two entries of an outbox. If the outbox holds alarm beginnings, the result keeps the older entry's details. If
+ * it holds alarm ends, the result keeps the newer entry's details. So an end is never sent before its beginning.
  */
 function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
   const { change, offset, changeOffset = offset } = isOver ? newer : older;

@@ -3,9 +3,9 @@
  * out *permits*. A READY run needs a permit to enter its ready queue. Runs without a permit wait at the gate in FIFO
  * order. A run keeps its permit until the run ends or has to wait for a retry.
  *
- * Permits aren't recorded in the log, so a non-owner may give them to different runs than the owner did. If it then
- * replays a RunLeased for a run without a permit, it issues an extra one. A gate can therefore have too many permits
- * out after a takeover, so the owner rechecks the limits before each lease (`mayLease`).
+ * Permits aren't recorded in the log, so a non-owner may give them to different runs than the owner did. When the
+ * non-owner replays a RunLeased for a run without a permit, it issues an extra permit. So after a takeover, a gate may
+ * have issued too many permits. The owner therefore rechecks the limits before each lease (`mayLease`).
  */
 
 import { TimingWheel } from '../../timer/timing-wheel.js';
@@ -44,7 +44,7 @@ export class Gates {
     this.#state = state;
   }
 
-  /** Puts a READY run with a policy into its ready queue, or lets it wait at its gate. */
+  /** Handles a READY run that has a policy: puts the run into its ready queue, or makes it wait at its gate. */
   enter(row: number): void {
     const { runs, queues } = this.#state;
     const gate = this.#of(row);

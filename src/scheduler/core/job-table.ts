@@ -18,8 +18,8 @@ export interface Proposal {
 }
 
 /**
- * A job. Users see it when its first JobPut has been accepted: it is then "in force". Before that, it is only a name
- * with proposals.
+ * A job. Once its first JobPut has been accepted, the job is *in force* and visible to users. Until then, it has only a
+ * name and pending proposals.
  *
  * ```
  * JobPut ─▶ proposed ─JobPlanned─▶ in force ─JobPut, JobPause, JobResume─▶ … (decided one after another)
@@ -55,7 +55,7 @@ export class Job {
   timer: number;
   fires = 0;
   skipped = 0;
-  /** The latest skipped fires, oldest first, and the number of all skipped fires by SkipReason. */
+  /** `skips`: the latest skipped fires, oldest first. `skippedByReason`: the totals, indexed by SkipReason. */
   skips: readonly taskd.Skip.$Properties[] = none;
   skippedByReason: readonly number[] = none;
   /** The latest run that has succeeded. `cause` is the offset of the record that ended it. */
@@ -78,7 +78,7 @@ export class Job {
   #live: number | Set<number> = -1;
   /** A job's runs take turns to execute (see job-turns.ts). This is the id of the run whose turn it is, or -1. */
   turn: number;
-  /** Runs that are due but are waiting their turn. Undefined until the first run is parked. */
+  /** Runs that are due but are waiting their turn. Undefined until a run first has to wait. */
   parked: RunList | undefined;
   /** Like `parked`, for backfills. They get the turn only if `parked` is empty. */
   parkedBackfills: RunList | undefined;
@@ -188,7 +188,7 @@ export class JobTable {
   readonly succeeded: Set<Job> = new Set<Job>();
   /** Jobs with `after` that may be able to fire. */
   readonly woken: Set<Job> = new Set<Job>();
-  /** Jobs whose fire is delayed because they have too many runs (see `overlaps`). Not checked again until `freed`. */
+  /** Jobs whose fire is delayed because they have too many runs (see `overlaps`). They stay here until `freed()`. */
   readonly blocked: Set<Job> = new Set<Job>();
   /** Jobs that `freed` has removed from `blocked`. The owner must try their fires again. */
   readonly unblocked: Set<Job> = new Set<Job>();

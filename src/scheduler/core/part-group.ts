@@ -41,7 +41,7 @@ export class PartGroup {
   readonly parts: (Part | undefined)[] = [];
   /** The parts that wait for their RunPart record. */
   readonly unborn: Set<Part> = new Set<Part>();
-  /** Number of parts whose run has been created, has succeeded, and has failed. */
+  /** Counts of the parts whose runs were created, succeeded or failed, respectively. */
   created = 0;
   succeeded = 0;
   failed = 0;

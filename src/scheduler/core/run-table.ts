@@ -34,7 +34,7 @@ export const Trait = {
   PART: 1,
   /** The run is a parent whose parts have not all ended. */
   PARENT: 2,
-  /** The run may execute while other runs of its job do. */
+  /** The run may execute at the same time as other runs of its job. */
   CONCURRENT: 4,
   /** The run is a backfill. */
   BACKFILL: 8,
@@ -42,7 +42,7 @@ export const Trait = {
   DETACHED: 16,
 } as const;
 
-/** Where a run waits. The log doesn't say this, so it may differ between processes. */
+/** Where a run waits. This isn't recorded in the log, so it may differ between processes. */
 export const Place = {
   /** The run is READY, but waits at its gate instead of in its ready queue. See gates.ts. */
   AT_GATE: 1,
@@ -128,7 +128,7 @@ export class RunTable {
   /** Number of attempts that succeeded or failed. Lost leases are counted in `lost`. */
   readonly attempts: ByteColumn = new ByteColumn();
   readonly lost: ByteColumn = new ByteColumn();
-  /** How many of the lost leases were given up by a worker that was stopped, as opposed to one that disappeared. */
+  /** Number of leases that were lost because their worker was stopped, not because it disappeared. */
   readonly abandoned: ByteColumn = new ByteColumn();
   /** Bits of `Flag`. */
   readonly flags: ByteColumn = new ByteColumn();

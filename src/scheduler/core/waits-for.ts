@@ -46,7 +46,7 @@ function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: 
   const queue = queues.at(runs.queue.get(row));
   const serving = router.serving(queue);
   if (serving.length === 0 && queue.needsArtifacts) {
-    return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are one; none is connected, and older releases can't`;
+    return `a worker with ${needsText(queue)} that reads artifacts, because the arguments are stored as an artifact; none is connected (workers of older releases can't read artifacts)`;
   }
   if (serving.length === 0) return `a worker with ${needsText(queue)}; none is connected`;
   const { app } = queue;

@@ -11,7 +11,7 @@ import type { Splits } from './splits.js';
 const periodMs = 5_000;
 /** A process is near its limit if its event loop is busy for this share of the time. */
 const busyShareMin = 0.8;
-/** An app gets another shard after 30 s near the limit, and is merged after 10 quiet minutes. */
+/** An app gets another shard after being hot for 30 s (see `#checkHot`). It is merged after 10 quiet minutes. */
 const hotPeriods = 6;
 const quietPeriods = 120;
 
@@ -73,8 +73,8 @@ export class AutoSplit {
   }
 
   /**
-   * Tries to give the app one more shard, and returns false if it can't. The new shard's owner must own none of the
-   * app's shards yet, and its load must be less than half of `load`, which is the load of this process.
+   * Tries to give the app one more shard, and returns false if it can't. The new shard must belong to a scheduler that
+   * owns none of the app's shards yet. That scheduler's load must be less than half of this process's `load`.
    */
   #addShard(appId: number, appRate: number, load: number): boolean {
     const app = this.#apps.withId(appId);

@@ -60,7 +60,7 @@ function leastBusy(candidates: readonly number[], busy: readonly number[], holde
   return best;
 }
 
-/** Makes the move that lowers the load of the busiest member most. Returns false if no move is worth it. */
+/** Moves the one partition that best relieves the busiest member. Returns false if no move is worthwhile. */
 function improve(
   candidates: readonly (readonly number[])[],
   weight: Float64Array,

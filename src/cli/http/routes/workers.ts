@@ -34,7 +34,7 @@ const takenRun = z.strictObject({
   after: z
     .record(z.string(), z.strictObject({ runId: z.string(), value: z.unknown() }))
     .optional()
-    .describe('The runs that this run came after, by their jobs. "value" is the result; null above 64 KiB'),
+    .describe('The upstream runs, keyed by job. "value" is the result, or null if it exceeds 64 KiB'),
 });
 
 /** Returns the results of the upstream runs. Parses them from their raw bytes, so that large numbers stay exact. */
@@ -108,7 +108,7 @@ export const workerRoutes: readonly Route[] = [
           .array(leaseToken)
           .max(slotsMax)
           .default([])
-          .describe('Lease tokens of the runs still in progress. Unreported runs not listed here count as lost'),
+          .describe('Lease tokens of the runs still in progress. Any other unreported run counts as lost'),
         waitMs: z.int().min(0).max(waitMsMax).default(waitMsMax).describe('How long to wait for a run'),
       })
       .prefault({}),
