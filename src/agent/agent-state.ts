@@ -76,8 +76,8 @@ export class AgentState {
     changes: ReadonlyMap<number, SavedSource | undefined>,
     batches: readonly OutgoingBatch[],
   ): Promise<void> {
-    // Start a new generation only if there are changes. A new generation drops the saved batches, and the broker may
-    // not have stored them yet when a save has no changes.
+    // Start a new generation only if there are changes, because a new generation drops the saved batches. If a save
+    // has no changes, the broker may not have stored those batches yet.
     const isOutdated = changes.size > 0 && this.#changed.size > idleChangesMax + 2 * changes.size;
     if (this.#generation === 0 || isOutdated) {
       await this.#write('sources', {
@@ -142,7 +142,7 @@ export class AgentState {
     }
     const end = 8 + bytes.readUInt32LE(4);
     const stored = JSON.parse(bytes.toString('utf8', 8, end)) as Stored;
-    if (stored.format > format) throw new StateError('a newer release of taskd has written it');
+    if (stored.format > format) throw new StateError('it was written by a newer release of taskd');
     return [stored, bytes.subarray(end)];
   }
 

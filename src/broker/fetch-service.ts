@@ -54,7 +54,7 @@ const checkedBytesMax: number = 1024 * 1024;
 const ownedBytesMax: number = 64 * 1024 * 1024;
 /** Like `ownedBytesMax`, per peer. At this limit, the peer's `checked` fetches get BUSY if they need a disk read. */
 const peerOwnedBytesMax: number = 1024 * 1024;
-/** Limit on the bytes in send queues that point into a log's in-memory buffers. See `LentBytes`. */
+/** Limit on queued answer bytes that share memory with a log's buffers. See `LentBytes`. */
 const lentBytesMax = 32 * 1024 * 1024;
 
 interface Wanted {

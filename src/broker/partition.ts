@@ -74,7 +74,7 @@ export class Partition {
   readonly #leader: LeaderLog;
   readonly #state: PartitionState;
   readonly #commitWaiters = new CommitWaiters();
-  /** Waiters that wait only for the write, not for the sync. */
+  /** Waiters that need only the write to finish, not the sync. */
   readonly #writeWaiters = new CommitWaiters();
   readonly #listeners = new Set<CommitListener>();
   /**

@@ -19,7 +19,7 @@ const connectionsMax = 512;
 const noTokens =
   'this port requires a token because other machines can reach it, but no token can be checked. If taskd is still starting, try again. If security is off, start taskd with --security on or with --admin-listen 127.0.0.1:7401';
 const notEncrypted =
-  'the HTTP API is not encrypted, so it answers only on loopback addresses: use an SSH tunnel, or a proxy with TLS on the machine of taskd';
+  'the HTTP API is not encrypted, so it answers only on loopback addresses: use an SSH tunnel, or a proxy with TLS on the machine that runs taskd';
 
 /**
  * The admin port serves the following over plain HTTP:

@@ -5,7 +5,7 @@ import { type Command as CommandName, clusterOnlySettings, type SettingName, set
 import { version } from './version.js';
 
 const epilogue = `
-Each flag above has an environment variable: TASKD_ and its name, such as TASKD_ADMIN_PORT.
+Each flag above has an environment variable: TASKD_ followed by the flag's name, such as TASKD_ADMIN_PORT.
 
 Examples:
   taskd standalone
@@ -24,7 +24,7 @@ Examples:
       checks the settings of this machine; see taskd doctor --help
 
 Signals: SIGTERM or SIGINT drains for at most 10 s and exits with 0; a second signal exits immediately.
-SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal drains, too, except with nohup.
+SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the terminal starts a drain, except with nohup.
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data folder unusable, 9 address unusable.`;
 
 /**

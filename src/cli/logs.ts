@@ -27,7 +27,7 @@ export function openLog(
   process.on('exit', () => output.flush());
   const log = pino(options, { write: (line) => output.write(shown(line)) });
   output.onDropped = (lines) => {
-    log.warn({ lines }, 'lines of this log were dropped, because the program that reads it stalled');
+    log.warn({ lines }, 'lines of this log were dropped, because the program reading the log stalled');
   };
   return log;
 }

@@ -191,8 +191,8 @@ export class Groups {
   }
 
   /**
-   * Deletes the group's retry topics, and returns how many there were. Otherwise a new group with the same name would
-   * consume the old retries.
+   * Deletes the group's retry topics, and returns how many there were. If they remained, a new group with the same name
+   * would consume the old retries.
    */
   async #removeRetries(group: string): Promise<number> {
     const topics = new Topics(this.#network.topics);

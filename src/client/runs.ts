@@ -115,7 +115,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   ): Promise<Submitted<P>> {
     try {
       if (typeof misplaced === 'object' && misplaced !== null) {
-        const remedy = 'put all settings into the second, such as { processor, arguments, delayMs }';
+        const remedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
         throw new TaskdError(ErrorCode.INVALID, `runs.submit takes two arguments: ${remedy}`);
       }
       return this.#submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec)) as Promise<
@@ -138,7 +138,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (map.summary === undefined && map.arguments !== undefined) {
       throw new TaskdError(
         ErrorCode.INVALID,
-        'the arguments of a map are for its summary: give a summary, or put them into each item',
+        'the arguments of a map are for its summary: give a summary, or put the arguments into each item',
       );
     }
     const record = runSubmit(0, submission, this.#clock, this.#codec, items.length);
@@ -256,8 +256,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
       range.isLeft = true;
       const { shard, run } = parseRunId(id);
       if (this.#folders.of(shard, run) !== range) return true;
-      const what = `in this client, ${id} means a run in a data folder that the broker no longer uses`;
-      const remedy = 'use a new client to read the run that has this id in the present folder';
+      const what = `in this client, ${id} refers to a run in a data folder that the broker no longer uses`;
+      const remedy = 'use a new client to look up this id in the current folder';
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${what}: ${remedy}`, { cause });
     }
     return false;

@@ -15,7 +15,7 @@ import { text } from './texts.js';
 const limitNames = ['concurrency', 'rate'] as const;
 type Limits = Pick<Job, (typeof limitNames)[number]>;
 
-/** The limits and calendars of an app, and its deletion. */
+/** An app's settings page: limits, calendars, and a button that deletes the app. */
 export function AppSettings({ app }: { app: string }): VNode {
   const [isAsking, setAsking] = useState(false);
   const path = pathOf(['apps', app, 'limits']);

@@ -12,7 +12,7 @@ import { ShardLoads } from '../scheduler/shard-loads.js';
 import { jsonOf, jsonRecord } from './cluster-record.js';
 import { type Beat, beatMs, type Plan, ShardPlanner } from './shard-plan.js';
 
-/** `isMine` returns undefined if the last own beat that was read back is older than this. */
+/** `isMine` returns undefined if the latest beat that this scheduler has sent and read back is older than this. */
 const unknownMs = 5_000;
 /**
  * A scheduler that can't read a shard for this long leaves the plan, because other schedulers may still be able to
@@ -117,7 +117,7 @@ export class BeatAssignment implements ShardAssignment {
   async #run(): Promise<void> {
     while (!this.#isStopped) {
       const due = elapse(this.#clock, beatMs);
-      // Ignore errors: the log has already reported them, and the next iteration tries again.
+      // Ignore errors: `#log` has already reported them, and the next iteration tries again.
       await this.#beat().catch(() => {});
       await due;
     }

@@ -122,7 +122,7 @@ async function checkOthers(
     const stranger = known && members.find((member) => !known.some(({ instanceId }) => instanceId === member));
     if (stranger === undefined) return;
     if (clock.monotonicMs() < endMs) continue;
-    const text = `another cluster uses ${name}, and its scheduler ${stranger} is unknown to the name servers of this one`;
+    const text = `another cluster uses ${name}, and its scheduler ${stranger} is unknown to this cluster's name servers`;
     const remedy = 'to join it, list its name servers in --name-servers. Otherwise choose another prefix in --log';
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
   }

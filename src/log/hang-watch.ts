@@ -6,7 +6,7 @@ const checkMs = 1_000;
 /** The disk counts as hanging after this many consecutive checks with syncs running but none completing. */
 const checksMin = 3;
 
-/** Logs a warning when the disk neither completes nor fails writes. Such a hang produces no other error. */
+/** Logs a warning when the disk hangs: writes neither complete nor fail. Such a hang produces no other error. */
 export class HangWatch {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -42,7 +42,7 @@ export class HangWatch {
     if (this.isHanging && !wasHanging) {
       this.#logger.warn(
         { syncs: syncsRunning },
-        'the disk has not completed a write for seconds, so nothing is stored',
+        'the disk has not completed a write for several seconds, so nothing is being stored',
       );
     } else if (wasHanging && !this.isHanging) this.#logger.info({}, 'the disk completes writes again');
     this.#timer = undefined;

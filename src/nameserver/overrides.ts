@@ -103,7 +103,7 @@ export class Overrides {
     if (isNew && !isNothing(entry) && this.#inForce >= overridesMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `the limit of ${overridesMax} overrides is reached; enable instances that no longer need one; ` +
+        `the limit of ${overridesMax} overrides is reached; enable the instances that no longer need an override; ` +
           'registry.overrides lists them',
       );
     }

@@ -74,8 +74,8 @@ export class WatchService {
 
   /**
    * Starts sending the initial instance list to watchers that have finished waiting. A watcher waits if its client has
-   * seen newer data than this node. The wait ends when this node has caught up, or after `behindMs`. Call it at every
-   * tick of the name server.
+   * seen newer data than this node. The wait ends when this node has caught up, or after `behindMs`. Call this method
+   * at every tick of the name server.
    */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;

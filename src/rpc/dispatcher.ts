@@ -306,7 +306,7 @@ export class Dispatcher extends Handler {
   #oneway(frame: Frame): void {
     const route = this.#routes.find(frame.method);
     if (route?.onSend === undefined) {
-      this.#takeFault(`a oneway of method 0x${frame.method.toString(16)}, which is not served here`);
+      this.#takeFault(`one-way method 0x${frame.method.toString(16)} is not served here`);
       return;
     }
     const refusal = this.peer.principal && this.#refusal(this.peer.principal, route.method, frame);

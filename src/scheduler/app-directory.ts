@@ -107,7 +107,7 @@ export class AppDirectory {
       throw new TaskdError(ErrorCode.INVALID, limit);
     }
     if (!create) {
-      const remedy = 'put a job, submit a run or start a worker to create it';
+      const remedy = 'to create it, put a job, submit a run or start a worker';
       throw new TaskdError(ErrorCode.NOT_FOUND, `there is no app "${name}": ${remedy}`);
     }
     const problem = newNameProblem(name);

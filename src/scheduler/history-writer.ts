@@ -226,7 +226,7 @@ export class HistoryWriter {
         queue.head = undefined;
         const text = hasGap
           ? 'copying older runs of a shard to the history'
-          : 'the history has the older runs of a shard';
+          : 'finished copying older runs of a shard to the history';
         this.#runtime.logger.info({ shard: driver.shard }, text);
       }
       if (hasGap && isEmpty(queue)) return queue;
@@ -239,7 +239,8 @@ export class HistoryWriter {
     const ids = await queue.backlog!.next(queue.taken);
     queue.ids = ids ?? [];
     queue.next = 0;
-    // Skip the evicted runs if they aren't in the log either. The log was cleaned while the history was disabled.
+    // Skip the evicted runs if they aren't in the log either. That happens if the log was cleaned while the
+    // history was disabled.
     if (ids === undefined) queue.taken = queue.written = evicted;
   }
 

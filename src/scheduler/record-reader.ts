@@ -63,7 +63,7 @@ export class RecordReader {
     return record === undefined && this.#hasMoved(offset, place) ? this.at(offset) : this.#within(record, offset);
   }
 
-  /** Like `at`, but rejects with DATA_LOSS if the record is damaged. Use it where undefined would pass for no result. */
+  /** Like `at`, but rejects with DATA_LOSS if the record is damaged, so that damage isn't mistaken for "no result". */
   async undamagedAt(offset: number): Promise<StoredRecord | undefined> {
     const record = await this.at(offset);
     if (record !== undefined) return record;

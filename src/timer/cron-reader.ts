@@ -257,7 +257,7 @@ function refuseAmbiguous(expression: string, text: string, isDayOfWeek: DayTest)
     text.replace(/(?<![#/\d])\d+/g, (digit) => weekdayNames[(Number(digit) - sunday + 7) % 7]!);
   refuseCron(
     expression,
-    `day-of-week "${text}" is ${named(0)} in cron but ${named(1)} in Quartz, where "?" and years come from;` +
+    `day-of-week "${text}" is ${named(0)} in cron but ${named(1)} in Quartz, and "?" or a year suggests Quartz;` +
       ` write ${named(0)} or ${named(1)}, or choose Quartz (--dialect quartz, dialect: 'quartz')`,
   );
 }

@@ -7,7 +7,7 @@ export function methodFrameBytesMax(method: number): number {
   return methods.get(method)?.size === 'data' ? frameBytesMax : controlFrameBytesMax;
 }
 
-/** The limits before the hello has succeeded. */
+/** The limits before the handshake (the *hello*) has succeeded. */
 export const helloLimits: FrameLimits = {
   anyMethodMax: preHelloBytesMax,
   ofMethod: () => preHelloBytesMax,

@@ -51,7 +51,7 @@ function checkAttempt(rule: RetryRule, error: Error, attempt: number): void {
   if (kindOf(forCopy) === kindOf(decision)) return;
   throw new Error(
     `the retry rule returned ${kindOf(decision)}, but ${kindOf(forCopy)} for the same error from a thread or ` +
-      'process: use its name, message, code or other simple fields, not its class',
+      "process: use the error's name, message, code or other simple fields, not its class",
   );
 }
 

@@ -63,7 +63,7 @@ export class HeldLease {
   readonly run: number;
   readonly token: number;
   phase: LeasePhase = LeasePhase.QUEUED;
-  /** True if the processor may be called only when the owner has confirmed the start. */
+  /** True if the worker must wait for the owner to confirm the start before it calls the processor. */
   readonly isGuarded: boolean;
   /** The processor's own slots. Undefined if only the worker's limit applies. */
   readonly ownSlots: Slots | undefined;
@@ -298,7 +298,7 @@ export class LeaseCore<L extends HeldLease> {
     return undefined;
   }
 
-  /** Returns the guarded leases for which the worker must now ask the owner to confirm the start. */
+  /** Returns the guarded leases whose start confirmation must now be requested from the owner. */
   takeBeginning(nowMs: number): L[] {
     if (this.#beginning.length === 0 || !this.#isClaimed) return [];
     this.#beginning = this.#beginning.filter(({ phase }) => phase === LeasePhase.BEGINNING);

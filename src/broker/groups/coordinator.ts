@@ -479,7 +479,7 @@ export class GroupCoordinator {
       (error: unknown) => {
         done(false);
         if (this.#state !== 'active') return;
-        this.#runtime.logger.warn({ error: String(error) }, 'a record of the consumer groups could not be written');
+        this.#runtime.logger.warn({ error: String(error) }, 'a consumer group record could not be written');
       },
     );
   }

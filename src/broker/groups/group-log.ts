@@ -105,7 +105,7 @@ export class GroupLog {
       const isWhole = verdicts.every(({ refusal }) => refusal === undefined);
       if (isWhole && base !== undefined) await this.#partition.trimBefore(base);
     } catch (error) {
-      this.#logger.warn({ error: String(error) }, 'a log of the consumer groups could not be trimmed; trying again');
+      this.#logger.warn({ error: String(error) }, 'a consumer group log could not be trimmed; trying again');
     }
     this.#isRewriting = false;
   }

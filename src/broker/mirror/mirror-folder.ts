@@ -52,7 +52,7 @@ export class MirrorFolder {
     const number = numberInName(name);
     if (number !== undefined) return `${this.#artifacts}/files/${folderNumber(number)}/${name}`;
     if (parseBlockName(name) !== undefined) return `${this.#history}/${name}`;
-    throw new TaskdError(ErrorCode.INVALID, 'the name is neither that of an artifact nor that of a history block');
+    throw new TaskdError(ErrorCode.INVALID, 'this is not the name of an artifact or a history block');
   }
 
   /** Returns undefined if the file doesn't exist. */
@@ -126,12 +126,12 @@ export class MirrorFolder {
     for (const name of await this.#list(folder)) if (isFollower()) await this.#remove(folder, [name]);
   }
 
-  /** Returns the history blocks that no other block covers, oldest first. */
+  /** Returns the history blocks whose range is not contained in another block, oldest first. */
   async blocks(): Promise<BlockRange[]> {
     return uncovered(await this.#allBlocks(), (range) => range);
   }
 
-  /** Deletes the history blocks that another block covers. */
+  /** Deletes the history blocks whose range is contained in another block. */
   async removeCoveredBlocks(): Promise<void> {
     const all = await this.#allBlocks();
     const kept = new Set(uncovered(all, (range) => range));

@@ -84,11 +84,11 @@ export class Terms {
   /** Stops the services. Records that are not committed yet get OUTCOME_UNKNOWN. */
   end(pauseMs = 0): void {
     this.#stop(pauseMs);
-    // Release the logs after stopping the services. Otherwise they would treat the resulting errors as faults.
+    // Release the logs after stopping the services. Otherwise the services would treat the errors as faults.
     this.#shared?.logs.release();
   }
 
-  /** Hands over if this broker has a problem, and another one has none. */
+  /** Hands the leadership over if this broker has a problem and another broker is healthy. */
   check(links: readonly Link[]): void {
     const { logs } = this.#shared!;
     const { clock, logger } = this.#runtime;
@@ -146,7 +146,10 @@ export class Terms {
     } catch (error) {
       if (broker !== this.#broker || this.#state !== 'starting') return;
       const level = isTaskdError(error, ErrorCode.NOT_LEADER) ? 'debug' : 'error';
-      logger[level]({ reason: String(error) }, 'this broker leads, but could not start to serve; trying again');
+      logger[level](
+        { reason: String(error) },
+        'this broker is the leader, but could not start its services; trying again',
+      );
       return this.end(restartMs);
     }
     if (broker !== this.#broker || this.#state !== 'starting') return;

@@ -35,7 +35,7 @@ export interface Ended {
   readonly kind: 'exited' | 'stopped' | 'flooded';
   readonly code: number | null;
   readonly signal: string | null;
-  /** Names the processes that the command left behind, and that were ended. Empty if there were none. */
+  /** Lists the processes that outlived the command and had to be ended. Empty if there were none. */
   readonly leftovers: string;
   readonly output: LastOutput;
 }
@@ -170,7 +170,7 @@ function scriptProblem(path: string): string | undefined {
 /** Explains why a program can't start. The OS gives the same error for a missing program and a missing interpreter. */
 function programProblem(path: string): string | undefined {
   try {
-    if (statSync(path).isDirectory()) return 'it is a folder: name a program in it';
+    if (statSync(path).isDirectory()) return 'it is a folder: give the path of a program';
     accessSync(path, constants.X_OK);
     const interpreter = /^#![ \t]*([^ \t\0]+)/.exec(firstLine(path))?.[1];
     if (interpreter === undefined) return undefined;

@@ -34,7 +34,7 @@ export interface WorkerFlags {
 }
 
 const epilogue = `
-Flags that allow something, and --env, may be repeated. Only --server has an environment variable.
+--env and the --allow-* flags may be repeated. Only --server has an environment variable.
 docs/commands.md explains the arguments of the runs.
 
 Examples:
@@ -46,7 +46,7 @@ Examples:
 Signals: after SIGTERM or SIGINT, the worker takes no new runs, and waits for the running ones. A second signal ends them.
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag, 5 the server refuses the token, 9 address unusable.`;
 
-/** Pairs of a flag and the flag that it needs. */
+/** In each pair, the first flag requires the second. */
 const needs = [
   ['--user', '--allow-exec'],
   ['--allow-user', '--allow-exec'],
@@ -68,7 +68,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
   const command = new Command('taskd --role=worker')
     .description('Runs the commands and HTTP calls of an app: the processors exec and http.')
     .addOption(new Option('--role <role>').argParser(parseRole).hideHelp())
-    .requiredOption('--app <name>', 'the app whose runs it takes')
+    .requiredOption('--app <name>', 'the app whose runs this worker executes')
     .option(
       '--server <host:port,...>',
       'a connection string, or name servers (env: TASKD_SERVER; default: 127.0.0.1:7400)',
@@ -84,11 +84,22 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
     .option('--allow-env <name>', "a variable that runs may set; 'REPORT_*' allows several", each(parseAllowedName))
     .option('--allow-host <host>', 'a host that runs may call, such as https://api.example.com', each(parseHostPattern))
     .option('--headers <file>', 'YAML file with secret headers for the allowed hosts', parsePath)
-    .option('--callback-listen <host:port>', 'the address at which services report the end of long work', parseListen)
+    .option(
+      '--callback-listen <host:port>',
+      'listen here for callbacks, which report that long work has ended',
+      parseListen,
+    )
     .option('--callback-key <file>', 'the key that signs the URLs of callbacks; created if missing', parsePath)
-    .option('--callback-url <url>', 'how services reach that address (default: http://HOST:PORT)', parseBaseUrl)
+    .option(
+      '--callback-url <url>',
+      'the URL at which services reach --callback-listen (default: http://HOST:PORT)',
+      parseBaseUrl,
+    )
     .option('--slots <n>', 'runs at the same time', parseCount(1, capacityMax), 64)
-    .option('--worker-id <name>', 'its name in runs; each worker of an app needs its own (default: the host name)')
+    .option(
+      '--worker-id <name>',
+      'the name of this worker; each worker of an app needs its own (default: the host name)',
+    )
     .option('--tags <list>', 'comma-separated tags, by which jobs choose workers', (text) =>
       text.split(',').map((tag) => tag.trim()),
     )
@@ -130,7 +141,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
 
 function parseRole(text: string): string {
   if (text === 'worker') return text;
-  throw new InvalidArgumentError('a worker has a process of its own: start it apart from the other roles.');
+  throw new InvalidArgumentError('a worker needs a process of its own: start it separately from the other roles.');
 }
 
 function parseVariable(text: string): [string, string] {
@@ -144,7 +155,7 @@ function parseVariable(text: string): [string, string] {
 
 function parseAllowedName(text: string): string {
   if (variableName.test(text.replace(/\*$/, ''))) return text;
-  throw new InvalidArgumentError("give one name, such as REPORT_DAY, or the start of several, such as 'REPORT_*'.");
+  throw new InvalidArgumentError("give one name, such as REPORT_DAY, or a prefix pattern, such as 'REPORT_*'.");
 }
 
 function parseListen(text: string): Address {

@@ -22,7 +22,7 @@ export function addCalendars(program: Command, withSession: WithSession): void {
     calendars.command(`${verb} <app>`).argument('<name>', 'the name of the calendar', parseName);
 
   onCalendar('put')
-    .description('create a calendar, or replace all its days; jobs that use it follow at once')
+    .description('create a calendar, or replace all its days; the change applies to its jobs at once')
     .requiredOption('--file <path>', 'a list of dates, or an .ics file; "-" reads standard input', parsePath)
     .option('--skip-unsupported', "list the events that can't be stored and leave them out, instead of failing")
     .option('--dry-run', 'only print the days')
@@ -38,7 +38,7 @@ A list has one date on each line:
   12-25        # that day of every year
 
 From an .ics file, all-day events are read, with RRULE, RDATE, EXDATE and moved or cancelled instances.
-An event that repeats forever on the same date counts in every year, also before its start.
+An event that repeats forever on the same date applies to every year, even years before the event's start.
 Other rules are expanded for the next ${yearsAhead} years. Events with a time of day are not supported.`,
     )
     .action((app: string, name: string, flags: PutFlags) => {

@@ -48,7 +48,8 @@ async function printLines(
   await client.topics.describe(topic).catch((error: unknown) => {
     if (isTaskdError(error, ErrorCode.FORBIDDEN)) return;
     if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
-    const remedy = 'start "taskd agent", or name its --topic; for the log of a run, use "taskctl runs logs"';
+    const remedy =
+      'start "taskd agent", or give the topic from the agent\'s --topic flag; for the log of a run, use "taskctl runs logs"';
     throw new TaskdError(error.code, `there is no topic "${topic}": ${remedy}`);
   });
   const consumer = client.consumer({

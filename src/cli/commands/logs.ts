@@ -56,7 +56,7 @@ export function addLogs(program: Command, withOffline: WithOffline): void {
 
   log
     .command('repair')
-    .description('accept the loss of damaged records, so that the log can store new records again')
+    .description('accept the loss of damaged records, so that the log accepts new records again')
     .argument('<folder>', 'the data folder', parsePath)
     .requiredOption('--partition <id/n>', 'the log: topic id and partition, such as 7/0', logName)
     .addOption(new Option('--keep', 'keep all readable records, and accept the loss of the others').conflicts('cut'))
@@ -290,7 +290,8 @@ async function repair(
   const { output, files } = offline;
   if (await files.exists(`${folder}/${brokersName}`)) {
     const text = `${folder} belongs to a replicated broker, and a repair would make its log differ from the other replicas`;
-    const remedy = 'start the broker, and it copies a damaged log from the others; or start it with an empty folder';
+    const remedy =
+      'start the broker, which copies a damaged log from the other replicas; or start it with an empty folder';
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }
   const log = await one(offline, folder, stopped, flags.partition);

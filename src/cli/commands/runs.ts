@@ -170,7 +170,7 @@ function addCancel(runs: Command, withSession: WithSession): void {
     .option('--since <instant>', 'with --app: only runs created at this time or later', parseInstant)
     .option('--until <instant>', 'with --app: only runs created before this time', parseInstant)
     .option('--dry-run', 'with --app: only list the runs')
-    .option('--yes', 'required with --app, except for an idempotency key')
+    .option('--yes', 'confirm; required with --app, unless --idempotency-key is given')
     .addHelpText(
       'after',
       `

@@ -12,7 +12,7 @@ const writeBytes = 4_096;
 const writesMax = 50;
 /** A slow disk gets fewer writes, but enough for a median. */
 const writesMin = 5;
-/** The file system counts as stalled if the probe takes this much longer than the sample. */
+/** The file system counts as stalled if the probe overruns its planned duration (`sampleMs`) by this much. */
 const stallMs = 15_000;
 
 /** Linux's numbers for file system types, as statfs(2) reports them. */

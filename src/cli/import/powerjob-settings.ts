@@ -72,7 +72,10 @@ function setWorkers(draft: Draft, row: Row): void {
     );
   } else if (dispatch === 'RANDOM') job.strategy = 'random';
   if (execution === 'MAP' || execution === 'MAP_REDUCE') {
-    draft.differs(`it is a single run, not ${execution}`, 'call runs.map in the processor, with a summary to reduce');
+    draft.differs(
+      `it is a single run, not ${execution}`,
+      'call runs.map in the processor, with a summary processor as the reduce step',
+    );
   }
   const filters = [row.word('designated_workers'), dispatch === 'SPECIFY' ? row.word('dispatch_strategy_config') : ''];
   for (const filter of new Set(filters.filter((each) => each !== ''))) {

@@ -79,7 +79,7 @@ export function parseKafkaUrl(text: string): KafkaUrl {
   const hasCertificates = options.has('ca') || options.has('cert');
   const hasTls = option('tls', parseSwitch) ?? hasCertificates;
   if (hasCertificates && !hasTls)
-    throw new InvalidArgumentError('certificates need TLS: leave out tls=, or ca= and cert=.');
+    throw new InvalidArgumentError('certificates need TLS: either remove tls=, or remove both ca= and cert=.');
   return {
     ...{ servers: hosts.split(',').map(parseServer), prefix, hasTls, files },
     replicas: option('replicas', parseCount(1, 9)) ?? 3,
@@ -108,7 +108,7 @@ function parseOptions(query: string): ReadonlyMap<string, string> {
     try {
       options.set(name, decodeURIComponent(value));
     } catch {
-      throw new InvalidArgumentError(`${name}= has a % that begins no escape: write %25 for it.`);
+      throw new InvalidArgumentError(`${name}= has an invalid % escape: write %25 for a literal %.`);
     }
   }
   return options;
@@ -135,7 +135,7 @@ function read(option: string, path: string): string {
       .replace(/\r\n?/g, '\n');
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    throw new TaskdError(ErrorCode.INVALID, `${path} can't be read (${code}): correct ${option}= in the URL of Kafka`);
+    throw new TaskdError(ErrorCode.INVALID, `${path} can't be read (${code}): correct ${option}= in the Kafka URL`);
   }
   if (option === 'password-file' || (text.includes('-----BEGIN ') && !text.includes('ENCRYPTED'))) return text;
   const remedy = "convert it with openssl; taskd reads neither Java's key stores nor keys with a passphrase";

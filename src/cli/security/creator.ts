@@ -33,7 +33,7 @@ export async function hasClusterKeys(
   if (wanted?.startsWith('sha256:') && wanted !== authorityHash(authority)) {
     const text = `--join (TASKD_JOIN) refers to another cluster, not the one whose keys are in ${dataFolder}`;
     const remedy = isReplica
-      ? 'correct it. If you are replacing all keys, delete the subfolder security'
+      ? 'correct --join. If you are replacing all keys, delete the subfolder security'
       : 'leave it out, or choose another folder with --data';
     throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
   }

@@ -20,7 +20,9 @@ function openTelemetry(): typeof OpenTelemetry | undefined {
     if (loaded === undefined) loaded = createRequire(import.meta.url)('@opentelemetry/api') as typeof OpenTelemetry;
   } catch (error) {
     loaded = null;
-    process.emitWarning(`taskd traces no runs; if the program is bundled, mark taskd as external (${String(error)})`);
+    process.emitWarning(
+      `taskd traces no runs, because it can't load @opentelemetry/api; if the program is bundled, mark taskd as external (${String(error)})`,
+    );
   }
   return loaded ?? undefined;
 }

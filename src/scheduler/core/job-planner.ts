@@ -25,7 +25,7 @@ export const mergedMax = 1_000;
 /** Maximum number of cached cron plans. */
 const plansMax = 10_000;
 
-/** The answer to a proposal. */
+/** The answer to a proposal, which is a client's request to change a job. */
 export type Plan =
   | { readonly accepted: true; readonly nextFireMs: number | undefined; readonly dialect: taskd.CronDialect }
   | { readonly accepted: false; readonly code: number; readonly message: string };
@@ -223,7 +223,7 @@ export class JobPlanner {
     return (
       (put.policy == null ? '' : runPolicyProblem(put.policy as taskd.RunPolicy, true)) ||
       jobPolicyProblem(policy, put.cron, put.name) ||
-      (missing === undefined ? '' : `the app has no calendar ${missing}: put the calendar first`)
+      (missing === undefined ? '' : `the app has no calendar ${missing}: create the calendar first`)
     );
   }
 

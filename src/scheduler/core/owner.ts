@@ -96,7 +96,7 @@ export class Owner implements Observer {
     this.#logReadMs = this.monoMs = monoMs;
   }
 
-  /** True if the log can't be read now. Pings go unanswered then, so live workers can't be told from dead ones. */
+  /** True if the log can't be read now. Pings then go unanswered, so live and dead workers look the same. */
   get isCutOff(): boolean {
     return this.monoMs - this.#logReadMs > cutOffMs;
   }

@@ -214,7 +214,7 @@ export class RunMachine {
     return true;
   }
 
-  /** Call this on leaving `replayRulesFirst`. Under newer rules, a run in RETRY_WAIT no longer blocks its job. */
+  /** Call this on an upgrade from `replayRulesFirst`. Under newer rules, a run in RETRY_WAIT doesn't block its job. */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
     for (const job of jobs.all()) {
@@ -363,8 +363,8 @@ export class RunMachine {
   }
 
   /**
-   * Cancels the parts of a parent. The parent ends only after all its parts have ended, and keeps its job's turn until
-   * then.
+   * Cancels the parts of a parent. The parent ends only after all its parts have ended. Until then, it still blocks
+   * any runs of its job that are queued behind it (see job-turns.ts).
    */
   #cancelParts(row: number, offset: number, appendMs: number): boolean {
     const { groups, undecided } = this.#state.relations;

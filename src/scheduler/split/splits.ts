@@ -1,5 +1,5 @@
 /**
- * Splits apps over shards, and merges them.
+ * Splits an app over several shards, and merges those shards again.
  *
  * A shard's core accepts the runs of any app, so a split is only a list of extra shards in the topic taskd.apps. Each
  * change of the list is one record, and no run moves. So a crash leaves nothing half done. The owner of the app's home
