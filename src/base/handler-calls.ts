@@ -109,8 +109,8 @@ export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>):
 }
 
 /**
- * Returns the handler that has made the current call, directly or through other functions. Returns undefined if no
- * handler has made it.
+ * Returns the handler that called the current code, directly or indirectly. Returns undefined if the code was not
+ * called from a handler.
  */
 export function callingHandler(): object | undefined {
   if (calling !== undefined) return calling;

@@ -1,9 +1,9 @@
 /**
  * Limits the bytes per second of each client, modelled on Kafka's client quotas (KIP-13). If a client exceeds its
- * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. A client that sends
- * without waiting for answers is not slowed down by the delay. So once the required delay exceeds the maximum, the
- * client's requests are refused with BUSY. The size of a read is known only when it is answered, so reads have extra
- * rules: see `fetch-quota.ts`.
+ * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. Delays don't slow down
+ * a client that sends without waiting for answers, so requests are refused with BUSY once the required delay exceeds
+ * `throttleMsMax`. The size of a read is known only when it is answered, so reads have extra rules: see
+ * `fetch-quota.ts`.
  *
  * A client is identified by the id in its hello, the first message on a connection. So all connections of a client
  * share one quota. A client may use one second's worth of bytes in a single burst. Callers pass in the current time.
@@ -85,8 +85,8 @@ export class ClientQuota {
   }
 
   /**
-   * Returns the BUSY error for a refused request, and counts the refusal. The client is within its limit again in
-   * `debtMs`, and may try again after `afterMs`.
+   * Returns the BUSY error for a refused request, and counts the refusal. `debtMs` is the time until the client is back
+   * within its limit. `afterMs` is the time until it may retry.
    */
   refusal(clientId: string, debtMs: number, afterMs: number): TaskdError {
     this.refused++;

@@ -23,8 +23,8 @@ export const ControlRecord = { NO_OP: 1, TRIM: 2, VOTERS: 3 } as const;
 export interface StateHost {
   readonly logger: Logger;
   /**
-   * Committed bytes between two snapshots. A partition with a large snapshot waits longer: for at least four times the
-   * size of its last snapshot.
+   * A partition saves a snapshot after this many newly committed bytes, or after four times the size of its last
+   * snapshot, whichever is larger.
    */
   readonly snapshotBytes: number;
 }

@@ -272,7 +272,7 @@ function answerChange<A>(call: ServerCall<A>, change: () => Promise<A>): void {
 
 function deletedJustNow(name: string): TaskdError {
   const message =
-    `topic "${name}" was deleted, and is not created again automatically while clients still use it: stop them, or ` +
+    `topic "${name}" was deleted, and is not created again automatically while clients still use it: stop the clients, or ` +
     `create the topic; automatic creation works again ${deletedNameKeptMs / 1_000} s after the last request for it`;
   return new TaskdError(ErrorCode.NOT_FOUND, message);
 }
@@ -290,7 +290,7 @@ async function offsetOf(partition: Partition, { spec, timeMs }: taskd.ListOffset
     case taskd.OffsetSpec.OFFSET_SPEC_TIME:
       return partition.log.offsetForTime(timeMs);
     default:
-      throw new TaskdError(ErrorCode.INVALID, `there is no offset specification ${String(spec)}`);
+      throw new TaskdError(ErrorCode.INVALID, `unknown offset specification ${String(spec)}`);
   }
 }
 

@@ -1,4 +1,4 @@
-/** Reads the items of `taskctl runs map`. Each item keeps the text that it has in the file, so no number is rounded. */
+/** Reads the items of `taskctl runs map`. Each item's text is copied verbatim, so numbers are never rounded. */
 import { InvalidArgumentError } from 'commander';
 import { mapItemsMax } from '../wire/policy-rules.js';
 import { checkedJson } from './json.js';

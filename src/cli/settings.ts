@@ -2,7 +2,7 @@
 
 /** The roles of a cluster that uses taskd's own log instead of Kafka. */
 export const roleNames = ['nameserver', 'broker', 'scheduler'] as const;
-/** On Kafka, the role `artifacts` takes the place of the broker. */
+/** On Kafka, the role `artifacts` replaces the role `broker`. */
 export const allRoleNames: readonly Role[] = [...roleNames, 'artifacts'];
 export type Role = (typeof roleNames)[number] | 'artifacts';
 
@@ -61,7 +61,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   role: {
     flag: '--role <roles>',
     env: 'TASKD_ROLE',
-    help: `the roles of this process: ${roleNames.join(', ')}, or on Kafka artifacts; separate multiple roles with commas; worker runs alone`,
+    help: `the roles of this process: ${roleNames.join(', ')}, or artifacts (Kafka only); separate multiple roles with commas; "worker" can't be combined with other roles`,
     commands: ['roles'],
   },
   listen: {
@@ -79,7 +79,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   join: {
     flag: '--join <string>',
     env: 'TASKD_JOIN',
-    help: 'connection string with a token for nodes, to join a cluster on other machines; replaces --name-servers',
+    help: 'join a cluster on other machines, using a connection string with a node token; replaces --name-servers',
     commands: ['roles'],
   },
   security: {
@@ -99,7 +99,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   tlsKey: {
     flag: '--tls-key <file>',
     env: 'TASKD_TLS_KEY',
-    help: 'the private key for --tls-cert, without a passphrase; new files are used within a minute, or at once on SIGHUP',
+    help: 'the private key for --tls-cert, without a passphrase; both files are reloaded within a minute, or at once on SIGHUP',
     commands: both,
   },
   port: {
@@ -135,7 +135,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   brokers: {
     flag: '--brokers <list>',
     env: 'TASKD_BROKERS',
-    help: 'comma-separated host:port of 3 or 5 brokers that keep replicas of all data, in the same order on each',
+    help: 'comma-separated host:port of 3 or 5 brokers that replicate all data; use the same order on every broker',
     commands: ['roles'],
   },
   shards: {
@@ -208,7 +208,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   fetchQuota: {
     flag: '--fetch-quota <rates>',
     env: 'TASKD_FETCH_QUOTA',
-    help: 'bytes per second that each client may read, in the same form (default: no limit)',
+    help: 'bytes per second that each client may read, in the format of --produce-quota (default: no limit)',
     commands: both,
   },
   minFree: {
@@ -244,7 +244,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   artifactTime: {
     flag: '--artifact-time <duration>',
     env: 'TASKD_ARTIFACT_TIME',
-    help: 'how long a broker keeps an artifact after its last use, if no job or run names it (default: 48h)',
+    help: 'how long a broker keeps an artifact after its last use, if no job or run refers to it (default: 48h)',
     commands: both,
   },
   artifactQuota: {

@@ -59,8 +59,8 @@ export class BatchStream {
   #problem: string | undefined;
 
   /**
-   * `offset` is the offset that was fetched, `payloadBytes` the size of the answer's payload. Batches that end before
-   * `offset` are skipped.
+   * `offset` is the requested start offset. `payloadBytes` is the size of the response's payload. Batches that end
+   * before `offset` are skipped.
    */
   constructor(offset: number, payloadBytes: number, events: BatchStreamEvents) {
     this.#nextOffset = offset;

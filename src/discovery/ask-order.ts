@@ -20,8 +20,8 @@ export class AskOrder {
   #lastList: readonly Instance[] | undefined;
 
   constructor(random: Random, clock: Clock) {
-    // Callers don't call `report` for instances that they never contact. A picker that counts calls in flight would
-    // need those reports, so use round robin.
+    // Use round robin. A picker that counts calls in flight would need a `report` for every instance in the order, but
+    // callers report only on the instances that they contact.
     this.#balancer = new Balancer(new RoundRobinPicker(random), clock);
   }
 

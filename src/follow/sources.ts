@@ -1,6 +1,6 @@
 /**
- * Holds a follower's sources (see source.ts), by group. Limits the number of open files, and tracks which sources must
- * be saved.
+ * Holds a follower's *sources*, by group. A source is the content of one log file, tracked across renames (see
+ * source.ts). Limits the number of open files, and tracks which sources must be saved.
  */
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
@@ -92,7 +92,7 @@ export class Sources {
     this.#leaveFile(source, state);
   }
 
-  /** Stops looking for the content. Reports its unread bytes as lost. */
+  /** Stops looking for a file with the source's content, and reports the unread bytes as lost. */
   giveUp(source: Source, why: string): void {
     this.lose(source, source.saved.offset, why);
     source.saved.goneMs = this.#clock.wallMs();
@@ -143,7 +143,8 @@ export class Sources {
     const key = `${place.inode} ${place.modifiedMs}`;
     const summary = this.#summaries.get(key) ?? (await summarizeGzip(place));
     if (summary === undefined) return undefined;
-    // Don't cache 'incomplete' for a file that was just modified. It may be completed without a change of its mtime.
+    // Don't cache 'incomplete' for a file that was just modified. The rest may still be written without changing the
+    // mtime.
     if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
     if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
     return summary === 'incomplete' ? summary : openGzip(place, summary);

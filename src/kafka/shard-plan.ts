@@ -2,8 +2,8 @@
  * Distributes the shards among schedulers, which communicate only through a shared log. Pure.
  *
  * Each scheduler appends a *beat* (heartbeat) several times a second, and reads all beats back. A scheduler measures a
- * peer's silence by counting its own beats in the log, not by a clock. After several own beats without a beat from the
- * peer, it considers the peer dead. So a Kafka outage, or a pause of the counting scheduler, removes no peer.
+ * peer's silence by counting its own beats in the log, not by a clock. If it reads several of its own beats and none
+ * from the peer, it considers the peer dead. So a Kafka outage, or a pause of the counting scheduler, removes no peer.
  *
  * A *plan* says which scheduler should own which shard. Any scheduler proposes a plan when the set of schedulers
  * changes. The proposal with the highest offset is in force. Each beat repeats that plan, so that newly started
@@ -12,9 +12,12 @@
 import { LeastDispatchedAssignor } from '../broker/groups/assign/least-dispatched-assignor.js';
 
 export const beatMs = 250;
-/** A peer counts as dead after this many own beats without a beat from that peer. */
+/** A peer counts as dead once we have read this many of our own beats since the peer's last beat. */
 const silenceMax = 6;
-/** A longer gap between two own beats indicates an outage. Peers then get a grace period of `extraBeats` to recover. */
+/**
+ * A gap longer than this between two of our own beats indicates an outage. Peers then get a grace period of
+ * `extraBeats` to recover.
+ */
 const outageMs = 1_000;
 const extraBeats = 8;
 /** A new scheduler proposes no plan until it has read back this many of its own beats. */
@@ -43,7 +46,7 @@ export interface Beat {
 export class ShardPlanner {
   plan: Required<Plan> | undefined;
   readonly #self: string;
-  /** For each scheduler: how many own beats were read since that scheduler's last beat. */
+  /** For each scheduler: how many of our own beats were read since that scheduler's last beat. */
   readonly #silence = new Map<string, number>();
   /** The schedulers that have received a grace period (`extraBeats`) since their last beat. */
   readonly #granted = new Set<string>();

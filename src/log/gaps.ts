@@ -98,7 +98,7 @@ export class Gaps {
   }
 
   /**
-   * Returns the position at which the next gap after `offset` begins in this segment, or undefined if there is none.
+   * Returns the start position of this segment's first gap after `offset`, or undefined if there is none.
    */
   limitFor(segmentBase: number, offset: number): number | undefined {
     const next = this.#gaps[this.#lastFrom(offset) + 1];

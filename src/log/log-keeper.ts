@@ -286,7 +286,7 @@ export class LogKeeper {
 
   #leave(file: string, error: unknown): void {
     const fields = { file, error: describe(error) };
-    this.#runtime.logger.warn(fields, 'an obsolete file could not be removed; the next start tries again');
+    this.#runtime.logger.warn(fields, 'an obsolete file could not be removed; taskd will try again when it restarts');
   }
 
   /**

@@ -49,8 +49,8 @@ export function planRepair(examination: Examination, decision: Decision): Repair
 }
 
 /**
- * Carries out a plan. The repair is durable when the promise resolves, and the log accepts appends after the next
- * start. If a crash interrupts the repair, the log is either repaired or as damaged as before.
+ * Carries out a plan. The repair is durable when the promise resolves, and the log accepts appends once taskd is
+ * restarted. If a crash interrupts the repair, the log is either fully repaired or no worse than before.
  */
 export async function repairLog(files: Files, folder: string, plan: RepairPlan): Promise<void> {
   if (plan.newSegment !== undefined) {

@@ -54,7 +54,7 @@ export interface Stored {
   /** A replica that joins an existing group begins with an empty membership. */
   readonly start: LogStart;
   readonly entries: Iterable<Entry<unknown>>;
-  /** Must be higher than at any earlier start. */
+  /** Identifies this start of the replica. Must increase with every restart. */
   readonly boot: number;
 }
 
@@ -130,8 +130,8 @@ export class Raft<T> {
 
   /**
    * True if this replica is the leader and has committed an entry of its own term. Only then may it report the log's
-   * end to clients. An entry proposed by this leader is committed if `committedEnd` passes the entry before the term
-   * changes. Otherwise the entry's outcome is unknown.
+   * end to clients. An entry proposed by this leader is known to be committed if `committedEnd` moves past it within
+   * the same term. Otherwise the entry's outcome is unknown.
    */
   get isEstablished(): boolean {
     return this.#leadership?.isEstablished === true;
@@ -145,7 +145,7 @@ export class Raft<T> {
   }
 
   /**
-   * `isLate`: this process was paused. A follower then restarts its election timer, because it couldn't receive
+   * Pass `isLate` if this process was paused. A follower then restarts its election timer, because it couldn't receive
    * heartbeats during the pause.
    */
   tick(isLate = false): void {
@@ -334,7 +334,7 @@ export class Raft<T> {
   }
 
   /**
-   * A replica votes even if it isn't a voter in its own membership, because it may not have learned of its promotion
+   * A replica votes even if its own log doesn't list it as a voter, because it may not have learned of its promotion
    * yet.
    */
   #vote({ kind, from, term, lastTerm, logEnd }: Message<T> & VoteRequest): void {
@@ -435,8 +435,8 @@ export class Raft<T> {
   }
 
   #restart(start: LogStart, leader: number): void {
-    // Keep the log if it already matches at `start`, because the leader may have counted its later entries towards a
-    // commit.
+    // Keep the log if it already matches at `start`, because the leader may have counted our entries after `start`
+    // towards a commit.
     if (start.offset > this.#log.committedEnd && this.#log.termAt(start.offset) !== start.term) {
       this.#log = new RaftLog(start);
       this.#ready.writes.push({ kind: 'restart', start });

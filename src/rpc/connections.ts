@@ -66,8 +66,8 @@ export class Connections {
   }
 
   /**
-   * Returns the total read count of the shared connections to `address`. An unchanged count means that the server was
-   * silent. Returns undefined if no call or stream is waiting for that server.
+   * Returns how often the shared connections to `address` have received data. If two calls return the same count, the
+   * server was silent in between. Returns undefined if no call or stream is waiting for that server.
    */
   readsWhileWaiting(address: Address): number | undefined {
     const callers = this.#callersOf(address);

@@ -46,7 +46,7 @@ export const yieldMsMax = 2;
 const besideMs = 900;
 export const clearMs = 100;
 const settleMs = 20;
-/** If a read starts later than the rate limit allowed, the following reads may catch up by at most this much. */
+/** Burst allowance: unused time under the rate limit carries over to later reads, up to this many milliseconds. */
 const catchUpMs = 4;
 /** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;
@@ -64,7 +64,7 @@ export class ReadPace {
   #lastReadMs = Number.NEGATIVE_INFINITY;
   #bytesPerSecond = bytesPerSecondMax;
   #lastFallMs = Number.NEGATIVE_INFINITY;
-  /** The rate limit allows the next read to begin at this time. */
+  /** Earliest start time of the next read under the rate limit. */
   #dueMs = Number.NEGATIVE_INFINITY;
   /** End of the latest *clear* period, and start of the next one. */
   #clearUntilMs = Number.NEGATIVE_INFINITY;

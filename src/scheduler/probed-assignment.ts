@@ -3,8 +3,8 @@
  * whether workers can reach that scheduler. So this class probes schedulers by connecting as a worker would, and adds
  * two rules:
  *
- * - If the wrapped assignment is unavailable, take over any shard whose owner doesn't answer the probes. The assignment
- *   can be unavailable if, for example, the log in which the broker stores it is damaged.
+ * - If the wrapped assignment is unavailable, take over any shard whose owner doesn't answer the probes. For example,
+ *   the assignment is unavailable if the broker log that stores it is damaged.
  * - If this scheduler's own advertised address stops answering, leave the shards to other schedulers until the address
  *   answers again. This rule applies only after a first successful probe: behind NAT, a scheduler may never reach its
  *   own address, although other machines can.

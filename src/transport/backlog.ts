@@ -12,8 +12,8 @@ const pauseMsMax = 20;
  * of the input of one connection, round-robin.
  *
  * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. The pause lets other
- * connections finish their calls. A call takes several turns, and without the pause it could wait behind an expensive
- * request in each of them.
+ * connections finish their calls. Without it, a call that takes several turns could wait behind an expensive request in
+ * every turn.
  */
 export class Backlog {
   readonly #clock: Clock;
@@ -23,7 +23,7 @@ export class Backlog {
     this.#clock = clock;
   }
 
-  /** True if connections wait for their turn. Further large chunks must then wait, too. */
+  /** True if any connection has input waiting. Further large chunks must then wait, too. */
   get isBusy(): boolean {
     return this.#waiting.length > 0;
   }

@@ -1,4 +1,4 @@
-/** What each row of the table in methods.ts contains. */
+/** Types for the rows of the method table in methods.ts. */
 import type { Reader, Writer } from './protobuf.js';
 
 /** Encodes and decodes one message type. The generated classes are codecs. `In` is the type that `encode` accepts. */

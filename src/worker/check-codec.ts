@@ -71,6 +71,6 @@ function checkDigests(codec: PayloadCodec): void {
   if ([...digestsIn(bytes)].includes(hex)) return;
   throw new Error(
     'a digest is not text in the payload, so its artifact may be deleted while a run needs it; if your payloads ' +
-      'name no artifacts, pass showsDigests: false',
+      'never refer to artifacts, pass showsDigests: false',
   );
 }

@@ -16,8 +16,8 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 export interface LogTarget {
   readonly shard: number;
   /**
-   * Identifies the broker's current data folder. Run ids are valid only within one folder. So if a run was leased while
-   * the broker used another folder, its lines are held back.
+   * Identifies the broker's current data folder. Run ids are valid only within one folder, so lines are held back if
+   * their run was leased from a different folder.
    */
   readonly folder?: object;
   /** Stores the lines. Rejects if the write failed or its outcome is unknown. */

@@ -2,9 +2,9 @@
  * Stores a broker's artifacts, separately for each app. If two apps upload the same content, it is stored twice, so
  * that an app can't find out what another app has stored.
  *
- * A *lease* is a time until which an artifact must be kept. The store makes the lease durable before it tells a client
- * that the artifact exists. A renewal extends the lease by an extra quarter of `leaseMs`, so that most later renewals
- * need no write.
+ * An artifact's *lease* is the time until which the artifact must be kept. The store makes the lease durable before it
+ * tells a client that the artifact exists. A renewal extends the lease by an extra quarter of `leaseMs`, so that most
+ * later renewals need no write.
  *
  * Steps of an upload: check the digest, write and sync the file, add the artifact to its table, write the log record,
  * reply. Steps of a deletion: remove the artifact from its table, write the log record, delete the file. With replicas,
@@ -84,7 +84,7 @@ export class ArtifactStore {
     this.uploads = new Uploads(runtime, folder);
   }
 
-  /** Opens the store. Returns a predicate that is true for the file numbers that were in use when it was opened. */
+  /** Opens the store. Returns a function that says whether a file number was in use when the store was opened. */
   async open(mirrorTerm?: MirrorTerm): Promise<(number: number) => boolean> {
     await this.log.load();
     const numbers = new Float64Array(this.count);
@@ -172,7 +172,7 @@ export class ArtifactStore {
     if (this.mirror !== undefined && adding !== undefined) {
       // If replication is slow, return `size`. The client then polls by sending an empty last part.
       if (!(await this.mirror.awaitBriefly(adding))) return size;
-      // Renew the lease, because another client may have completed the upload with a shorter one.
+      // Renew the lease, because another client may have completed the upload with a shorter lease.
       if (this.#renewAll(app, digest, keepMs).length > 0) return 0;
     }
     await this.log.written();
@@ -203,7 +203,7 @@ export class ArtifactStore {
   async namedBy(table: ArtifactTable, file: ArtifactFile, kind: HolderKind): Promise<Uint8Array | undefined> {
     const name = formatDigest(file.digest);
     if (file.size > folderListBytesMax) {
-      const message = `${name} has ${file.size} bytes; the list of a folder may have at most ${folderListBytesMax}`;
+      const message = `${name} has ${file.size} bytes; the limit for a folder listing is ${folderListBytesMax}`;
       throw new TaskdError(ErrorCode.TOO_LARGE, message);
     }
     let bytes = await this.files.readChecked(file);
@@ -222,7 +222,7 @@ export class ArtifactStore {
       else reader.skip(tag);
     }
     if (!reader.isWhole || (digests.end - digests.start) % digestBytes !== 0) {
-      throw new TaskdError(ErrorCode.INVALID, `${name} is not the list of a folder (ArtifactFolder)`);
+      throw new TaskdError(ErrorCode.INVALID, `${name} is not a valid folder listing (ArtifactFolder)`);
     }
     return bytes.subarray(digests.start, digests.end);
   }
@@ -324,7 +324,7 @@ export class ArtifactStore {
       return;
     }
     const message = hasInodes
-      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts (uploads must leave twice --min-free available): free some space`
+      ? `the broker's disk has no room for ${diskBytes} more bytes of artifacts (uploads stop when free space falls to twice --min-free): free some space`
       : "the broker's disk has too few free inodes for more artifacts (see df -i): delete some files or artifacts";
     if (!this.#hasWarned) this.#runtime.logger.warn({ app }, message);
     this.#hasWarned = true;

@@ -30,8 +30,7 @@ export class MemberSession {
   /** True while the coordinator writes a record that says which partitions the member has released. */
   isReleasePending = false;
   /**
-   * The member epoch in the latest heartbeat or join. This is the version of the assignment that the member had
-   * applied.
+   * The assignment version (member epoch) that the member reported as applied in its latest heartbeat or join.
    */
   heldEpoch = 0;
   /** Partitions that the member held at `heldEpoch`. */

@@ -1,7 +1,8 @@
 /**
  * The leader's side of history replication. A *block* is a file with the ended runs from one offset range of
- * taskd.history. No broker's folder is authoritative: the history is the union of all folders, minus blocks whose range
- * another block covers. A repair *pass* (see mirror-term.ts) exchanges blocks with one follower, in both directions.
+ * taskd.history. No broker's folder is authoritative: the history is the union of all folders, minus any block that is
+ * covered by another block. A repair *pass* (see mirror-term.ts) exchanges blocks with one follower, in both
+ * directions.
  *
  * A broker deletes a block only when it has another block that covers the same offsets. Even when all runs of a block
  * have expired, retention replaces it with an empty block. So a leader with an incomplete folder deletes nothing, and a
@@ -22,7 +23,7 @@ export interface MirroredHistory {
   count(): number;
   /** The offset at which the blocks in memory begin. The files should cover all offsets below it. */
   writtenEnd(): number;
-  /** Makes the store use the blocks that were downloaded, and then deletes the blocks that they cover. */
+  /** Adds the downloaded blocks to the store, then deletes any block that is covered by one of them. */
   adopt(): Promise<void>;
   /** Writes an empty block, if the gap still exists. */
   close(gap: Gap): Promise<void>;
@@ -31,7 +32,7 @@ export interface MirroredHistory {
 export class HistoryMirror {
   readonly #mirrorTerm: MirrorTerm;
   readonly #history: MirroredHistory;
-  /** By follower: the gaps that it couldn't fill in its last pass. */
+  /** For each follower, the gaps that remained after the last repair pass with that follower. */
   readonly #unfilled = new Map<MirrorPeer, readonly Gap[]>();
   #repairs: readonly Repair[] = [];
 
@@ -98,7 +99,7 @@ export class HistoryMirror {
       if ((await this.#mirrorTerm.copyTo(peer, [name])) > 0) failed++;
       else repair.missing--;
     }
-    // List the follower's blocks again. As a side effect, it deletes the blocks that the new ones cover.
+    // List the follower's blocks again. This also makes the follower delete blocks that are now redundant.
     if (offered.length > 0) await this.#blocksOf(peer, listMirrorBlocks.deadlineMs);
     return isReachable && failed === 0 && gaps.length === 0;
   }

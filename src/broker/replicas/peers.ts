@@ -1,8 +1,8 @@
 /**
  * The other brokers of the cluster. Checks that a broker belongs to this cluster before accepting its frames.
  *
- * If a broker is refused during its startup, it exits. A running broker only logs the refusal, unless the reason is
- * that its own data folder is outdated.
+ * A broker exits if another broker refuses its connection during startup. Later refusals are only logged, unless they
+ * say that this broker's data folder is outdated.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -151,7 +151,7 @@ export class Peers implements LinkHost {
     const text =
       `the lists of brokers differ: broker ${sender.id} of ${sender.count} expects broker ${to} here, ` +
       `but this is broker ${id} of ${addresses.map(formatAddress).join(',')}`;
-    throw new TaskdError(ErrorCode.CONFLICT, `${text}: give all the same --brokers, in the same order`);
+    throw new TaskdError(ErrorCode.CONFLICT, `${text}: start every broker with the same --brokers, in the same order`);
   }
 
   async #admit(stamps: Stamps, link: Link, sender: taskd.BrokerIdentity, peer: Peer): Promise<void> {
@@ -161,10 +161,13 @@ export class Peers implements LinkHost {
         sender.clusterId === clusterId
           ? `brokers ${sender.id} and ${this.#list.id} have folders from before and after a restore`
           : `broker ${sender.id} belongs to the cluster ${sender.clusterId}, and broker ${this.#list.id} to ${clusterId}`;
-      throw new TaskdError(ErrorCode.CONFLICT, `${text}: check --brokers, or start the wrong one with an empty folder`);
+      throw new TaskdError(
+        ErrorCode.CONFLICT,
+        `${text}: check --brokers, or start the misplaced broker with an empty folder`,
+      );
     }
     if (sender.stamp < stamps.seenOf(link.id)) {
-      const text = `the folder of broker ${link.id} is an older copy, so it lacks records that it has acknowledged`;
+      const text = `the folder of broker ${link.id} is an older copy, so it lacks records that the broker has acknowledged`;
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
     }
     stamps.saw(link.id, sender.stamp);

@@ -36,7 +36,7 @@ export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs
       return json(url, { msgtype: 'text', text: { content: wecomText(message) } });
     case 'dingtalk':
       // DingTalk shows a `text` message unchanged, whereas a `markdown` message would need escaping. The text can't
-      // mention people: that takes a separate field, `at`.
+      // trigger an @-mention, because mentions need the separate field `at`.
       return json(dingtalkUrl(url, receiver.secret, nowMs), {
         msgtype: 'text',
         text: { content: textOf(message, chatBytesMax) },

@@ -1,4 +1,4 @@
-/** Expands the recurrence rules of iCalendar (RFC 5545, section 3.3.10) to days, counted from 1970. */
+/** Expands the recurrence rules of iCalendar (RFC 5545, section 3.3.10) into day numbers (days since 1970). */
 import { civilFromDays, daysFromCivil, daysInMonth, weekday } from '../../timer/civil-date.js';
 import { type DateValue, dateValue, type Property, Unsupported } from './ics-components.js';
 
@@ -72,7 +72,7 @@ export function parseRule(property: Property, start: number): Rule {
   };
 }
 
-/** True if the rule means: on the month and day of `start`, in every year, without an end. */
+/** True if the rule repeats every year, forever, on the month and day of `start`. */
 export function isAnniversary(rule: Rule, start: number): boolean {
   const { month, day } = civilFromDays(start);
   const isEndless = rule.count === undefined && rule.until === undefined;

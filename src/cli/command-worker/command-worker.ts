@@ -50,7 +50,7 @@ export async function commandWorker(argv: readonly string[]): Promise<number> {
 async function work(flags: WorkerFlags): Promise<void> {
   const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
-  // Hide the command line. Every user can read it, and it may contain a token or the value of a variable.
+  // Hide the command line: it is visible to all users, and may contain a token or a variable's value.
   process.title = `taskd --role=worker --app ${app}`;
   const runtime = nodeRuntime(logger);
   const exec = execProcessorOf(flags, logger);
@@ -110,7 +110,7 @@ function execProcessorOf(flags: WorkerFlags, logger: Logger): ExecProcessor | un
   const users = usersOf(flags.user, flags.allowUser ?? []);
   const { interpreters } = commands;
   if (interpreters.length > 0) {
-    const message = 'these programs are allowed, so any client that may submit runs can execute any code here';
+    const message = '--allow-exec includes interpreters, so any client that may submit runs can execute any code here';
     logger.warn({ programs: interpreters }, message);
   }
   const env = Object.fromEntries([...inherited.map((name) => [name, process.env[name]]), ...(flags.env ?? [])]);

@@ -17,7 +17,7 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
   const cluster = program.command('cluster').description('the brokers and their replicas');
   cluster
     .command('health')
-    .description('show the brokers and what is wrong with their replicas; exit with 1 if something is')
+    .description('show the brokers and any problems with their replicas; exit with 1 if there are problems')
     .addHelpText('after', '\nExamples:\n  taskctl cluster health\n  taskctl cluster health --json')
     .action(() =>
       withNameServers(async ({ names, output }) => {

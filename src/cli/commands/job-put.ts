@@ -60,11 +60,11 @@ Examples:
   taskctl jobs put --file jobs.yaml
 
 The value "none" restores a setting's default. A job without a schedule runs only with "jobs run".
-For a job without --key, --concurrency and --rate limit the job's own runs.
+If a job has no --key, then --concurrency and --rate apply to that job's runs only.
 If a name in a list contains "," or "::", write JSON: --after '["a,b", {"app":"billing","job":"export"}]'
 
-A file is a list of complete jobs; omitted settings get their defaults. It has the flags' names in camelCase, and
-"arguments" for --args:
+A file is a list of complete jobs; omitted settings get their defaults. The keys are the flag names in camelCase,
+except that --args is called "arguments":
   - app: reports
     name: nightly
     processor: build
@@ -154,7 +154,7 @@ function checkSchedule(before: Job, flags: PutFlags): void {
 async function noteUnknownUpstream({ client, output }: CommandContext, job: Job, form: string): Promise<void> {
   for (const name of job.after ?? []) {
     if (typeof name !== 'string' || (await findJob(client, job.app, name)) !== undefined) continue;
-    const remedy = `put that job too; for a job of another app, write ${form}`;
+    const remedy = `create that job too; for a job of another app, write ${form}`;
     output.note(`WARNING: ${job.app}/${job.name} runs after "${name}", which ${job.app} doesn't have: ${remedy}`);
   }
 }

@@ -31,7 +31,7 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
   const [minute, hour, day, month, weekday] = written.length === 5 ? written : written.slice(1);
   const spell = (at: number, name: 'minutes' | 'hours' | 'months', text: string): string => {
     const values = sortedSet(rules[name]);
-    // Prefer a leading `*` if the times are not fixed times of day, because that is how cron tells the difference.
+    // If the job has no fixed times of day, prefer a leading `*`, which is how cron recognises such jobs.
     const starred = rules.isFixedTime ? [] : [text.replace(/^0\//, '*/')];
     const isSame = (each: string): boolean =>
       sortedSet(readByCron(['*', '*', '*', '*', '*'].with(at, each))?.[name] ?? []).join() === values.join();
@@ -60,7 +60,7 @@ function dayFields({ isDay }: CronRules, day: string, weekday: string): [string,
   }
   throw new Refusal(
     `cron can't express the days "${day}" and "${weekday}": it has no L, W or #`,
-    'write a line for more days, and let the command check the date',
+    'write a line that fires on more days, and let the command check the date',
   );
 }
 

@@ -6,7 +6,7 @@ import { type Check, count, counted, fix, note, ok, sysctl, unavailable } from '
 import type { Load, PortRange, Readings, TcpSocket } from './readings.js';
 
 const defaultPortRange: PortRange = [32_768, 60_999];
-/** Still leaves the low ports to servers, including taskd's default ports. */
+/** A wider range that still excludes the low ports used by servers, such as taskd's default ports. */
 const widePortRange: PortRange = [10_240, 65_535];
 /** With the kernel's defaults, keepalive detects a dead peer after this time. */
 const defaultKeepaliveSeconds = 7_200 + 9 * 75;
@@ -67,8 +67,8 @@ const timeWait: Check = {
   id: 'time-wait',
   why:
     'The side that closes a connection first keeps it in TIME_WAIT for 60 s, so that late packets do no harm. When ' +
-    "the table is full, the kernel skips this protection. taskd lets clients close first, so few should be on taskd's " +
-    'port.',
+    "the kernel's TIME_WAIT table is full, this protection is skipped. taskd lets clients close first, so its port " +
+    'should have few sockets in TIME_WAIT.',
   run(readings, load) {
     if (readings.sockets === undefined) return unavailable();
     const { taskd, otherServers, outgoing } = byOwner(readings, load);
@@ -108,7 +108,7 @@ const timeWaitReuse: Check = {
   id: 'time-wait-reuse',
   why:
     'An outgoing connection in TIME_WAIT blocks its local port for the same destination, unless the kernel may reuse ' +
-    'it. When no port is left, connecting fails with EADDRNOTAVAIL.',
+    'the port. When no port is left, connecting fails with EADDRNOTAVAIL.',
   run(readings, load) {
     const { sockets, portRange, reservedPorts, sysctls } = readings;
     if (sockets === undefined || portRange === undefined) return unavailable();
@@ -165,7 +165,7 @@ const portRange: Check = {
 const listenPort: Check = {
   id: 'listen-port',
   why:
-    "If taskd's port is in the range for outgoing connections, any program can get it while taskd is stopped. taskd " +
+    "If taskd's port is in the range for outgoing connections, any program can take that port while taskd is down. taskd " +
     'then fails to start, because its address is in use.',
   run({ portRange: range, reservedPorts: reserved }, { port }) {
     if (port === 0) return ok('the system chooses the port');

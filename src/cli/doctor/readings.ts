@@ -10,7 +10,10 @@ export interface Load {
   readonly port: number;
   /** Absolute path. The folder need not exist. */
   readonly dataFolder: string;
-  /** A running taskd. If undefined, the doctor reads its own limits and cgroup, which it inherited from the shell. */
+  /**
+   * Process id of a running taskd. If undefined, the doctor reads its own limits and cgroup, which it inherited from
+   * the shell.
+   */
   readonly pid: number | undefined;
   readonly memoryBytes: number;
   /** Longest acceptable median time of a disk sync. */
@@ -137,7 +140,7 @@ export interface CgroupReadings {
 }
 
 export interface Readings {
-  /** The name of the program that `Load.pid` runs. */
+  /** The program name of the process `Load.pid`. */
   readonly processName: string | undefined;
   /** True if `Load.pid` is in another network namespace. Its `net.*` sysctls can't be read from here. */
   readonly isOtherNetwork: boolean;

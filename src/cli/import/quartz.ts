@@ -74,7 +74,7 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
   else if (job.missed === 'all') job.overlap = 'queue-all';
   if (!isKnown) {
     draft.differs(
-      "the file doesn't say whether its runs may overlap, so they don't",
+      "the file doesn't say whether its runs may overlap, so overlapping is disabled",
       'set --overlap allow unless the class has @DisallowConcurrentExecution',
     );
   }
@@ -84,7 +84,10 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
   if (row.flag('requests_recovery')) {
     // With a single attempt, taskd doesn't repeat a run whose worker was lost.
     draft.setAttempts(2);
-    draft.differs('to recover from a lost worker it has 2 attempts, so a failure is retried too', 'throw NonRetryable');
+    draft.differs(
+      'it gets 2 attempts so that it can recover from a lost worker; failures are then retried too',
+      'throw NonRetryable',
+    );
   }
 }
 

@@ -62,13 +62,13 @@ function moveCommand(): Command {
   return new Command('taskd move')
     .description("Moves a cluster's jobs, runs, history and tokens from a broker's data folder to Kafka, or back.")
     .requiredOption('--data <dir>', "the broker's data folder", parsePath)
-    .addOption(new Option('--to <url>', 'the Kafka to move to, as in --log').argParser(parseKafkaUrl).conflicts('from'))
-    .option('--from <url>', 'the Kafka to move back from', parseKafkaUrl)
-    .option(
-      '--keys <dir>',
-      "the folder with the cluster's keys (default: the data folder's subfolder security)",
-      parsePath,
+    .addOption(
+      new Option('--to <url>', 'the destination Kafka, in the format of --log')
+        .argParser(parseKafkaUrl)
+        .conflicts('from'),
     )
+    .option('--from <url>', 'the source Kafka, for a move back to the data folder', parseKafkaUrl)
+    .option('--keys <dir>', "the folder with the cluster's keys (default: 'security' in the data folder)", parsePath)
     .option('--history-time <duration>', 'how long Kafka keeps ended runs (default: 30d)', parsePeriod)
     .addHelpText('after', moveEpilogue)
     .action(async ({ data, to, from, keys, historyTime }: MoveFlags, command: Command) => {
@@ -85,10 +85,10 @@ function moveCommand(): Command {
 function keysCommand(): Command {
   return new Command('taskd keys')
     .description(
-      'Creates the private keys of a cluster on Kafka. Copy the folder to each server, and name it in --keys.',
+      'Creates the private keys of a cluster on Kafka. Copy the folder to each server, and pass its path to --keys.',
     )
     .argument('<dir>', 'a new or empty folder', parsePath)
-    .requiredOption('--log <url>', 'the Kafka of the cluster, as for its servers', parseKafkaUrl)
+    .requiredOption('--log <url>', 'the Kafka URL that the servers get as --log', parseKafkaUrl)
     .option('--replace', "replace the cluster's keys; its servers exit, and all tokens become invalid")
     .action((dir: string, { log, replace = false }: { log: KafkaUrl; replace?: boolean }) =>
       withKafka(log, async (cluster) => {

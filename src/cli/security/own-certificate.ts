@@ -135,7 +135,7 @@ export class OwnCertificate {
       this.#logger.warn(
         { file: this.path, names },
         `the certificate does not name ${this.#host} (--advertise), so clients that check the host name refuse it: ` +
-          'use one for this name, or advertise another name',
+          'use a certificate for this name, or advertise another name',
       );
     }
     const isComplete = [leaf, ...others].some((each) => leaf.checkIssued(each));

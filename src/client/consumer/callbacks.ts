@@ -39,7 +39,7 @@ export class Callbacks {
     if (isResolved || !this.#isRunning()) return;
     const names = partitions.slice(0, 3).map(({ name }) => name);
     const which = `${names.join(', ')}${partitions.length > names.length ? ' and others' : ''}`;
-    const message = `onAssigned did not resolve within ${limitMs} ms (releaseTimeoutMs): ${which} are consumed anyway; let it resolve sooner, or raise the timeout`;
+    const message = `onAssigned did not resolve within ${limitMs} ms (releaseTimeoutMs): ${which} are consumed anyway; make the callback finish sooner, or raise the timeout`;
     this.trouble(new TaskdError(ErrorCode.DEADLINE, message), undefined);
   }
 

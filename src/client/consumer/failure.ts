@@ -1,8 +1,8 @@
 import { describeThrown } from '../../base/thrown.js';
 
 /**
- * When a record fails, it is copied to a retry or dead-letter topic. This header of the copy contains a `Failure` as
- * JSON: where the record was first stored, and its errors. A record can have 64 headers, so 63 are left for the
+ * When a record fails, it is copied to a retry or dead-letter topic. The copy gets this header, which holds a `Failure`
+ * as JSON: the record's original position and its errors. A record can have 64 headers, so 63 are left for the
  * application.
  */
 export const failureHeader = 'taskd.failure';

@@ -26,7 +26,7 @@ export class OpenPartition implements TopicPartition {
   note = '';
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;
-  /** Offset of the blocking record that was last reported for stalling the partition; -1 if there was none. */
+  /** Offset of the record that caused the last reported stall; -1 if no stall was reported. */
   stallReportedAt = -1;
   isPaused = false;
   /** True if `onAssigned` was called for this partition. */

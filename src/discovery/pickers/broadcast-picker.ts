@@ -2,8 +2,8 @@ import { type Candidate, isEnabled, type Picker, usable } from '../picker.js';
 
 /**
  * `broadcast`: `pickAll` returns all enabled candidates, even those suspected to be down. `pick` cycles through the
- * candidates that `usable()` returns, in list order, and ignores their weights. So with n such candidates, n picks
- * choose each of them once.
+ * candidates that `usable()` returns, in list order, and ignores their weights. So each cycle picks every usable
+ * candidate once.
  */
 export class BroadcastPicker implements Picker {
   #lastList: readonly Candidate[] | undefined;

@@ -13,12 +13,12 @@ export const tombstonesMax = 100_000;
  * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
  * Each name server writes the changes of its instances to its own log, and holds copies of the logs of its peers.
  *
- * A claim that the tombstone hides may still arrive at this node, or be visible on a peer. Without the tombstone, the
- * instance would reappear. So a tombstone is kept until all of the following are true, but for at most 24 h
- * (../README.md explains the named rules):
+ * A hidden claim may still arrive at this node, or be visible on a peer. Without the tombstone, the instance would
+ * reappear. So a tombstone is kept until all of the following are true, but for at most 24 h (../README.md explains the
+ * named rules):
  *
  * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
- * - No log contains a claim that the tombstone hides (also `tombGate`).
+ * - No log still contains a hidden claim (also `tombGate`).
  * - Every peer has received the tombstone (rule `tombAck`).
  */
 export class Tombstones {
@@ -69,8 +69,8 @@ export class Tombstones {
   }
 
   /**
-   * Drops tombstones that aren't needed any more. `caughtUpMs`: this node has all changes that any name server made
-   * before this time. `lowest`: for each log, the position that every peer has reached.
+   * Drops tombstones that aren't needed any more. `caughtUpMs` is the time up to which this node has received every
+   * name server's changes. `lowest` maps each log to the position that all peers have reached.
    */
   sweep(liveMs: number, caughtUpMs: number, lowest: ReadonlyMap<string, OwnerPosition>): void {
     for (const instance of this.#withTombstone) {

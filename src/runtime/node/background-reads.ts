@@ -25,8 +25,8 @@ export class BackgroundReads {
   }
 
   /**
-   * Calls `begin` as soon as the read may begin. `begin` may read at most `backgroundReadBytesMax` bytes. Call `ended`
-   * after the read.
+   * Calls `begin` as soon as the read is allowed. The callback may read at most `backgroundReadBytesMax` bytes. Call
+   * `ended` after the read.
    */
   ask(bytes: number, begin: () => void): void {
     this.#waiting.push({ bytes: Math.min(bytes, backgroundReadBytesMax), askedMs: performance.now(), begin });

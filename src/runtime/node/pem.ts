@@ -43,7 +43,7 @@ async function read(path: string): Promise<Buffer> {
     if (code === 'ENOENT') throw new Error(`there is no file ${path}: give the full path`);
     if (code === 'EISDIR') throw new Error(`${path} is a folder: give the path of a file`);
     if (code !== 'EACCES' && code !== 'EPERM') throw new Error(`${path} can't be read (${code}): check the disk`);
-    throw new Error(`the user who runs this program may not read ${path}: check the file and folder permissions`);
+    throw new Error(`the current user may not read ${path}: check the file and folder permissions`);
   }
   throw new Error(`${path} has over ${bytesMax} bytes, too large for a certificate or key: check the path`);
 }

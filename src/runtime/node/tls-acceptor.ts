@@ -4,7 +4,7 @@
  *
  * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
- * the server drops the oldest handshake of the host that has the most. Each host is also limited to
+ * the server finds the host with the most pending handshakes and drops its oldest one. Each host is also limited to
  * `hostConnectionsMax` connections, pending or established.
  *
  * A handshake blocks the event loop for milliseconds. So handshakes start one at a time, round-robin by host, and
@@ -114,7 +114,7 @@ export class TlsAcceptor {
     this.#awaitFirstBytes(host, socket);
   }
 
-  /** Waits for the first bytes. */
+  /** Waits for the client's first bytes, which show whether it uses TLS. */
   #awaitFirstBytes(host: string, socket: Socket): void {
     const peer = peerOf(socket);
     const timeout = setTimeout(() => {

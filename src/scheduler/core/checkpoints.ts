@@ -123,8 +123,8 @@ export class Checkpoints {
   }
 
   /**
-   * Jobs and runs of this shard can use results from any shard as inputs. Returns the offsets of those stored in
-   * `shard`.
+   * Returns the offsets of the results in `shard` that our own jobs and runs use as inputs. Inputs can come from any
+   * shard.
    */
   inputsFrom(shard: number): number[] {
     const { jobs, relations } = this.#state;

@@ -12,7 +12,7 @@ import { Mark, type RunTable, Trait } from './run-table.js';
 export class DetachedLeases {
   readonly #runs: RunTable;
   readonly all: RunList = new RunList();
-  /** The rows whose timer the owner must set. */
+  /** Run-table rows of the leases that still need a timer from the owner. */
   readonly unplanned: Set<number> = new Set<number>();
 
   constructor(runs: RunTable) {

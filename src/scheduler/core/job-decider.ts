@@ -12,7 +12,7 @@ import type { ShardState } from './shard-state.js';
 
 const { RecordType, Missed, Overlap, SkipReason } = taskd;
 
-/** With `missed: 'all'`, a job is catching up once a fire is later than this. */
+/** A job with `missed: 'all'` counts as catching up when a fire is overdue by more than this. */
 const catchUpMs = 1_000;
 
 /** The part of `Decider` that collects decision records about jobs. */
@@ -177,8 +177,8 @@ export class JobDecider {
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
       if (job.isPending || job.proposals.length > 0) continue;
-      // Delay the fire until the job may have another run. If it were skipped, the upstream jobs might never trigger
-      // another fire, and their latest results would go unprocessed.
+      // Delay the fire until the job's overlap rule allows another run. If the fire were skipped, the upstream jobs
+      // might never trigger another fire, and their latest results would go unprocessed.
       if (overlaps(job) && job.policy.overlap !== Overlap.OVERLAP_SKIP) {
         woken.delete(job);
         blocked.add(job);

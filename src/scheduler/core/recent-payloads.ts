@@ -25,7 +25,7 @@ export class RecentPayloads {
     return this.#size;
   }
 
-  /** The parameter `given` is the run's arguments. The run's result is `report.subarray(start, end)`. */
+  /** `given` holds the run's arguments. The run's result is `report.subarray(start, end)`. */
   add(cause: number, given: Uint8Array, report: Uint8Array, { start, end }: Range): void {
     if (given.length + end - start > bytesMax) return;
     if (this.#size === countMax) this.#shift();

@@ -48,7 +48,7 @@ export class RunCreator {
     if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
       return false;
     }
-    // A run whose processor name is too long is refused, but stays in memory for some time. Don't store such a name.
+    // Don't store an overlong processor name: its run is refused, but stays in memory for some time.
     const isNamed = isRead && processor.end - processor.start <= nameLengthMax;
     const queue = isNamed
       ? queues.intern(fields.appId, value, processor.start, processor.end, isArtifact)
@@ -82,8 +82,8 @@ export class RunCreator {
   }
 
   /**
-   * JobRun: creates a run as if the job had fired. Arguments in the message replace the job's. A non-empty
-   * `problem` is a reason to refuse the run, which then ends as REFUSED at once.
+   * JobRun: creates a run as if the job had fired. Arguments in the message replace the job's. If `problem` is not
+   * empty, the run ends at once as REFUSED.
    */
   requested(job: Job, id: number, message: taskd.JobRun, problem: string, appendMs: number): boolean {
     const { runs, queues, relations, hasArtifacts } = this.#state;
@@ -262,7 +262,7 @@ export class RunCreator {
     return row;
   }
 
-  /** Applies the job's policies to a new run, and lets the run wait for its turn. */
+  /** Applies the job's policies to a new run, and queues the run with the job's other runs. */
   #startOf(job: Job, row: number, dueMs: number, appendMs: number): void {
     const { runs, relations } = this.#state;
     const { overlap } = job.policy;
@@ -279,7 +279,9 @@ export class RunCreator {
     this.#waiting.startSoon(row, dueMs);
   }
 
-  /** Creates a run with the settings and arguments of the run `model`. It takes over a reference to `queue`. */
+  /**
+   * Creates a run with the settings and arguments of the run `model`. The new run takes over a reference to `queue`.
+   */
   #createLike(model: number, id: number, queue: number, appendMs: number): number {
     const { runs, specs, jobs, relations } = this.#state;
     specs.retain(runs.spec.get(model));

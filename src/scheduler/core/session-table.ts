@@ -11,7 +11,7 @@ export const weightDefault = 100;
  */
 const answeredWithinMs = 4_000;
 /**
- * After a reservation times out (see `pickIdle`), the session isn't reserved again for this multiple of the timeout.
+ * Cooldown after a session's reservation times out (see `pickIdle`), as a multiple of that timeout.
  */
 const pausesPerReservation = 4;
 const soleIsolationMs = 10_000;
@@ -195,8 +195,8 @@ export class SessionTable {
   /**
    * Returns an idle session on which to isolate a *suspect*: a run that may be crashing its workers (see `isSuspect`).
    * If no session is idle, returns undefined and reserves the least busy one. A reserved session gets no new leases
-   * until it is idle. At most half of the app's responsive sessions are reserved or running suspects, but one is always
-   * allowed.
+   * until it is idle. Suspects may reserve or occupy up to half of the app's responsive sessions, and always at least
+   * one.
    *
    * Two rules keep suspects from blocking other runs:
    * - A session alternates between suspects and other runs.
@@ -255,7 +255,7 @@ export class SessionTable {
     }
   }
 
-  /** Ends the app's reservations. Call this once none of its runs needs to be tried alone. */
+  /** Ends the app's reservations. Call this when the app has no suspects left (see `pickIdle`). */
   endReservations(app: App, monoMs: number): void {
     app.hasReserved = false;
     for (const session of this.#byId.values()) {
@@ -297,7 +297,7 @@ export class SessionTable {
 }
 
 /**
- * Returns the number that identifies a session's timer in `Owner.wheel`. These payloads are odd, because timers of runs
- * use the even numbers. Index 0 is not a real session: its timer covers all leases that no session holds.
+ * Returns the number that identifies a session's timer in `Owner.wheel`. Sessions use odd numbers, and runs use even
+ * numbers. Index 0 is not a real session: its timer covers all leases that no session holds.
  */
 export const sessionPayload = (index: number): number => index * 2 + 1;

@@ -69,7 +69,7 @@ export const jobGraphRoutes: readonly Route[] = [
     status: 200,
     answer: z.strictObject({
       jobs: z.array(node),
-      isCut: z.boolean().describe(`True if there are more than these ${jobsMax} jobs. Give "job" to see others`),
+      isCut: z.boolean().describe(`True if the list was truncated at ${jobsMax} jobs. Give "job" to see others`),
     }),
     handle: ({ client, path, query }) => graphOf(client, path['app']!, query.job),
   }),
