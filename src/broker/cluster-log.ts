@@ -69,7 +69,7 @@ export class ClusterLog {
         this.#warn(error);
       }
     }
-    // Don't wait for the trim. On a full disk it would delay the deletion of a topic, which frees space.
+    // Don't wait for the trim. On a full disk, waiting would hold up the topic deletions that could free space.
     if (this.#shard.base > partition.logStart && !this.#isTrimming) void this.#trim();
   }
 

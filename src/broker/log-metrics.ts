@@ -28,7 +28,7 @@ export function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: P
   );
   metrics.gauge(
     'log_unsaved_bytes',
-    'Bytes appended after the last snapshot, in the partition with the most such bytes',
+    'Bytes appended since the last snapshot (maximum over all partitions)',
     mostUnsaved,
   );
   metrics.gauge('log_read_handles', 'Segment files open for reading', () => store.readHandles);

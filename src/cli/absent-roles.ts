@@ -1,7 +1,7 @@
 /**
- * Answers calls for roles that this process doesn't have with WRONG_NODE, which makes the client look the server up
- * again. A client may have cached an address at which another server now runs, for example after containers were
- * restarted. The default answer, UNKNOWN_METHOD, would mean that the server is too old, and the client would not retry.
+ * Answers WRONG_NODE if a call needs a role that this process doesn't have. The client then looks the server up again.
+ * A client may have cached an address at which another server now runs, for example after containers were restarted.
+ * The default answer, UNKNOWN_METHOD, would mean that the server is too old, and the client would not retry.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { RpcServer } from '../rpc/server.js';

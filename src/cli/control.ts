@@ -250,7 +250,8 @@ function clusterOf({ server }: GlobalFlags, { environment, adminString }: Contro
     if (address !== undefined && address.port !== 0) return address;
     throw new InvalidArgumentError(
       `${key} is ${JSON.stringify(text)}: ` +
-        (copyProblem(text) ?? `it must be host:port, such as ${defaultServer}, or several with commas`),
+        (copyProblem(text) ??
+          `it must be host:port, such as ${defaultServer}, or a comma-separated list of such addresses`),
     );
   });
   return { servers, credentials: undefined };

@@ -135,13 +135,13 @@ export function parseJobFile(text: string, path: string): JobFileEntry[] {
   });
 }
 
-/** Returns the value of a setting in whichever form the entry has it. */
+/** Returns the value of a setting, whether the entry uses the short form or the form that `jobs get` prints. */
 function valueIn({ settings, place }: ListEntry, key: string): unknown {
   const option = optionName(key);
   const printed = option === key ? undefined : settings[option];
   if (printed === undefined) return settings[key];
   if (settings[key] !== undefined) {
-    throw new InvalidArgumentError(`${place}: ${key} and ${option} mean the same: leave one out`);
+    throw new InvalidArgumentError(`${place}: ${key} and ${option} mean the same: remove one of them`);
   }
   // `taskctl jobs get` prints 0 or an empty list if the job has the default.
   const isDefault = Array.isArray(printed)

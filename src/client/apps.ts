@@ -13,7 +13,7 @@ export interface AppPlacement {
   readonly appId: number;
   /** The app's home shard. */
   readonly shard: number;
-  /** Absent if the app uses only its home shard, unless `apps.split` has pinned it to one shard. */
+  /** Set if the app uses extra shards, or if `apps.split` has pinned it to one shard. */
   readonly split?: AppSplit;
 }
 

@@ -22,7 +22,7 @@ const agreeMs = 20;
 const doubtMs = 1_000;
 /** If the brokers' clock is ahead by more than this, `delayFrom` trusts the local clock instead. */
 const aheadMsMax = 2 * 3_600_000;
-/** How long a sample stays fresh when the skew exceeds `doubtMs`. */
+/** How long a reading of the broker's time stays valid when the skew exceeds `doubtMs`. */
 const freshMs = 500;
 
 /**
@@ -78,8 +78,8 @@ export class BrokerClock {
   /**
    * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
    *
-   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. Suppose their clock is years
-   * ahead and is then corrected. A due time computed from the wrong clock would still be years away.
+   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. With broker time, if that clock were
+   * years ahead and then corrected, the record's due time would still be years away.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

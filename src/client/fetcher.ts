@@ -104,8 +104,9 @@ export class Fetcher {
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * Each `poke` asks the broker where the log ends. Of the end offsets not reached yet, `#endCheck` holds the oldest
-   * and `#laterEndCheck` the newest. The fetcher calls `caughtUp` each time it reaches one of them.
+   * Each `poke` asks the broker where the log ends. The fetcher remembers up to two end offsets that it hasn't reached
+   * yet: the oldest in `#endCheck`, and the newest in `#laterEndCheck`. It calls `caughtUp` each time it reaches one of
+   * them.
    */
   #endCheck: EndCheck | undefined;
   #laterEndCheck: EndCheck | undefined;

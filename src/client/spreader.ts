@@ -11,8 +11,8 @@ const validMs = 10_000;
 /** For an app that isn't split, the client considers a refresh only once per this many submissions. */
 const submitsMin = 16;
 /**
- * A *series* of consecutive runs goes to one shard, to keep batches large. It ends after `seriesMs` or `seriesMax`
- * runs.
+ * A *series* of consecutive runs goes to one shard, to keep batches large. A series ends when it has lasted `seriesMs`
+ * or has `seriesMax` runs.
  */
 const seriesMs = 10;
 const seriesMax = 256;

@@ -19,9 +19,9 @@ const panicBelowDefault = 0.5;
 /** A new candidate's weight rises in this many steps (slow start). Each step rebuilds the picker's list. */
 const slowStartSteps = 32;
 /**
- * During a panic, about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy candidate that hasn't
- * answered yet. Several candidates can be on trial at once: one for every `picksPerTrial` working candidates. For
- * example, 50 working candidates allow 5 trials.
+ * During a panic (see `panicBelow`), about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy
+ * candidate that hasn't answered yet. Several candidates can be on trial at once: one for every `picksPerTrial` working
+ * candidates. For example, 50 working candidates allow 5 trials.
  */
 const picksPerTrial = 10;
 /**

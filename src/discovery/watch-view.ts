@@ -17,8 +17,8 @@ interface Entry {
  * src/nameserver/README.md).
  *
  * After the list, the name server sends events with changed and removed instances. If the server is behind, the watch
- * ignores its removals, because those instances may have registered again in the meantime. The watch also ignores an
- * instance from such a server if the list already has a newer version of that instance.
+ * ignores its removals, because those instances may have registered again in the meantime. The watch also ignores that
+ * server's version of an instance if the list already has a newer one.
  */
 export class WatchView {
   readonly #entries = new Map<string, Entry>();

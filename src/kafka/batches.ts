@@ -11,7 +11,7 @@
  * u64 append time, only in batches that were copied from another log
  * ```
  *
- * Readers skip fillers, and all Kafka batches that taskd didn't write.
+ * Readers skip fillers. They also skip any Kafka batch that taskd didn't write.
  */
 import { compressionsAlgorithmsByBitmask, crc32c } from '@platformatic/kafka';
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.js';
@@ -204,7 +204,8 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
 }
 
 function damaged(): TaskdError {
-  const message = "Kafka has sent a damaged batch: check the disk of the partition's leader, and move the leadership";
+  const message =
+    "Kafka has sent a damaged batch: check the disk of the partition's leader, and make another broker the leader";
   return new TaskdError(ErrorCode.DATA_LOSS, message);
 }
 

@@ -45,8 +45,8 @@ const adminMs = 10_000;
 export const freshMs = 2_000;
 const recheckMs = 60_000;
 /**
- * The Fetch version introduced by Kafka 3.7. That release is required, because it commits no records while fewer than
- * `min.insync.replicas` replicas are in sync.
+ * The Fetch version introduced by Kafka 3.7. taskd requires at least 3.7, because from that release on, Kafka commits
+ * no records while fewer than `min.insync.replicas` replicas are in sync.
  */
 const fetchVersionMin = 16;
 
@@ -302,7 +302,7 @@ export class KafkaCluster {
     if (errorCode === 0 || error.hint === 'TOPIC_ALREADY_EXISTS')
       throw unavailable(`the topic ${topic} is being created`, 'CREATING');
     if (error.hint !== 'REQUEST_TIMED_OUT') throw lasting(error);
-    throw unavailable(`Kafka does not create the topic ${topic}: start a majority of its controllers`);
+    throw unavailable(`Kafka timed out while creating the topic ${topic}: start a majority of its controllers`);
   }
 
   #foreign(topic: string): TaskdError {
@@ -335,7 +335,7 @@ function lasting(error: TaskdError): TaskdError {
 }
 
 function deleted(topic: string): TaskdError {
-  const text = `the Kafka topic ${topic} was deleted, and the cluster's jobs and runs with it`;
+  const text = `the Kafka topic ${topic} was deleted, along with the cluster's jobs and runs`;
   return new TaskdError(
     ErrorCode.DATA_LOSS,
     `${text}: restore Kafka's data, or begin a new cluster, with another prefix and new data folders`,

@@ -13,7 +13,7 @@ export interface TopicRule {
 }
 
 const MIB = 1024 * 1024;
-/** taskd's largest batch has 8 MiB, and Kafka adds up to 16 bytes to each of its 65,535 records. */
+/** A taskd batch has at most 8 MiB and 65,535 records. Kafka adds at most 16 bytes per record. */
 const messageBytesMin = 10 * MIB;
 
 /** Returns the settings with which taskd creates a topic. */

@@ -43,8 +43,8 @@ export interface RaftState {
   /** See `HardState.isDamaged`. */
   readonly isDamaged: boolean;
   /**
-   * Bit mask of the voters, at least as recent as the recovery point. Bit N stands for broker N. All other brokers are
-   * learners.
+   * Bit mask of the brokers that may vote, as of the recovery point or later. Bit N stands for broker N. All other
+   * brokers are learners.
    */
   readonly voters: number;
   /** `startOffset`: base offset of the batch that contains `logStart`. `startTerm`: term of the preceding batch. */

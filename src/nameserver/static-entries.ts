@@ -19,7 +19,7 @@ export class StaticEntries {
     if (claims.length > staticEntriesMax) {
       throw new TaskdError(
         ErrorCode.QUOTA,
-        `a name server may have at most ${staticEntriesMax} static instances, not ${claims.length}; register the rest`,
+        `a name server may have at most ${staticEntriesMax} static instances, but ${claims.length} are listed; register the rest`,
       );
     }
     for (const claim of claims) {

@@ -398,7 +398,7 @@ export class Correlator extends Handler {
 
   readonly #unsent = (call: PendingCall): TaskdError => {
     const server = formatAddress(this.channel.remote);
-    const text = `${call.method.name}: not sent to ${server}: it has not answered earlier calls in time`;
+    const text = `${call.method.name}: not sent to ${server}: the server has not answered earlier calls in time`;
     return new TaskdError(ErrorCode.NOT_SENT, text, { retry: Retry.OTHER });
   };
 

@@ -2,8 +2,7 @@ import type { Clock } from './clock.js';
 
 const hourMs = 3_600_000;
 /**
- * Threshold for a clock jump: how much further than the monotonic clock the wall clock may advance between two calls of
- * `isOlder`.
+ * The wall clock has jumped if it gains more than this on the monotonic clock between two calls of `isOlder`.
  */
 const jumpMs = 60_000;
 /** How long deletion is suspended after the wall clock jumps forward. */

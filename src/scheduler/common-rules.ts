@@ -3,7 +3,10 @@ import type { Registry } from '../discovery/registry.js';
 import type { Clock } from '../runtime/clock.js';
 import { replayRulesFirst, replayRulesNewest } from './core/replay-rules.js';
 
-/** The metadata key under which a scheduler registers the newest replay rules that it knows. */
+/**
+ * Key in a scheduler's registry metadata. Its value is the newest version of the replay rules that the scheduler
+ * supports.
+ */
 export const replayRulesKey = 'replayRules';
 
 /** How long to wait for the name servers. On timeout, `replayRulesFirst` is used. */

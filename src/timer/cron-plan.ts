@@ -75,7 +75,7 @@ function cronWarning(expression: string): string {
   if (compile(expression, 'cron').equals(compile(expression, 'format-1'))) return '';
   return (
     `cron "${expression}": a day field begins with "*", so under today's rules only days that match both fields fire;` +
-    ' until it is changed, days that match either one fire, as in the first release'
+    ' until it is changed, the job fires on days that match either field, as in the first release'
   );
 }
 

@@ -37,7 +37,7 @@ const caseNames: OptionNames<ProcessorTypeCases<unknown>> = {
 /**
  * Tests a processor type. Rejects with INVALID unless its processors:
  * - return the right results, also for concurrent runs, and after a failed or cancelled run;
- * - throw for `fails`, and for `waits` once the signal is aborted;
+ * - throw in the `fails` case, and throw in the `waits` case once the signal is aborted;
  * - open nothing before `start`, leave nothing open after `close`, and are independent of each other.
  */
 export async function checkProcessorType<S>(
@@ -47,7 +47,7 @@ export async function checkProcessorType<S>(
   checkOptions(cases, 'checkProcessorType', caseNames);
   checkInteger(cases.limitMs, 'limitMs', 1, timeoutMsMax);
   if (!Array.isArray(cases.succeeds) || cases.succeeds.length < 2 || !('fails' in cases && 'waits' in cases)) {
-    const remedy = 'give succeeds with at least two { args, value }, fails and waits';
+    const remedy = 'give "succeeds" (at least two { args, value }), "fails" and "waits"';
     throw new TaskdError(ErrorCode.INVALID, `checkProcessorType lacks cases: ${remedy}`);
   }
   const trial = new Trial(type, cases);
@@ -74,7 +74,8 @@ class Trial<S> {
     const { openCount = () => 0, succeeds, fails } = this.#cases;
     const before = openCount();
     const [processor, other] = [this.#create(), this.#create()];
-    if (openCount() !== before) throw new Error('it opens something before start; a worker may never start it');
+    if (openCount() !== before)
+      throw new Error('it opens something before start() is called, but a worker may never start the processor');
     for (const each of [processor, other]) {
       await this.#within('start', () => each.start?.());
       this.#open.add(each);
@@ -135,8 +136,8 @@ class Trial<S> {
     };
     const { outcome } = await this.#within(what, () => this.#attempt(watched, this.#cases.waits, cancel));
     if (outcome === 'succeeded') throw new Error(`${what} succeeded: throw signal.reason for unfinished work`);
-    if (outcome === 'failed') throw new Error('the run with the arguments of waits failed before it was cancelled');
-    if (!hasThrown) throw new Error(`${what} did not end: pass context.signal to what the run waits for`);
+    if (outcome === 'failed') throw new Error('the run for the "waits" case failed before it was cancelled');
+    if (!hasThrown) throw new Error(`${what} did not end: pass context.signal to every operation that the run awaits`);
   }
 
   /** Runs the cases at the same time, and compares their results. */

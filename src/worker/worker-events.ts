@@ -27,8 +27,8 @@ export interface WorkerEvents {
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
   /**
-   * A problem with the worker itself. Either it can't reach a scheduler or store a report, or the retry rule or a
-   * processor's `close` has failed. The worker keeps running.
+   * A problem with the worker itself. The possible causes are: a scheduler is unreachable, a report can't be stored,
+   * the retry rule has failed, or a processor's `close` has failed. The worker keeps running.
    */
   error: [error: Error];
 }

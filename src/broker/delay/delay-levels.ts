@@ -79,7 +79,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   #isStopped = false;
   /** Number of records that were sent to `dlq.delay`, for metrics. */
   deadLetters = 0;
-  /** Number of records that were parked (see parked-record.ts), for metrics. */
+  /** Number of undeliverable records that were sent back to a higher level (see parked-record.ts), for metrics. */
   parked = 0;
 
   constructor(
@@ -212,8 +212,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   hasPassed(partition: number, dueMs: number): boolean {
     // Check from the highest level down, the direction in which records move. Parked records (see parked-record.ts)
-    // move up, so this loop could miss them. That is harmless: the result is only used to drop cancellations whose
-    // record has not reached the last level yet, and a parked record has already reached it once.
+    // move up, so this loop could miss them. That is harmless. The result is only used to drop cancellations that are
+    // still waiting for their record to reach the last level. A parked record has already been there once.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }
@@ -254,7 +254,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
       'Delayed records whose target topic was deleted',
       () => this.deadLetters,
     );
-    const help = 'Partitions that have accepted none of their due delayed records for half a minute or longer';
+    const help = 'Target partitions that have refused all due records for at least 30 seconds';
     metrics.gauge('delay_stuck_targets', help, () => this.stuck.count);
     metrics.counter(
       'delay_parked_total',

@@ -11,8 +11,8 @@
  * | before append time + 4^k s | express | immediately      | due time − append time              |
  * | later                      | due     | after its 4^k s  | due time − (append time + 4^k s)    |
  *
- * A parked record (see parked-record.ts) is already due, but waits its full time. So it is always moved by the `due`
- * cursor.
+ * A record that couldn't be delivered may be sent back here, or *parked* (see parked-record.ts). Although it is already
+ * due, it waits the level's full time. So it is always moved by the `due` cursor.
  *
  * The mover saves the positions of both cursors by appending a `Moved` record to its own partition. After a restart,
  * the cursors resume from the last committed `Moved`, so they may repeat some moves. A repeated record goes to the same
@@ -227,7 +227,7 @@ export class LevelMover implements CommitListener {
         count++;
         const dueMs = delayed.record.deliverAtMs;
         if (dueMs < expiryMs && delayed.record.type !== parkedType) return;
-        // If the producer's clock was ahead too, the due time is too late. Correct it by `aheadMs`.
+        // If the producer's clock was also ahead, the record's due time is `aheadMs` later than intended. Correct it.
         const isLate = isAhead(batch.header.appendTimestamp) && isAhead(delayed.timestampMs);
         const moved = isLate ? { ...delayed, record: { ...delayed.record, deliverAtMs: dueMs - aheadMs } } : delayed;
         if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), moved);

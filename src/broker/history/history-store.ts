@@ -129,8 +129,8 @@ export class HistoryStore {
 
   /**
    * Adds the pending batches to the open block. Batches tend to arrive while a scheduler in this process is busy. So
-   * indexing is deferred until the scheduler is idle, a query needs the runs, or `pendingMax` or `pendingMsMax` is
-   * reached.
+   * indexing is deferred until the scheduler is idle or a query needs the runs. `pendingMax` and `pendingMsMax` limit
+   * the delay.
    */
   indexPending(): void {
     this.#pendingTimer?.cancel();
@@ -227,7 +227,7 @@ export class HistoryStore {
     let end = 0;
     for (const range of ranges) {
       const path = `${this.#folder}/${blockName(range)}`;
-      // A file whose range is already covered was replaced by retention, but a crash prevented its deletion.
+      // If another file covers this range, retention has replaced this file, but a crash prevented its deletion.
       if (kept.has(range)) this.#files.push(...(await this.#openFile(path)));
       else if (this.#mirror === undefined) await files.remove(path);
       end = Math.max(end, range.end);

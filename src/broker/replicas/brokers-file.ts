@@ -2,9 +2,9 @@
  * The JSON file `brokers` in the data folder of a replicated broker.
  *
  * It lets the brokers detect that a data folder was replaced by an older copy. Such a copy lacks records that its
- * broker has acknowledged, and votes that the broker has cast. Each broker has a counter, its *stamp*. While its logs
- * change, it raises the stamp every few seconds and sends it to the other brokers. They refuse a broker whose stamp is
- * lower than one that they have already seen from it.
+ * broker has acknowledged, and votes that the broker has cast. Each broker has a counter, its *stamp*. While a broker's
+ * logs are changing, it raises its stamp every few seconds and sends the new value to the other brokers. They refuse a
+ * broker whose stamp has gone backwards.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { brokersName } from '../../log/data-folder.js';
@@ -44,7 +44,7 @@ export async function readBrokersFile(files: Files, folder: string): Promise<Bro
   throw new TaskdError(ErrorCode.STORAGE_FAILED, `${path} is damaged: ${emptyFolder}`);
 }
 
-export const emptyFolder = 'start this broker with an empty folder, and it copies everything from the others';
+export const emptyFolder = 'start this broker with an empty folder; it will copy everything from the other brokers';
 
 /** Keeps the file up to date. */
 export class Stamps {

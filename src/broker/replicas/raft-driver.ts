@@ -1,6 +1,6 @@
 /**
- * Connects the Raft core of one partition to its log and to the other brokers. It has no policy: replica.ts decides
- * when it ticks, campaigns or hands over.
+ * Connects the Raft core of one partition to its log and to the other brokers. The driver has no policy: replica.ts
+ * decides when to tick, campaign or hand over leadership.
  *
  * After each input, `pump` does this, at the latest at the end of the event-loop turn:
  * 1. Send the messages that don't depend on the disk. So a leader and its followers sync at the same time.
@@ -152,7 +152,10 @@ export class RaftDriver {
     disk.add(steps);
   }
 
-  /** Moves the start of the log to `offset`, which must be committed. A snapshot at or above it must be stored. */
+  /**
+   * Moves the start of the log to `offset`, which must be committed. A snapshot taken at or after `offset` must already
+   * be stored.
+   */
   async trim(offset: number): Promise<void> {
     const { log } = this.disk;
     if (offset <= log.logStart) return;

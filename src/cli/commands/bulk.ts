@@ -1,4 +1,4 @@
-/** What the commands for many jobs or runs share: filters, the count, the confirmation, progress and Ctrl-C. */
+/** Shared code for commands that act on many jobs or runs: filters, counting, confirmation, progress and Ctrl-C. */
 import type { Command } from 'commander';
 import type { BulkProgress, RunAction, Selection } from '../../client/bulk.js';
 import type { RunState } from '../../client/run.js';
@@ -32,7 +32,7 @@ export interface BulkAction {
   readonly isDestructive: boolean;
 }
 
-/** Adds the filters for runs, except those for the state and the time. `flag` is the flag that selects many runs. */
+/** Adds the run filters other than state and time. `flag` names the command's bulk flag, for the help texts. */
 export function addRunFilter(command: Command, flag: string): Command {
   return command
     .option('--job <name>', `with ${flag}: only runs of this job`)

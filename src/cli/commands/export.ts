@@ -26,12 +26,16 @@ The exit code is 1 if some jobs are not exported. docs/crontab.md has the rules.
 export function addExport(program: Command, withSession: WithSession): void {
   program
     .command('export')
-    .description('print the jobs of an app that run commands as a crontab, and list what differs')
+    .description("print an app's command jobs in crontab format, and list how cron would run them differently")
     .argument('<format>', 'crontab', parseChoice(['crontab']))
     .argument('<app>', 'the app of the jobs')
     .option('--system', 'write a column for the user, as in /etc/cron.d')
-    .option('--user <name>', "the crontab's owner, and the user of jobs that name none (default: you)", parseUser)
-    .option('--worker <id>', 'leave out the jobs of other workers than this one (default: as for import)', parseText)
+    .option(
+      '--user <name>',
+      "the crontab's owner; also the user for jobs that don't specify one (default: you)",
+      parseUser,
+    )
+    .option('--worker <id>', 'skip jobs that are bound to any other worker (default: same as for import)', parseText)
     .option('--zone <zone>', "the time zone in which cron runs (default: this machine's)", parseKnownZone)
     .addHelpText('after', examples)
     .action((_format: string, typedApp: string, flags: ExportFlags) => {

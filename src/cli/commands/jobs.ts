@@ -23,7 +23,9 @@ export function addJobs(program: Command, withSession: WithSession): void {
 
   jobs
     .command('run <app> <name>')
-    .description('run a job now, in addition to its schedule; refused if its overlap setting would skip a fire')
+    .description(
+      "run a job now, in addition to its schedule; refused if the job's overlap setting allows no further run",
+    )
     .option('--args <json>', `${argumentsHelp} (default: those of the job)`, parseArguments)
     .option('--wait [duration]', 'wait until the run has ended, at most this long (default: 60s)', parseDuration)
     .addHelpText('after', '\nExamples:\n  taskctl jobs run mail digest\n  taskctl jobs run reports nightly --wait 10m')
@@ -38,7 +40,7 @@ export function addJobs(program: Command, withSession: WithSession): void {
   jobs
     .command('ls [app]')
     .description('list the jobs of an app, or of all apps')
-    .option('--limit <n>', 'maximum number of jobs of each app; default: all', parseCount(1, 1_000_000))
+    .option('--limit <n>', 'maximum number of jobs per app; default: all', parseCount(1, 1_000_000))
     .option('--after <name>', 'only jobs whose names come after this one')
     .addHelpText(
       'after',
@@ -112,7 +114,7 @@ function addChange(jobs: Command, withSession: WithSession, change: (typeof chan
   const command = jobs
     .command(`${verb} <app> [name]`)
     .description(description)
-    .option('--name <pattern>', 'all jobs with such a name; * stands for any text')
+    .option('--name <pattern>', 'all jobs whose names match this pattern; * matches any text')
     .option('--processor <name>', 'all jobs with this processor')
     .option('--all', 'all jobs of the app')
     .option('--dry-run', 'with --name, --processor or --all: only list the jobs');

@@ -31,7 +31,7 @@ export function addRunParts(runs: Command, withSession: WithSession): void {
   const map = runs
     .command('map <app> <processor>')
     .description('run a processor once for each item of a file; returns once all items are on disk')
-    .requiredOption('--items <path>', 'a JSON array, or one JSON value a line; "-" reads standard input', parsePath)
+    .requiredOption('--items <path>', 'a JSON array, or one JSON value per line; "-" reads standard input', parsePath)
     .option('--args <json>', 'arguments for the --summary processor, as JSON or @FILE', parseArguments)
     .option('--wait [duration]', 'wait until the map has ended, at most this long (default: 60s)', parseDuration);
   addSettingFlags(map, mapSettings)

@@ -24,7 +24,7 @@ export interface Machine {
 
 export function thisMachine(): Machine {
   if (process.platform === 'win32') {
-    throw new InvalidArgumentError('Windows has no cron: run this command on the machine of the crontab');
+    throw new InvalidArgumentError('Windows has no cron: run this command on the machine that has the crontab');
   }
   const { username, uid } = account();
   const groups = new Map<string, Group | undefined>();
@@ -61,8 +61,8 @@ function findGroup(user: string): Group | undefined {
 }
 
 /**
- * Includes the user name, except for root. Each non-root user needs a separate worker, and the workers of an app need
- * different ids.
+ * The id includes the user name, except for root. Each non-root user needs a separate worker, and the workers of an app
+ * need different ids.
  */
 export function defaultWorkerId({ host, user, isRoot }: Machine): string {
   return isRoot ? host : `${user}@${host}`;
@@ -75,7 +75,7 @@ export function localZone(): string {
   } catch (error) {
     if (!isTaskdError(error)) throw error;
   }
-  throw new InvalidArgumentError("this machine's time zone is unknown: name it, such as --zone Europe/Berlin");
+  throw new InvalidArgumentError("this machine's time zone is unknown: specify it, for example --zone Europe/Berlin");
 }
 
 export function parseUser(text: string): string {

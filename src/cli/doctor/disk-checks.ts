@@ -53,7 +53,10 @@ const dataFolder: Check = {
       return fix(`${found}, and is read-only`, { advice, inspect });
     }
     if (fileSystem === 'overlay') {
-      return note(`${found}: if this is a container, its data is deleted with it`, { advice: moveData, inspect });
+      return note(`${found}: if this is a container, deleting the container also deletes the data`, {
+        advice: moveData,
+        inspect,
+      });
     }
     return ok(found);
   },
@@ -95,7 +98,7 @@ function minFreeBytes({ minFree }: Load, totalBytes: number): number {
 
 const diskSpace: Check = {
   id: 'disk-space',
-  why: "taskd refuses users' records when less than --min-free is free, until the free space is an eighth above it.",
+  why: "taskd refuses users' records when free space drops below --min-free, and accepts them again at 12.5% above that limit.",
   run({ disk }, load) {
     if (disk.state !== 'found') return withoutDisk(disk);
     const { freeBytes, totalBytes, folder } = disk;
@@ -163,10 +166,10 @@ const replicas: Check = {
     '"taskctl cluster health" checks the running brokers.',
   run({ disk, replica }, load) {
     if (disk.state !== 'found') return withoutDisk(disk);
-    if (replica === undefined) return ok('the folder does not belong to one of several brokers');
+    if (replica === undefined) return ok('the folder does not belong to a replicated broker');
     const [id, brokers] = [/"id":(\d+)/, /"count":(\d+)/].map((field) => field.exec(replica.file)?.[1]);
     if (id === undefined || brokers === undefined) {
-      const advice = 'Start this broker with an empty folder, and it copies everything from the others.';
+      const advice = 'Start this broker with an empty folder; it will copy everything from the other brokers.';
       return fix(`${load.dataFolder}/${brokersName} is damaged`, { advice });
     }
     const keys = replica.hasKeys ? ", and has the cluster's keys" : '';

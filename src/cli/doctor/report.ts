@@ -110,7 +110,7 @@ function summary(findings: readonly Finding[]): string[] {
   return [...hints, `${verdict} ${rest}`];
 }
 
-/** Breaks `text` at spaces. The first line begins with `prefix`, and the others are indented as far. */
+/** Breaks `text` at spaces. The first line begins with `prefix`, and the others are indented by its length. */
 function wrapped(prefix: string, text: string, width: number): string[] {
   const lines: string[] = [];
   for (const word of text.split(' ')) {

@@ -65,8 +65,8 @@ function parentsFirst(drafts: readonly Draft[]): Draft[] {
   const circular = drafts.filter((draft) => waiting.get(draft)! > 0);
   for (const draft of circular) {
     draft.refusal ??= {
-      reason: 'it is in or after a circle of jobs that start each other',
-      remedy: 'remove one link of the circle; --after-end repeats a job',
+      reason: 'it belongs to a circle of jobs that start each other, or depends on a job in such a circle',
+      remedy: 'remove one dependency from the circle; to repeat a job, use --after-end',
     };
   }
   return [...ordered, ...circular];

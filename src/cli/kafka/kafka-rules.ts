@@ -16,10 +16,10 @@ export function kafkaFaults({ roles, hasLog, hasKeys, hasJoin, isProtected }: Gi
     faults.push(
       hasLog
         ? '--log (TASKD_LOG) names Kafka, which replaces the broker: use --role=nameserver,scheduler,artifacts'
-        : 'the role artifacts is for clusters on Kafka, and a broker stores artifacts itself: leave one of them out',
+        : 'the role "artifacts" is for clusters on Kafka; a broker stores artifacts itself: remove one of the two roles',
     );
   } else if (roles.includes('artifacts') && !hasLog) {
-    faults.push('the role artifacts is for clusters on Kafka: add --log, or use the role broker');
+    faults.push('the role "artifacts" is for clusters on Kafka: add --log, or use the role "broker"');
   }
   if (hasKeys && !hasLog) faults.push('--keys (TASKD_KEYS) is for clusters on Kafka: add --log, or leave it out');
   else if (hasKeys && hasJoin)
@@ -29,7 +29,7 @@ export function kafkaFaults({ roles, hasLog, hasKeys, hasJoin, isProtected }: Gi
   } else if (hasLog && isProtected && !hasKeys && !hasJoin) {
     faults.push(
       'this server requires TLS and tokens (--security), so on Kafka it needs the keys of the cluster: add --keys DIR. ' +
-        'After "taskd move", DIR is the subfolder security of the data folder. For a new cluster, create the keys with ' +
+        'After "taskd move", DIR is the data folder\'s "security" subfolder. For a new cluster, create the keys with ' +
         '"taskd keys DIR --log …", and copy the folder to each server',
     );
   }

@@ -47,7 +47,7 @@ export class BrokerKeys {
   #connections: Connections | undefined;
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
-  /** Serialises a member's operations with the storing of received keys, because both write `token-key.pem`. */
+  /** Prevents a member's operations from running while received keys are being stored. Both write `token-key.pem`. */
   #turn: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 

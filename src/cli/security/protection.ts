@@ -25,7 +25,7 @@ const dayMs = 86_400_000;
 const warningMs = 14 * dayMs;
 /**
  * An operator's certificate may be so short-lived that `warningMs` would cause a warning before its routine renewal. So
- * the warning also waits until less than this fraction of the certificate's lifetime remains.
+ * warn only if, in addition, less than this fraction of the certificate's lifetime remains.
  */
 const warningShare = 0.25;
 

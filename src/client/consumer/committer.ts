@@ -75,9 +75,9 @@ export class Committer {
       const { work } = partition;
       if (work === undefined || partition.isOver) continue;
       const offset = work.doneEnd;
-      // A leftover note would look like a crash to the next consumer (see `crash-guard.ts`). Normally the note is
-      // cleared when the offset advances and is committed. If no records are left to handle, the offset won't advance.
-      // In that case, commit the same offset again to clear the note.
+      // A leftover crash-detection note would make the next consumer assume a crash (see `crash-guard.ts`). Normally
+      // the note is cleared when the offset advances and is committed. If no records are left to handle, the offset
+      // won't advance. In that case, commit the same offset again to clear the note.
       const mustClearNote = partition.note !== '' && (work.isStopped || offset === work.fetchedEnd);
       if (offset === partition.committedEnd && !mustClearNote) continue;
       moved.push({ partition, offset });

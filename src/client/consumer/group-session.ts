@@ -96,7 +96,7 @@ export class GroupSession<W> {
   readonly #signals = new LoopSignals();
   /** The last heartbeat passed to `#watch`, as JSON. Used to detect changes. */
   #watched = '';
-  /** Stops the heartbeats of the other thread. */
+  /** Stops the backup thread that sends heartbeats while this event loop is blocked. */
   #unwatch: (() => void) | undefined;
   #reportDueMs = 0;
   #hasJoined = false;

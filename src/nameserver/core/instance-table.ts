@@ -17,7 +17,7 @@ export interface LogEntry {
   readonly claim: InstanceClaim;
   readonly health: Health;
   readonly sequence: number;
-  /** When this node received the claim, in live time: a clock that stops while this process is paused. */
+  /** When this node received the claim, in *live time*. The live-time clock stops while this process is paused. */
   readonly atMs: number;
 }
 

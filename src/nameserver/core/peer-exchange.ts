@@ -190,7 +190,8 @@ export class PeerExchange {
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
     // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and didn't
-    // learn its previous incarnation at startup. Send it `floor`, its highest known incarnation (rule `floorSend`).
+    // learn its previous incarnation at startup. Tell the peer the highest incarnation that it is known to have used,
+    // `floor` (rule `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -379,8 +380,8 @@ export class PeerExchange {
 }
 
 /**
- * Returns the key under which `SnapshotReceiver` keeps a pull of remains. The line break keeps the key from colliding
- * with a node id.
+ * Returns the key under which `SnapshotReceiver` tracks a request made by `#pullRemains`. The line break keeps the key
+ * from colliding with a node id.
  */
 function remainsOf(from: Owner): string {
   return `\n${from.id}`;

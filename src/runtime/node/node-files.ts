@@ -64,7 +64,7 @@ const openFlags: Readonly<Record<OpenMode, number>> = {
   through: fs.constants.O_RDWR | fs.constants.O_DSYNC,
 };
 
-/** A read of at most this size hardly delays syncs, so it begins immediately even in mode `background`. */
+/** Reads up to this size have little effect on syncs, so they start immediately even in mode `background`. */
 const unpacedBytesMax = 4 * 1024;
 
 /** Returns `chunks` without their first `skip` bytes. */

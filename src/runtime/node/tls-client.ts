@@ -200,7 +200,7 @@ function certificateNames(certificate: tls.PeerCertificate | undefined): string 
   return names.length > 200 ? `${names.slice(0, 200)}…` : names;
 }
 
-const withoutTls = 'if it listens only on loopback, use host:port';
+const withoutTls = 'if it listens only on loopback, use host:port instead of a connection string';
 const printed = 'the connection string that this cluster printed';
 
 function foreign(address: Address, why: string, remedy = `use ${printed}`): TaskdError {

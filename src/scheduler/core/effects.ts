@@ -61,7 +61,7 @@ export interface DispatchEffect {
   /** 0: no limit. */
   readonly timeoutMs: number;
   /**
-   * When the worker announces that it starts this attempt (see starts.ts), it identifies the attempt by this number.
+   * The worker sends this number back when it announces the start of the attempt (see starts.ts).
    * The number is 0 if the worker doesn't announce starts.
    */
   readonly number: number;

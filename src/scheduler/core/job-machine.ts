@@ -1,10 +1,10 @@
 /**
  * Applies the records of jobs during replay.
  *
- * JobPut, JobPause and JobResume are proposals. Each job queues its proposals. The owner answers the oldest proposal
- * first, with JobPlanned or JobRefused. JobPlanned contains the time of the next fire, so replay never evaluates a cron
- * expression. JobDelete and JobRun need no answer: they take effect when they are replayed. JobDelete also rejects all
- * proposals of the job that are still waiting.
+ * JobPut, JobPause and JobResume are *proposals*: changes that the shard's owner must accept or refuse. Each job queues
+ * its proposals. The owner answers the oldest proposal first, with JobPlanned or JobRefused. JobPlanned contains the
+ * time of the next fire, so replay never evaluates a cron expression. JobDelete and JobRun need no answer: they take
+ * effect when they are replayed. JobDelete also rejects all proposals of the job that are still waiting.
  */
 
 import { ErrorCode } from '../../base/errors.js';
@@ -51,7 +51,7 @@ export function jobRunProblem(message: taskd.JobRun, isOverlapping: boolean): st
   if (!isOverlapping) return '';
   if (message.fireMs != null)
     return `the job has ${liveRunsMax} unfinished runs, which is the limit: backfill the rest later`;
-  return 'the job has as many unfinished runs as its overlap setting allows (by default, one that runs and one that is waiting already): try again later';
+  return 'the job has as many unfinished runs as its overlap setting allows (by default, one running and one waiting): try again later';
 }
 
 export class JobMachine {

@@ -66,12 +66,12 @@ export interface Stall {
   readonly unstarted: ReadonlySet<number>;
 }
 
-/** The time limit of a session's first reservation. See `SessionTable.pickIdle`. */
+/** Time limit when a session is first reserved for a run suspected of crashing workers. See `SessionTable.pickIdle`. */
 export const reservationMsMin = 5_000;
 
 /** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
 const numbersMax = 2 ** 24;
-/** Added to the rank of a full worker. It exceeds any difference between keys, so full workers rank last. */
+/** Added to the rank of a full worker. It exceeds any difference in `Session.key`, so full workers rank last. */
 const fullRank = 2 ** 32;
 
 /**
@@ -118,7 +118,7 @@ export class Session {
   isReserved = false;
   /** True while the worker executes a run suspected of crashing workers. The session gets no other runs meanwhile. */
   isAlone = false;
-  /** True if the session's last run was a suspected one that ran alone. Cleared by the next lease. */
+  /** True if the session's last run was suspected of crashing workers, and so ran alone. Cleared by the next lease. */
   wasAlone = false;
   /** When the last reservation began, and how long a reservation may hold up other runs. Monotonic clock. */
   reservedMs: number = Number.NEGATIVE_INFINITY;

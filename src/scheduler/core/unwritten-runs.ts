@@ -56,8 +56,8 @@ export class UnwrittenRuns {
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
-      // An UNLISTED run is a dead letter that was replayed or dropped. It was added to `ended` at that moment, not when
-      // it ended, so it is out of order. Keep walking: unwritten runs may come before it in the list.
+      // An UNLISTED run is a dead letter that was replayed or dropped. It joined the list `ended` at that moment, not
+      // when it finished, so it is out of order. Keep walking: unwritten runs may come before it in the list.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);
     };
     ended.walkBack(visit);
