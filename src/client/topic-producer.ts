@@ -179,7 +179,10 @@ export class TopicProducer {
       await Promise.all([...targets.values()].map((target) => this.#lookedUp(target)));
     }
     await this.#producer.flush();
+    if (this.#delayed.size === 0) return;
     await Promise.allSettled(this.#delayed);
+    // The promises that `send` returned settle a few microtasks later. Let their callbacks run first.
+    await new Promise<void>((resolve) => this.#network.runtime.clock.defer(resolve));
   }
 
   /**

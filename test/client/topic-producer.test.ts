@@ -251,3 +251,14 @@ t.test('a record keeps its delay if the caller reuses the object', async (t) => 
   record.delayMs = -1;
   await t.resolves(sent);
 });
+
+t.test('after flush, the callbacks of delayed records have run', async (t) => {
+  const { client } = await brokerAndClient(t);
+  await client.topics.create('orders', 1, false);
+  const producer = topicProducer(client);
+  t.teardown(() => producer.close());
+  let stored = 0;
+  void producer.send('orders', { value: 'x', delayMs: 60_000 }).then(() => stored++);
+  await producer.flush();
+  t.equal(stored, 1);
+});
