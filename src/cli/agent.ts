@@ -166,7 +166,11 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
     });
     running.registerMetrics(metrics);
     // A second signal ends the process at once, which loses nothing.
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => running.stop());
+    const stop = (): void => {
+      process.off('SIGINT', stop).off('SIGTERM', stop);
+      running.stop();
+    };
+    process.on('SIGINT', stop).on('SIGTERM', stop);
     await running.run();
   } finally {
     admin?.close();

@@ -1,8 +1,11 @@
 /** Selects files by shell patterns: `*`, `?`, `[…]`, `{…,…}`, and `**` for any number of folders. */
 import { posix } from 'node:path';
+import { InvalidArgumentError } from 'commander';
 import picomatch from 'picomatch';
 import type { Selection } from '../follow/listing.js';
 import { listFolder } from '../runtime/node/log-files.js';
+
+const rangeValuesMax = 10_000;
 
 /** Escapes `(`, `)` and `|`, so that they are ordinary characters, as in shell patterns. */
 const escaped = (pattern: string): string =>
@@ -10,8 +13,11 @@ const escaped = (pattern: string): string =>
 
 /** Converts `{8..11}` and `{a..c}` to a regular expression. */
 function expandRange(from: string, to: string): string {
-  if (!/^\d{1,4}$/.test(from) || !/^\d{1,4}$/.test(to)) return `[${from}-${to}]`;
+  if (!/^\d{1,15}$/.test(from) || !/^\d{1,15}$/.test(to)) return `[${from}-${to}]`;
   const [first, last] = [Number(from), Number(to)].sort((a, b) => a - b) as [number, number];
+  if (last - first >= rangeValuesMax) {
+    throw new InvalidArgumentError(`{${from}..${to}} has more than ${rangeValuesMax} values: use * or [0-9] instead`);
+  }
   const width = /^0\d/.test(from) ? from.length : 0;
   return `(?:${Array.from({ length: last - first + 1 }, (_, i) => String(first + i).padStart(width, '0')).join('|')})`;
 }

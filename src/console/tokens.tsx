@@ -74,12 +74,15 @@ function NewToken({ onClose }: { onClose: () => void }): VNode {
   const [rights, setRights] = useState('');
   const [life, setLife] = useState('');
   const [secret, setSecret] = useState<string>();
+  const [isBusy, setBusy] = useState(false);
   const issue = async (): Promise<void> => {
+    setBusy(true);
     const made = await attempt(async () => {
       const lifeMs = life.trim() === '' ? {} : { lifeMs: parseDuration(life) };
       const body = { name, rights: rights.split(/[\s,]+/).filter(Boolean), ...lifeMs };
       return send<{ connectionString: string }>('POST', '/tokens', body);
     });
+    setBusy(false);
     setSecret(made?.connectionString);
   };
   return (
@@ -110,7 +113,7 @@ function NewToken({ onClose }: { onClose: () => void }): VNode {
             {text('validFor')}
             <input placeholder="30d" value={life} onInput={(event) => setLife(event.currentTarget.value)} />
           </label>
-          <button type="submit" class="main">
+          <button type="submit" class="main" disabled={isBusy}>
             {text('newToken')}
           </button>
         </form>

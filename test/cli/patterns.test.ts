@@ -49,3 +49,9 @@ t.test('a filter matches names, ends of paths and folders', async (t) => {
   for (const pattern of ['log', 'private', '/private/**', 'vate/', '[!e]*'])
     t.notOk(pathTest([pattern])(path), pattern);
 });
+
+t.test('a range may have long numbers, but not too many', async (t) => {
+  const matches = pathTest(['app-{20240101..20240131}.log']);
+  t.same(['/app-20240115.log', '/app-20240201.log', '/app-2.log'].map(matches), [true, false, false]);
+  t.throws(() => pathTest(['{1..99999}']), /more than 10000 values/);
+});

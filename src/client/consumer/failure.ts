@@ -53,6 +53,7 @@ export function failedAgain(
     lastError: text,
     firstFailedAtMs: before?.firstFailedAtMs ?? nowMs,
     lastFailedAtMs: nowMs,
+    ...(before?.replayOf === undefined ? {} : { replayOf: before.replayOf }),
   };
 }
 

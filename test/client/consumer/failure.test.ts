@@ -15,6 +15,7 @@ t.test('a failure history grows with each attempt and survives its encoding', as
   t.match(second, { attempts: 2, firstError: 'Error: one', firstFailedAtMs: 1_000, lastFailedAtMs: 2_000 });
   t.equal(second.lastError.length, 500);
   t.same(readFailure(writeFailure(second)), second);
+  t.equal(failedAgain({ ...first, replayOf: 'orders:0:1' }, 'billing', origin, 'again', 3_000).replayOf, 'orders:0:1');
   const note = { ...second, isValueLeftOut: true as const };
   t.same(readFailure(writeFailure(note)), note);
 });
