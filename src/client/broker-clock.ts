@@ -78,8 +78,8 @@ export class BrokerClock {
   /**
    * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
    *
-   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. With broker time, if that clock were
-   * years ahead and then corrected, the record's due time would still be years away.
+   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. With broker time, if that
+   * clock were years ahead and then corrected, the record's due time would still be years away.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);
