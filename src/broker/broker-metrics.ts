@@ -75,7 +75,7 @@ export function addBrokerMetrics(metrics: MetricSet, measured: Measured): void {
   metrics.gauge('broker_fetches_waiting', 'Fetches waiting for data', () => fetch.waiting);
   metrics.gauge(
     'broker_fetch_lent_bytes',
-    'Bytes queued for sending that come from the in-memory part of the logs (upper bound)',
+    'Bytes from the in-memory part of the logs that are queued for sending (upper bound)',
     () => fetch.lentBytes,
   );
   metrics.gauge(

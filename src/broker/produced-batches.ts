@@ -81,7 +81,7 @@ function checkHeader(header: BatchHeader, destination: Destination): void {
   }
   if (attributes & Attribute.CONTROL) throw invalid('control batches are written by brokers only');
   if (attributes & Attribute.MOVER) {
-    throw new TaskdError(ErrorCode.FORBIDDEN, 'mover batches are written by brokers only');
+    throw new TaskdError(ErrorCode.FORBIDDEN, 'mover batches (forwarded delayed records) are written by brokers only');
   }
   const isDelayed = (attributes & Attribute.DELAYED) !== 0;
   if (isDelayed && destination.admit === undefined) {

@@ -9,7 +9,7 @@ const checkMs = 200;
  * Tunes how far the heap may grow between full garbage collections.
  *
  * A small heap may grow to four times its live size. V8 counts buffers towards this growth, and a server with a heap of
- * about 30 MB fills buffers quickly. By default, it would collect several times a second under load.
+ * about 30 MB fills buffers quickly. By default, V8 would then collect garbage several times a second under load.
  *
  * A large heap may grow by only a fifth, to save memory. V8's default would allow up to four times the live size.
  */

@@ -18,7 +18,7 @@ type Deps = Pick<Runtime, 'clock' | 'random'>;
 export async function loadPlugin(file: string, deps: Deps): Promise<string[]> {
   let timer: Timer | undefined;
   const late = new Promise<never>((_, reject) => {
-    const problem = `it has not loaded within ${loadMsMax / 1_000} s: remove what it waits for`;
+    const problem = `it has not loaded within ${loadMsMax / 1_000} s: check what the plugin is waiting for`;
     timer = deps.clock.timer(loadMsMax, () => reject(new PluginError(file, problem)));
   });
   try {
@@ -67,7 +67,7 @@ async function defaultExport(file: string): Promise<unknown> {
     // TypeScript compiles `export default` of a CommonJS file to `module.exports.default`.
     return exported.default?.default ?? exported.default;
   } catch (cause) {
-    const remedy = 'run it with node to see where';
+    const remedy = 'run it with node to see where it fails';
     throw new PluginError(file, `it can't be imported (${thrownLine(cause)}): ${remedy}`, { cause });
   }
 }

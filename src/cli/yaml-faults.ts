@@ -56,7 +56,7 @@ export function misreading(document: Document, text: string): Problem | undefine
 
 function keyProblem({ key, value }: Pair, isFlow: boolean): string | undefined {
   if (isCollection(key))
-    return 'YAML reads this as a key that is a mapping or a list: fill in the template, or put quotes around its braces';
+    return 'YAML reads this as a mapping or list used as a key: fill in the template, or put quotes around its braces';
   if (!isFlow || value !== null || !isScalar(key)) return undefined;
   const name = String(key.source ?? key.value);
   if (/^\/[/*]/.test(name)) return commentProblem;

@@ -61,7 +61,7 @@ export class DeadReplay {
   async add(letter: Letter): Promise<void> {
     if (letter.dead.isValueLeftOut) {
       const { topic, partition, offset } = letter.dead;
-      const why = `it was too large to be stored again: its value is only in ${topic}/${partition} at ${offset}`;
+      const why = `it was too large to be stored again: its value is only in ${topic}/${partition} at offset ${offset}`;
       this.skipped.push({ id: letter.dead.id, why });
       return;
     }

@@ -13,7 +13,7 @@ export function formatRunId(shard: number, run: number): string {
 /** Throws INVALID if `text` is not a run id. */
 export function parseRunId(text: string): RunKey {
   if (typeof text === 'object' && text !== null && 'id' in text) {
-    throw new TaskdError(ErrorCode.INVALID, 'an object is not a run id: pass its property id');
+    throw new TaskdError(ErrorCode.INVALID, 'an object is not a run id: pass its "id" property');
   }
   const match = /^(\d{1,9}):(\d{1,16})$/.exec(text);
   const run = Number(match?.[2]);

@@ -77,7 +77,7 @@ export class SendBuffer {
     }
   }
 
-  /** Frees the space of an admitted call. Call this once all of its records have an outcome. */
+  /** Frees the space of an admitted call. Call this once each of its records is stored or has failed. */
   leave(call: BufferedCall): void {
     this.#bytes -= call.bytes;
     let admitted = 0;
@@ -102,7 +102,7 @@ export class SendBuffer {
     for (const callback of this.#roomWaiters.splice(0)) callback();
   }
 
-  /** Runs the callback once all calls that have arrived so far have an outcome. It may run synchronously. */
+  /** Runs the callback once every call made so far has succeeded or failed. The callback may run synchronously. */
   whenOver(over: () => void): void {
     const last = this.#groups[this.#groups.length - 1]!;
     if (this.#groups.length === 1 && last.left === 0) over();
@@ -158,6 +158,6 @@ export class SendBuffer {
 function busy(calls: number, bytes: number): TaskdError {
   const message =
     `${calls} calls with ${bytes} bytes are waiting for buffer space (limits: ${waitingMax} calls, ${waitingBytesMax} bytes): ` +
-    'await them, or room(), before sending more';
+    'await those calls or room() before sending more';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
 }

@@ -56,7 +56,7 @@ const pendingBytesMax = 16 * 1024 * 1024;
 /** Maximum number of cached topics. When it is reached, the oldest entry is removed. */
 const targetsMax = 8_192;
 const closeWaitMs = 5_000;
-/** A rejected delayed record is retried only if the broker's clock has jumped by at least this much. */
+/** If the broker rejects a delayed record, retry only if the broker's clock has jumped by at least this much. */
 const clockChangeMs = 1_000;
 /** A topic in use is looked up again after this time, because it may have gained partitions. */
 const recheckMs = 60_000;

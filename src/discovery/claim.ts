@@ -71,8 +71,8 @@ export class Claim {
   }
 
   /**
-   * Handles a version of our instance that a name server has reported. A version at or below our current one is from
-   * one of our own requests, so the result is then `stale`.
+   * Call this when a name server reports a version of our instance. Returns `stale` if that version is at or below our
+   * current version, because it then came from one of our own requests.
    */
   superseded(seen: InstanceVersion, nowMs: number): Supersession {
     return this.#compare(seen) <= 0 ? 'stale' : this.#raise(seen, nowMs);

@@ -31,8 +31,8 @@ export interface Found extends FileInfo {
 const suffix = /[._-](?:\d[\dT_.:-]*|old|bak|tmp)$/;
 const infix = /(?:[._-]\d{4}-?\d\d-?\d\d[\dT_.:-]*|\.\d+)(\.[a-z]+)$/i;
 /**
- * Typical log extensions. Such a name plus a rotation suffix counts as a rotated file, even if the live file is
- * missing.
+ * Typical log extensions. A file with one of these extensions followed by a rotation suffix (app.log.1) counts as
+ * rotated, even if the live file is missing.
  */
 const logName = /\.(?:log|txt|out|json)$/;
 const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
@@ -92,8 +92,8 @@ export function listFiles(
       return undefined;
     }
   };
-  // The file names of the followed logs. If there is no old/app.log, then old/app.log.1 was probably rotated from a
-  // followed app.log in another folder. So it should not start a new group.
+  // The file names of the followed logs. Suppose that app.log is followed, and old/app.log.1 exists but old/app.log
+  // doesn't. Then old/app.log.1 was probably rotated from app.log, and should not start a new group.
   const followedNames = new Set(Array.from(followed.keys(), nameOf));
   const listings = new Map<string, Listing>();
   const listingOf = (folder: string): Listing => {

@@ -190,6 +190,6 @@ export class KafkaConnection {
     const missing = sasl === undefined ? 'tls=true or sasl=' : 'tls=true';
     const guess =
       tls === undefined ? `its port needs ${missing} in --log` : 'its port has no TLS, or --log needs sasl= or cert=';
-    return unavailable(`${broker} has closed the connection: it has stopped, or ${guess}`);
+    return unavailable(`${broker} has closed the connection: either the broker has stopped, or ${guess}`);
   }
 }

@@ -24,7 +24,7 @@ export class KafkaLogReader implements LogSubscription {
   #hasReachedEnd = false;
   /** The last batch that was read. */
   #mark: { readonly offset: number; readonly appendMs: number } | undefined;
-  /** The leader epoch in which Kafka was last confirmed to have the batch `#mark`. -1 after a failure. */
+  /** The leader epoch in which we last verified that Kafka still has the batch `#mark`. -1 after a failure. */
   #verifiedEpoch = -1;
   /** The result of the last check of the end offset. Kept until the reader reaches `end` and reports `caughtUp`. */
   #check: { readonly end: number; readonly beganMs: number } | undefined;

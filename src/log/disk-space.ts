@@ -51,7 +51,7 @@ export class DiskSpace {
   onLow: (isLow: boolean) => void = () => {};
   /** Called once if the data folder has vanished. No measurement follows. */
   onGone: (cause: FileError) => void = () => {};
-  /** How many more files may be created without using the inodes reserved for the logs. Updated at each measurement. */
+  /** Number of free inodes, excluding those reserved for the logs. Updated at each measurement. */
   spareInodes: number = Number.POSITIVE_INFINITY;
   readonly #runtime: Runtime;
   readonly #folder: string;

@@ -321,9 +321,9 @@ export class PartitionLog {
   }
 
   /**
-   * Saves the state that the caller derived from the records below `end`, so that they needn't be read again after a
-   * restart. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it. After
-   * that, the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
+   * Saves the state that the caller derived from the records below `end`, so that those records needn't be read again
+   * after a restart. `end` is at most `syncedEnd`. The snapshot file is on disk before the state journal references it.
+   * After that, the previous snapshot is removed. Does nothing when a snapshot at or above `end` exists.
    */
   async saveSnapshot(end: number, bytes: Uint8Array): Promise<void> {
     assert(end <= this.#syncedEnd, 'a snapshot holds only what is on disk');

@@ -35,7 +35,9 @@ export function addNameServerMetrics(
   metrics.gauge('nameserver_frozen', '1 if this name server cannot reach a majority of the cluster', () =>
     Number(core.viewState().isFrozen),
   );
-  metrics.gauge('nameserver_complete', '1 if its lists are complete', () => Number(core.viewState().isComplete));
+  metrics.gauge('nameserver_complete', '1 if the instance lists of this name server are complete', () =>
+    Number(core.viewState().isComplete),
+  );
   metrics.gauge('nameserver_overrides', 'Overrides in force', () => overrides.size);
   metrics.gauges({
     name: 'nameserver_owners',

@@ -60,9 +60,9 @@ export const cleanerPace: CleanerPace = {
 
 /** A checkpoint is due once it would make startup faster by this factor. */
 const startFactor = 3;
-/** Number of pieces or Carry records in one append. Decisions may have to wait for such an append. */
+/** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
 const appendPieces = 16;
-/** Maximum number of checks for which a due round is postponed because the shard is busy. */
+/** While the shard is busy, a round that is due is postponed at most this many times. */
 const postponedMax = 2;
 /** A shard that wrote this many records since the last check counts as busy, even if no write is in flight. */
 const burstRecords = 10_000;
@@ -285,5 +285,7 @@ async function append(
 function joinedState(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
   if (bytes <= checkpointBytesMax) return Buffer.concat(parts, bytes);
-  throw new RangeError(`its state has ${bytes} bytes, and a checkpoint at most 512 MiB: move jobs to other apps`);
+  throw new RangeError(
+    `the shard's state has ${bytes} bytes, but a checkpoint holds at most 512 MiB: move jobs to other apps`,
+  );
 }

@@ -2,7 +2,10 @@ import type { TaskdError } from '../base/errors.js';
 import { LoggedReasons } from '../base/logged-reasons.js';
 import type { Runtime } from '../runtime/runtime.js';
 
-/** The log counts as blocked when an Acquire has waited this long. A healthy broker needs milliseconds. */
+/**
+ * The log counts as blocked if our Acquire record, which claims the shard, isn't in the log after this long. A healthy
+ * broker needs milliseconds.
+ */
 const blockedMs = 3_000;
 
 /**

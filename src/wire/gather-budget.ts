@@ -47,7 +47,7 @@ export class GatherBudget {
     if (this.#bytes + owing - owed > most) {
       throw new TaskdError(
         ErrorCode.BUSY,
-        `the unfinished frames of all connections may hold ${this.#bytesMax} bytes (gatheredBytesMax) and ` +
+        `the unfinished frames of all connections are limited to ${this.#bytesMax} bytes (gatheredBytesMax) and ` +
           `${this.#bytes} are in use; this frame needs ${owing - owed} more: send smaller messages`,
       );
     }

@@ -1,6 +1,6 @@
 /**
- * The preface is what each side sends first. Its eight bytes are `TASKD`, a zero, and the protocol's major and minor
- * version.
+ * Each side of a connection starts by sending an eight-byte preface: `TASKD`, a zero byte, and the protocol's major and
+ * minor version.
  */
 export const protocolMajor = 1;
 export const protocolMinor = 0;

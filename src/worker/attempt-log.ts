@@ -18,8 +18,8 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
  *                                     └────── the attempt ends ──► the note, then the last lines
  * ```
  *
- * Lines over a limit are cut (dropped). The most recently cut lines are set aside as the *tail*. If the attempt ends in
- * the CUTTING state, the tail is sent after all, because the end of a log usually explains a failure.
+ * Lines that exceed a limit are *cut* (dropped). The most recently cut lines are set aside as the *tail*. If the
+ * attempt ends in the CUTTING state, the tail is sent after all, because the end of a log usually explains a failure.
  */
 export class AttemptLog {
   readonly run: number;
@@ -30,7 +30,7 @@ export class AttemptLog {
   waitingBytes = 0;
   /** True once the scheduler knows that more lines will follow. */
   isAnnounced = false;
-  /** True from the first cut line until the attempt ends. */
+  /** Set when the first line is cut, and cleared when the attempt ends. */
   isFlooding = false;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;

@@ -36,7 +36,7 @@ export class ArtifactLog {
   #waiters: Waiter[] = [];
   #writtenRecords = 0;
   #nextOffset = 0;
-  /** Number of artifacts in all records since the last trim. */
+  /** Total number of artifact entries written to the log since the last trim. */
   #entries = 0;
   #isWriting = false;
   #isStopped = false;

@@ -9,7 +9,7 @@ export interface Pending {
   readonly timestampMs: number;
   readonly bytes: number;
   /**
-   * Undefined if the limit on record bytes in memory was reached. The record is then read from the log for delivery.
+   * Undefined if the memory limit for records was reached. The record is then read from the log for delivery.
    */
   record: StoredRecord | undefined;
   /** True once the record was cancelled, or listed in a committed Fire (see `OpenFire`). */

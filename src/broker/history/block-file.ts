@@ -91,8 +91,8 @@ export function parseBlockName(name: string): BlockRange | undefined {
 
 /**
  * Returns the blocks that no other block covers, oldest first. A block covers another if its range includes the
- * other's. Of two blocks with the same range, the one with fewer runs covers the other, because retention has rewritten
- * it.
+ * other's. If two blocks have the same range, the one with fewer runs covers the other: it is the newer copy, from
+ * which retention has removed runs.
  */
 export function uncovered<T>(blocks: readonly T[], rangeOf: (block: T) => BlockRange): T[] {
   const sorted = blocks.map((block) => [block, rangeOf(block)] as const);

@@ -23,7 +23,7 @@ import type { MirrorTerm, Repair } from './mirror-term.js';
 const pageFiles = 8_000;
 /** Building a page reads all tables, so leave time for other work between two pages. */
 const pagePauseMs = 100;
-/** Files that a pass copies with one request. */
+/** Number of files that a pass copies per request. */
 const stepFiles = 16;
 /** Maximum copy requests in flight per follower. A follower at this limit gets new files from a later pass. */
 const peerCallsMax = 128;

@@ -20,7 +20,10 @@ export class LeaderContact {
     return this.#clock.monotonicMs() - this.#latestMs < doubtMs;
   }
 
-  /** Time since a broker last accepted a heartbeat of an earlier term. Includes what other brokers have reported. */
+  /**
+   * Time since any broker last accepted a heartbeat from an earlier term's leader, according to this broker's own
+   * observations and the reports of other brokers.
+   */
   get formerSilentMs(): number {
     return this.#clock.monotonicMs() - this.#formerMs;
   }

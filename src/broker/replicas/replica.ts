@@ -1,13 +1,14 @@
 /**
- * This broker's replica of one partition: when it ticks, leads and is repaired.
+ * This broker's replica of one partition. Decides when the replica gets Raft timer ticks, when it leads, and when it is
+ * repaired.
  *
  * The leader of `__cluster` is the *leading broker*. Every other partition moves its leadership to that broker: the
- * replica on the leading broker campaigns immediately. If its log is behind, another replica wins the election, sends
- * it the missing records, and hands over.
+ * replica on the leading broker campaigns immediately. If that replica's log is behind, another replica wins the
+ * election, sends the missing records, and hands over leadership.
  *
  * A replica *sleeps* while the leading broker leads its partition and has nothing to send. A sleeping replica gets no
- * ticks, and the heartbeat between the brokers replaces its own heartbeats. While it is awake, it follows Raft's usual
- * timeouts. Safety never depends on ticks.
+ * ticks, and relies on the broker-level heartbeat instead of per-partition heartbeats. An awake replica follows Raft's
+ * usual timeouts. Safety never depends on ticks.
  *
  * ```
  *  whole ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ whole
@@ -74,7 +75,7 @@ export class Replica {
   #failure: string | undefined;
   #repairing: Promise<void> | undefined;
   #ticksLeft = 0;
-  /** True if the last append said that more is committed than this replica has. */
+  /** True if the leader's last append showed that this replica is missing committed records. */
   #isBehind = false;
   #isStopped = false;
 
@@ -128,7 +129,7 @@ export class Replica {
     });
   }
 
-  /** Ends the use of the log by a `Partition`. */
+  /** Takes the log back from the `Partition` that is using it, and rejects a pending `lead` call. */
   release(): void {
     const leading = this.#leading;
     this.#waiting?.reject(notLeading());
@@ -261,7 +262,7 @@ export class Replica {
     return hasTrimmed && raft.matchedEnd(id) === raft.log.end && !raft.log.membership.learners.includes(id);
   }
 
-  /** A damaged leader hands over to any broker, and every other leader to the leading broker. */
+  /** Transfers leadership to the leading broker. A damaged leader picks the most up-to-date peer instead. */
   #handOver(raft: Raft<Uint8Array>): void {
     const { leader, peersUp } = this.#host;
     if (this.#damage !== undefined) {
@@ -299,8 +300,8 @@ export class Replica {
 
   /**
    * Marks the replica as damaged, and returns true. If it is the only voter, returns false instead, and the replica
-   * continues with its readable records. A log that can't be loaded is always marked and waits for another leader,
-   * because its stored voters may be outdated.
+   * continues with its readable records. If the log can't be loaded, its stored voter list may be outdated, so the
+   * replica is always marked as damaged and waits for another leader.
    */
   #damaged(reason: string): boolean {
     const isOnlyVoter = this.log.keeper.state.raft!.voters === maskOf([this.#host.members.self]);
@@ -309,7 +310,7 @@ export class Replica {
       const fields = { topicId: this.topicId, partition: this.partition, reason };
       this.#host.logger.error(
         fields,
-        "a replica is damaged: it will be copied from another broker. Check this broker's disk",
+        "a replica is damaged: it will be replaced with a copy from another broker. Check this broker's disk",
       );
     }
     this.#damage = reason;

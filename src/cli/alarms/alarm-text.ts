@@ -80,7 +80,7 @@ export function linesOf(message: AlarmMessage, sizeMax: number, sizeOf: (text: s
   const sender = message.server ? [`Scheduler: ${plain(message.server)}`] : [];
   if (message.kind === 'stalled') {
     const remedy =
-      'No runs start on this scheduler, and its other alarms are delayed. Check that it reaches the broker, that the broker runs and that its disk has room.';
+      'No runs start on this scheduler, and its other alarms are delayed. Check that the broker is running and reachable from the scheduler, and that its disk has room.';
     return [message.isOver ? 'The scheduler can use its logs again.' : remedy, ...sender];
   }
   if (message.kind === 'unregistered') {

@@ -9,7 +9,10 @@ import { type CalendarFile, icsDays } from './ics-days.js';
 
 const bytesMax = 16 * 1024 * 1024;
 
-/** Reads a file, or standard input if `path` is `-`. Rules without an end are expanded for some years after `nowMs`. */
+/**
+ * Reads a file, or standard input if `path` is `-`. Recurrence rules with no end date are expanded for some years after
+ * `nowMs`.
+ */
 export function readCalendarFile(path: string, nowMs: number): CalendarFile {
   return parseCalendarFile(readFileBytes(path, bytesMax), path === '-' ? 'standard input' : path, nowMs);
 }

@@ -1,5 +1,5 @@
 /**
- * Receives the calls with which HTTP services report the end of long work.
+ * Receives callbacks: HTTP requests in which a service reports that long-running work has finished.
  *
  * A callback's URL names one attempt, and ends with an HMAC-SHA-256 of that name and the app. So the signing key is the
  * worker's only state. The worker accepts the same URLs after a restart, and so does any other worker with the key. The
@@ -47,7 +47,7 @@ export function callbackKey(path: string): string {
   const key = readTextFile(path, 1_024).trim();
   if (key.length >= keyLengthMin) return key;
   throw new InvalidArgumentError(
-    `--callback-key: ${path} has fewer than ${keyLengthMin} characters: delete it, and the worker creates a new key`,
+    `--callback-key: ${path} has fewer than ${keyLengthMin} characters: delete the file, so that the worker creates a new key`,
   );
 }
 
@@ -72,7 +72,7 @@ function createKey(path: string): void {
 export interface CallbackSettings {
   readonly app: string;
   readonly key: string;
-  /** Where services reach this worker, without a slash at the end. */
+  /** The URL at which services reach this worker, without a trailing slash. */
   readonly baseUrl: string;
 }
 
@@ -133,7 +133,7 @@ export class Callbacks {
 
   async #handle(request: IncomingMessage): Promise<Answer> {
     const lease = this.#leaseOf(request.url ?? '');
-    if (lease === undefined) return [404, 'this URL is unknown: use the header Taskd-Callback of the call, unchanged'];
+    if (lease === undefined) return [404, 'this URL is unknown: use the exact URL from the Taskd-Callback header'];
     if (request.method !== 'POST') return [405, 'use the method POST'];
     const chunks: Buffer[] = [];
     let bytes = 0;
@@ -166,7 +166,7 @@ function reportOf(json: string): Report | string {
   }
   const { error, final, retryAfterMs } = fields;
   if (error == null ? final || retryAfterMs !== undefined : result != null) {
-    return '"final" and "retryAfterMs" need an "error", and "result" must not have one';
+    return '"final" and "retryAfterMs" need an "error", and "result" cannot be combined with "error"';
   }
   if (error == null) {
     const outcome = taskd.Outcome.OUTCOME_SUCCEEDED;

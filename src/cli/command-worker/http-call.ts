@@ -35,7 +35,8 @@ export interface HttpAnswer {
 }
 
 /**
- * Bytes of the body to keep. Twice as many as a result holds, so that a secret that spans the cut is still redacted.
+ * How much of the response body to keep. The run's result includes only the first half of these bytes. The second half
+ * lets redaction recognize a secret that starts in the first half and ends in the second.
  */
 const startBytes = 64 * 1024;
 const answerBytesMax = 64 * 1024 * 1024;
@@ -63,7 +64,7 @@ export async function call(
     if (!hosts.allows(url)) {
       const what = count === 0 ? shownUrl(url) : `${shownUrl(first.url)} redirects to ${shownUrl(url)}, which`;
       throw finalFailure(
-        `${what} is not allowed on this worker. It allows ${hosts.text}. Correct the URL, or add the host to the worker's --allow-host.`,
+        `${what} is not allowed on this worker. The worker allows ${hosts.text}. Correct the URL, or add the host to the worker's --allow-host.`,
       );
     }
     const response = await send(next, hosts, signal);
@@ -111,7 +112,7 @@ async function read(response: IncomingMessage, url: URL): Promise<{ start: Buffe
     bytes += chunk.length;
     if (bytes <= answerBytesMax) continue;
     const limit = `${answerBytesMax / 1024 ** 2} MiB`;
-    throw finalFailure(`${shownUrl(url)} answered with more than ${limit}: let the service send a short answer`);
+    throw finalFailure(`${shownUrl(url)} answered with more than ${limit}: make the service send a shorter answer`);
   }
   return { start: Buffer.concat(chunks).subarray(0, startBytes), bytes };
 }

@@ -30,7 +30,7 @@ export function addSplit(apps: Command, withSession: WithSession): void {
       withSession(async ({ client, output }) => {
         const app = await appName(client, typed);
         await client.apps.merge(app);
-        output.done(`app ${app} is merged; its other shards finish the runs that they have`, { app });
+        output.done(`app ${app} is merged; its other shards will finish their remaining runs`, { app });
         return undefined;
       }),
     );

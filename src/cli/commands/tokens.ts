@@ -104,7 +104,7 @@ function addRotate(tokens: Command, withNameServers: WithNameServers): void {
   tokens
     .command('rotate <name>')
     .description('issue a new token with the rights of an old one; the old one stays valid until it is revoked')
-    .option('--expires <duration>', 'lifetime of the new token (default: that of the old token)', parsePeriod)
+    .option('--expires <duration>', 'lifetime of the new token (default: same as the old token)', parsePeriod)
     .option('--revoke-old-after <duration>', 'revoke the old token after this time, such as 1h', parsePeriod)
     .addHelpText('after', '\nExample:\n  taskctl tokens rotate web --revoke-old-after 1h')
     .action((name: string, flags: { readonly expires?: number; readonly revokeOldAfter?: number }) =>
@@ -131,7 +131,7 @@ export async function issueNew(
 ): Promise<NewToken> {
   const same = (await tokens.list()).find((each) => each.name === name && isValid(each, nowMs));
   if (same === undefined) return tokens.issue(name, rights, expiresMs);
-  const remedy = 'choose another name, or replace it with "taskctl tokens rotate"';
+  const remedy = 'choose another name, or replace that token with "taskctl tokens rotate"';
   throw new TaskdError(ErrorCode.ALREADY_EXISTS, `there is already a token "${name}" (${same.id}): ${remedy}`);
 }
 

@@ -25,8 +25,8 @@ export interface CrontabFlags {
 
 const crontabBytesMax = 256 * 1024;
 /**
- * The job settings that an import overwrites: those that come from the crontab line, and the other kinds of schedule,
- * which would conflict with its cron expression.
+ * The job settings that an import overwrites. These are the settings from the crontab line, plus the non-cron
+ * schedules, which would conflict with the line's cron expression.
  */
 const lineSettings: ReadonlySet<string> = new Set([
   ...['processor', 'arguments', 'argumentsArtifact', 'worker', 'paused', 'cron', 'zone', 'dialect', 'jitterMs'],
@@ -137,14 +137,14 @@ export class CrontabImport {
   }
 
   #warnOfLeftover({ name, paused }: Job, isSuperseded: boolean): void {
-    const start = `${this.app}/${name} is from an earlier import, and no line has this name now`;
+    const start = `${this.app}/${name} is from an earlier import, and no longer matches any crontab line`;
     // The old script may still be needed: a crontab written by `taskctl export` calls it.
     const path = join(this.#folder.path, scriptNameOf(name));
     const isCalled = [...this.#scripts.values()].some(({ text }) => text.includes(path));
-    const removal = `delete it with "taskctl jobs rm", ${isCalled ? 'but keep its script, which a line starts' : 'and delete its script'}`;
+    const removal = `delete it with "taskctl jobs rm", ${isCalled ? 'but keep its script, because a crontab line still calls it' : 'and delete its script'}`;
     this.#warnings.push(
       isSuperseded
-        ? `${start}. It is now paused, because other jobs start its program. Remedy: give them the settings that you have changed, then ${removal}.`
+        ? `${start}. It is now paused, because new jobs run the same program. Remedy: copy any settings that you changed in the old job to the new jobs, then ${removal}.`
         : `${start}. ${paused ? 'It is paused' : 'It still fires'}. Remedy: if it should not run, ${removal}.`,
     );
   }
@@ -178,7 +178,9 @@ function keepSettings({ job }: Draft, before: Job): void {
 
 function defaultFolder(app: string, { isRoot, home }: Machine): string {
   if (fileWord(app, app.length) !== app) {
-    throw new InvalidArgumentError(`the app ${app} can't be the name of a folder: name a folder with --scripts`);
+    throw new InvalidArgumentError(
+      `the app ${app} has a name that can't be used for a folder: choose a folder with --scripts`,
+    );
   }
   return join(isRoot ? '/var/lib' : join(home, '.local', 'share'), 'taskd-scripts', app);
 }
@@ -202,7 +204,7 @@ function readCrontab(path: string, { system, user }: CrontabFlags, machine: Mach
   }
   // Require --user if the crontab may belong to another user, so that its commands don't run as root by mistake.
   if (user === undefined && machine.isRoot && (machine.isSudo || (file?.uid ?? 0) !== 0)) {
-    throw new InvalidArgumentError(`${name} may be the crontab of another user than root: name its user with --user`);
+    throw new InvalidArgumentError(`${name} may belong to a user other than root: specify the user with --user`);
   }
   if (user !== undefined && machine.groupOf(user) === undefined) {
     throw new InvalidArgumentError(`this machine has no user ${user}: correct --user, or create the user`);

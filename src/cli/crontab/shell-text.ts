@@ -40,7 +40,8 @@ export function programOf(command: string): string {
 function startedBy([first, ...rest]: readonly string[]): string {
   const name = posix.basename(first!.replace(/["']/g, ''));
   if (!starters.test(name)) return name;
-  // Skip options, numbers and variables. Accept only a plain path: other text may be inline code with a secret.
+  // Find the program that this wrapper starts, skipping options, numbers and variable assignments. Use the word only if
+  // it is a plain path. Anything else may be inline code, which could leak a secret into the job's name.
   const isOperand = (word: string, at: number): boolean =>
     !/^(?:-|\d+[smhd]?$|\w+=)/.test(word) && !valueOptions.get(name)?.test(rest[at - 1] ?? '');
   const start = rest.flatMap((word, at) => (isOperand(word, at) ? [at] : []))[name === 'flock' ? 1 : 0];

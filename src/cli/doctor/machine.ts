@@ -1,4 +1,7 @@
-/** Takes the readings. `Machine` is the doctor's only access to the system, so that tests can replace it. */
+/**
+ * Collects the system measurements (`Readings`) that the doctor checks. `Machine` is the doctor's only access to the
+ * system, so that tests can replace it.
+ */
 
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { endianness } from 'node:os';
@@ -73,13 +76,14 @@ async function askClockErrorMs(): Promise<number | undefined> {
   return state < 0 ? undefined : Number(timex[3]) / 1_000;
 }
 
-/** Reads a counter from the two samples of a file. */
+/** Reads a counter from a file that was sampled twice, `sampleMs` apart. */
 type Sampled = (path: string, parse: (text: string | undefined) => number | undefined) => Counter | undefined;
 
 export async function takeReadings(load: Load, machine: Machine): Promise<Readings> {
   const proc = `/proc/${load.pid ?? 'self'}`;
   const netstat = `${proc}/net/netstat`;
-  // Load the native library before the first sample, so that this work can't cause throttling during the sample.
+  // Load the native library before the first sample, so that loading it can't cause CPU throttling between the two
+  // samples.
   const clockErrorMs = await machine.clockErrorMs();
   const [memory, cpu, pids] = ['memory', 'cpu', 'pids'].map((controller) => {
     const levels = locateCgroups(machine.text(`${proc}/cgroup`), machine.text('/proc/self/mountinfo'), controller);

@@ -25,7 +25,7 @@ export function waitMs(what: string): z.ZodType<number> {
 const text = z.string();
 const count = z.int().min(0);
 const time = instant.nullable();
-const artifact = text.optional().describe('Set above 64 KiB: the digest of the artifact that has the whole value');
+const artifact = text.optional().describe('For a value above 64 KiB: the digest of the artifact that holds it');
 export const payload: z.ZodType = z
   .unknown()
   .describe('A JSON value. Non-JSON text is a string; binary data is { "base64": … }');
@@ -58,11 +58,11 @@ interface OneOffBody extends WorkBody {
 const oneOffShape = {
   processor,
   ...workShape,
-  idempotencyKey: text.optional().describe('If a run of the app has this key, no run is created'),
+  idempotencyKey: text.optional().describe('If a run of the app already has this key, no new run is created'),
   idempotencyMs: z
     .int()
     .optional()
-    .describe('The run keeps its idempotency key until it has ended, but at least this long. Default: 24 hours'),
+    .describe('The idempotency key is kept for at least this long, and until the run has ended. Default: 24 hours'),
 };
 
 export interface SubmissionBody extends OneOffBody {
@@ -124,7 +124,10 @@ export const newRun: z.ZodType = z.strictObject({ id: text.describe('Id of the n
 
 export const submitted: z.ZodType = z.strictObject({
   id: text.describe('Id of the run, such as 3:1742'),
-  isDuplicate: z.boolean().optional().describe('Set if an earlier run has the idempotency key. "id" is then its id'),
+  isDuplicate: z
+    .boolean()
+    .optional()
+    .describe('Set if an earlier run has the idempotency key. "id" then refers to that run'),
 });
 
 export const run: z.ZodType = z.strictObject({
@@ -140,8 +143,8 @@ export const run: z.ZodType = z.strictObject({
   key: text.optional(),
   fire: time.optional().describe("The time in the job's schedule that the run is for"),
   ...{ part: partOf.optional(), parts: partCounts.optional() },
-  after: z.record(text, text).optional().describe('The ids of the runs that this run came after, by their jobs'),
-  argumentsBase64: text.optional().describe('Set if "arguments" is not enough to restore the bytes'),
+  after: z.record(text, text).optional().describe('The ids of the upstream runs that this run followed, keyed by job'),
+  argumentsBase64: text.optional().describe('The exact bytes, if they cannot be restored from "arguments"'),
   argumentsArtifact: artifact,
   resultArtifact: artifact,
   argumentsBytes: count.optional().describe('Full size of the arguments, if they were truncated to 8 KiB'),
@@ -154,7 +157,7 @@ export const run: z.ZodType = z.strictObject({
 
 export const job: z.ZodType = z.strictObject({
   ...{ app: text, name: text, version: count, processor: text, arguments: payload },
-  argumentsBase64: text.optional().describe('Set if "arguments" is not enough to restore the bytes'),
+  argumentsBase64: text.optional().describe('The exact bytes, if they cannot be restored from "arguments"'),
   argumentsArtifact: artifact,
   ...{ cron: text.nullable(), zone: text.nullable(), dialect: z.enum(['format-1', 'cron', 'quartz']) },
   ...{ attemptsMax: count, delaysMs: z.array(count), timeoutMs: count.nullable(), priority: count },

@@ -1,4 +1,4 @@
-/** Reads the column JOB_DATA of Quartz. */
+/** Parses the JOB_DATA column of Quartz's database tables. */
 import { utf8Text } from '../json.js';
 
 export type JobData = ReadonlyMap<string, string>;

@@ -7,7 +7,7 @@ import { type Admission, keptAdmission, textOfTokenKey } from './member.js';
 import { type SecurityFolder, textOfIdentity } from './security-folder.js';
 import { publicTokenKey } from './tokens.js';
 
-/** Both are in PEM. */
+/** Both fields are in PEM format. */
 export interface KeyCopy {
   /** The authority's certificate and its private key. */
   readonly authority: string;
@@ -20,9 +20,10 @@ export async function readKeyCopy(folder: SecurityFolder): Promise<KeyCopy> {
 }
 
 /**
- * Stores the keys and tokens, which turns a member (see member.ts) into a keeper (see keeper.ts). `authority.pem`
- * identifies a keeper's folder, so it is written last. After a crash before that write, the folder is still valid for a
- * member. Rejects with INVALID if the keys don't belong to the cluster.
+ * Stores the keys and tokens, which turns a *member* (a server without the private keys, see member.ts) into a *keeper*
+ * (a server that has them, see keeper.ts). `authority.pem` identifies a keeper's folder, so it is written last. After a
+ * crash before that write, the folder is still valid for a member. Rejects with INVALID if the keys don't belong to the
+ * cluster.
  */
 export async function storeKeyCopy(
   folder: SecurityFolder,
@@ -37,12 +38,12 @@ export async function storeKeyCopy(
   const keys = matchingKeys(copy, admission);
   if (keys === undefined) {
     const text = 'these keys are damaged, or belong to another cluster';
-    const remedy = 'delete the folder security of the broker that has sent them, and restart it with TASKD_JOIN';
+    const remedy = 'delete the "security" folder on the broker that sent them, and restart that broker with TASKD_JOIN';
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }
   await (await TokenFile.open(folder)).save(tokens);
-  // This format works in both states. A member reads the cluster's name, and derives the public key from the private
-  // key. A keeper's PEM parser skips the name.
+  // Both members and keepers can read this format. A member reads the cluster's name, and derives the public key from
+  // the private key. A keeper's PEM parser skips the name.
   await folder.write('token-key.pem', textOfTokenKey(admission.cluster, keys.tokenKey));
   await folder.write('authority.pem', keys.authority);
   await folder.remove('revoked');

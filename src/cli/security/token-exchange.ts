@@ -45,7 +45,7 @@ export class TokenExchange implements TokenCopies {
   async gather(): Promise<void> {
     const lack = await this.#withMajority();
     if (lack === undefined) return;
-    const text = `tokens need a majority of the brokers (${lack}): see "taskctl cluster health"`;
+    const text = `token commands need a majority of the brokers (${lack}): see "taskctl cluster health"`;
     throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.OTHER });
   }
 
@@ -53,7 +53,8 @@ export class TokenExchange implements TokenCopies {
     const lack = await this.#withMajority();
     if (lack === undefined) return;
     const text = `the change is not on a majority of the brokers yet, so it may be lost (${lack})`;
-    const remedy = 'revoke the token, also if you were adding it, when "taskctl cluster health" finds no problem';
+    const remedy =
+      'once "taskctl cluster health" finds no problem, revoke the token, even if you were trying to add it';
     throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: ${remedy}`);
   }
 
@@ -133,6 +134,6 @@ function isDown(error: TaskdError): boolean {
 
 function lackOf({ address }: OtherBroker, outcome: Exclude<Outcome, 'merged'>): string {
   if (outcome === 'keyless') return `${address} gets the keys once all brokers run`;
-  if (outcome === 'unable') return `${address} runs an older release, or without --brokers`;
+  if (outcome === 'unable') return `${address} runs an older release, or was started without --brokers`;
   return isDown(outcome) ? `${address} does not answer` : outcome.message;
 }

@@ -53,7 +53,7 @@ export class LargePayloads {
     const digest = parseDigest(given);
     const { size, isFolder } = await this.#transfers.stat(app.name, digest, true);
     if (!isFolder && size <= payloadBytesMax) return this.#transfers.markText(app.name, digest).then(() => record);
-    const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments have at most ${payloadBytesMax}`;
+    const what = isFolder ? 'is a folder' : `has ${size} bytes, but arguments are limited to ${payloadBytesMax}`;
     throw new TaskdError(ErrorCode.INVALID, `argumentsArtifact ${what}: put its digest into the arguments instead`);
   }
 

@@ -77,8 +77,8 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // The copy was rejected. Adding `failureHeader` made it too large, or gave it too many headers. To
-    // keep the partition moving, store a dead letter, without the value if necessary.
+    // The copy was rejected: with `failureHeader` added, it is too large or has too many headers. To keep the partition
+    // moving, store a dead letter, without the value if necessary.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };

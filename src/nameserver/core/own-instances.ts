@@ -19,8 +19,9 @@ export class OwnInstances {
   readonly #logs: LogTable;
   readonly #sessions = new ClientSessions();
   /**
-   * The local instances that have a conflict, mapped to the time when the conflict was detected (rule `tombWait`). An
-   * instance has a conflict if a different client process has caused a newer claim or tombstone for it.
+   * The local instances that have a conflict, mapped to the time when the conflict was detected (rule `tombWait`). A
+   * conflict means that a different client process has registered or deregistered the same instance with a newer
+   * version.
    */
   readonly #notifiedMs = new Map<KnownInstance, number>();
 
@@ -217,7 +218,7 @@ function supersededError(claim: InstanceClaim, seen: InstanceVersion): TaskdErro
   return new TaskdError(
     ErrorCode.SUPERSEDED,
     `instance ${claim.instanceId} of ${claim.service} already had version ${formatVersion(seen)}, so ` +
-      `${formatVersion(claim.version)} is too low; register with a higher one, or give this process another id`,
+      `${formatVersion(claim.version)} is too low; register with a higher version, or give this process another id`,
     { hint: formatVersion(seen) },
   );
 }

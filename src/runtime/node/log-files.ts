@@ -1,6 +1,6 @@
 /**
  * Reads log files that other programs write, rename, truncate and compress. Plain files are read synchronously, because
- * their new bytes are almost always in the page cache. Errors are those of Node.js.
+ * their new bytes are almost always in the page cache. Errors from Node.js are passed on unchanged.
  */
 import fs from 'node:fs';
 import { dirname, resolve } from 'node:path';

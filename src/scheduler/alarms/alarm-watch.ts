@@ -34,8 +34,8 @@ export interface ShardView {
   readonly nextOffset: number;
   readonly nameOf: (appId: number) => string;
   /**
-   * For an app that is split over several shards, only the home shard checks queue length and age, on behalf of all.
-   * - `elsewhere`: the queues in other shards of the apps whose home is this shard.
+   * For an app that is split over several shards, only the home shard checks queue length and age, across all of them.
+   * - `elsewhere`: for the apps whose home is this shard, their queues in other shards.
    * - `guests`: the ids of the apps that use this shard but have their home in another one.
    */
   readonly elsewhere?: readonly QueueFact[];

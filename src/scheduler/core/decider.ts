@@ -261,7 +261,7 @@ export class Decider implements JobDecisions, RunDecisions {
     }
     const { timeoutMs } = specs.at(runs.spec.get(row));
     const [outcome, error] = runs.isCancelledByCaller(row)
-      ? [Outcome.OUTCOME_CANCELLED, 'cancelled while it waited for its callback; the service was not told']
+      ? [Outcome.OUTCOME_CANCELLED, 'cancelled while it waited for its callback; the HTTP service was not notified']
       : [Outcome.OUTCOME_TIMED_OUT, `no callback arrived within the run's timeout of ${timeoutMs} ms`];
     runs.setMark(row, Mark.REPORTED);
     const report = { run: runs.id.get(row), token: runs.lease.get(row), outcome, error };

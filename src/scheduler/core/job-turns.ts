@@ -72,8 +72,8 @@ export class JobTurns {
   }
 
   /**
-   * Updates `Job.occupancy` after a lease was returned unstarted. The run stays in `occupancy` only if it has no
-   * earlier attempt and no lost lease.
+   * Updates `Job.occupancy` after a lease was returned unstarted. The run still counts towards `occupancy` only if it
+   * has no earlier attempt and no lost lease.
    */
   returned(row: number): void {
     const { runs } = this.#state;

@@ -35,7 +35,8 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
     if (known.has(job)) return known.get(job)!;
     // Guard against infinite recursion. Concurrent changes by two clients can create a dependency cycle.
     known.set(job, false);
-    // If all paths to its upstream jobs pass through this source, rounds begin here, so it is never behind.
+    // If the inputs reach this source's ancestors only through the source itself, rounds begin at this source. So the
+    // source is never behind.
     if (sources.has(job) && !isBypassed(job)) return false;
     const edges = edgesOf(job);
     // Expect a fire only if every upstream job has a new success or is behind. An upstream job on an unrelated schedule

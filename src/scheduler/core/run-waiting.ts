@@ -6,8 +6,8 @@ import { runPayload, type ShardState } from './shard-state.js';
 const { RunState } = taskd;
 
 /**
- * Moves a run through the stages of waiting. In order, a run waits for its due time, its job's turn (job-turns.ts), its
- * parts (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
+ * Moves a run through the stages of waiting. In order, a run waits for its due time, its turn among the runs of its job
+ * (job-turns.ts), its parts (part-group.ts), a permit from its gate (gates.ts), and a worker (ready-queue.ts).
  */
 export class RunWaiting {
   readonly turns: JobTurns;
@@ -25,8 +25,9 @@ export class RunWaiting {
   }
 
   /**
-   * Ends a run's wait because a replayed record shows that the run was due and had its job's turn. If this process had
-   * given the turn to another run, that run is parked again.
+   * Ends a run's wait when a replayed record shows that the owner let the run proceed. The run takes the *turn*: the
+   * right to be the only executing run of its job. If this process had given the turn to another run, that other run is
+   * parked again.
    */
   proceed(row: number): void {
     this.stopWaiting(row);
@@ -38,7 +39,7 @@ export class RunWaiting {
     this.turns.request(queued);
   }
 
-  /** Lets a due parent wait for its parts. */
+  /** Holds a parent run that is due until its parts have ended. */
   hold(row: number): void {
     this.setState(row, RunState.SCHEDULED);
     this.#state.runs.setPlace(row, Place.HELD);

@@ -133,7 +133,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     }
   }
 
-  /** Reads one piece of a snapshot. The groups are restored from it only if the log begins with that snapshot. */
+  /** Reads one piece of a snapshot. Restores groups only if the log begins with this snapshot. */
   #piece(piece: taskd.GroupPiece, offset: number, bytes: number): GroupVerdict {
     if (piece.index === 0) this.#series = { first: offset, next: 0, bytes: 0, isRestoring: this.#last === undefined };
     const series = this.#series;
@@ -291,7 +291,7 @@ export function unknownMember(group: string, memberId: string): TaskdError {
 }
 
 export function replaced(memberId: string): TaskdError {
-  const message = `another process has joined with the instance id of member "${memberId}": each process needs its own`;
+  const message = `another process has joined with the instance id of member "${memberId}": each process needs its own instance id`;
   return new TaskdError(ErrorCode.MEMBER_FENCED, message);
 }
 
@@ -310,6 +310,6 @@ function otherInstance(memberId: string, instanceId: string): TaskdError {
 }
 
 function otherAssignor(group: Group, assignor: string): TaskdError {
-  const message = `the ${group.members.size} members of group "${group.name}" use the assignor "${group.assignor}", but this one asks for "${assignor}": all members must use the same assignor`;
+  const message = `the ${group.members.size} members of group "${group.name}" use the assignor "${group.assignor}", but the joining member asks for "${assignor}": all members must use the same assignor`;
   return new TaskdError(ErrorCode.CONFLICT, message);
 }

@@ -20,7 +20,7 @@ const stepShape = {
     .min(0)
     .max(waitMsMax)
     .optional()
-    .describe('Answer after changing for about this long. Default: 2,000, or more if the search is slow'),
+    .describe('Approximate time that one step spends on changes. Default: 2,000, or more if the search is slow'),
 };
 type Step = z.infer<z.ZodObject<typeof stepShape>>;
 
@@ -100,8 +100,9 @@ export const bulkRoutes: readonly Route[] = [
     handle: async ({ client, path, body, gone }) => {
       const app = path['app']!;
       const { action, states, job, processor, key, since } = body;
-      // Fix `until`, so that later steps exclude runs created from now on. Otherwise replayed runs that die again would
-      // be replayed forever. Consider the newest run's time too, because the broker's clock may be ahead of ours.
+      // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise replayed runs that
+      // die again would be replayed forever. Consider the newest run's time too, because the broker's clock may be
+      // ahead of ours.
       const [newest] = await client.runs.list(app, { limit: 1 });
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
