@@ -142,7 +142,7 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
     else if (each.problem !== '') problems.push(`broker ${each.id}: ${each.problem}`);
   }
   for (const each of keyless)
-    problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers run`);
+    problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers are running`);
   if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
   if (underReplicated > 0)
     problems.push(`partitions that are not fully replicated: ${underReplicated} of ${partitions}`);

@@ -242,7 +242,7 @@ class Recovery {
   async #judge(segment: Segment, next: Segment | undefined, end: ScanEnd): Promise<string | undefined> {
     const where = this.#describe(segment, end);
     const { recoveryPoint, salt } = this.#state;
-    if (next !== undefined) return `${where}, but a later segment exists, so the whole segment had been synced`;
+    if (next !== undefined) return `${where}, but this segment had been fully synced, because a later one exists`;
     if (end.offset < recoveryPoint) return `${where}, but everything below offset ${recoveryPoint} had been synced`;
     const identity = { salt, segmentBase: segment.base };
     const later = await findLaterGroup(await this.#open(segment), identity, end.position, segment.size);

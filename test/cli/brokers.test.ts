@@ -64,7 +64,7 @@ t.test("cluster health shows the leader's view", async (t) => {
 t.test('cluster health names the brokers that lack the keys', async (t) => {
   const reports = [report(1, 2, [], { hasKeys: true }), report(2, 2, [], { hasKeys: false }), report(3, 2)];
   const { out } = await taskctl('health --json', three, ...reports);
-  t.same(JSON.parse(out).problems, ["broker 2 lacks the cluster's keys; it gets them once all brokers run"]);
+  t.same(JSON.parse(out).problems, ["broker 2 lacks the cluster's keys; it gets them once all brokers are running"]);
 });
 
 t.test('cluster health falls back to what another broker knows', async (t) => {

@@ -109,7 +109,7 @@ t.test('a last write that a crash has interrupted does not count as damage', asy
   const folder = await stopped('torn', tear, true);
   const { code, out } = await taskctl('log', 'inspect', folder);
   t.equal(code, 0);
-  t.match(out, /7\/0 +0 +5 .* good: a crash interrupted the last write; the next start removes it\n/);
+  t.match(out, /7\/0 +0 +5 .* good: a crash left an incomplete last write, which taskd discards at its next start\n/);
   t.match(out, /\d+ bytes of a write group that was never acknowledged: .*\.log, byte \d+/);
 });
 

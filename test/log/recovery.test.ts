@@ -150,7 +150,7 @@ t.test('a bad batch before a later segment is damage, even above the recovery po
   const { bytes } = batches(`${folder}.crashed`);
   bytes[bytes.length - 1]! ^= 1;
   await withSegment(`${folder}.crashed`, bytes, async (damaged) => {
-    t.match(damaged.problem, /a later segment exists, so the whole segment had been synced/);
+    t.match(damaged.problem, /this segment had been fully synced, because a later one exists/);
   });
 });
 

@@ -55,13 +55,13 @@ export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms:
   );
   gauge(
     'replicas_under_replicated',
-    'On the leader: partitions that some broker lacks',
+    'On the leader: partitions that at least one broker lacks',
     (health) => health.underReplicated,
   );
   gauge('replicas_unavailable', 'On the leader: partitions that cannot be used', (health) => health.unavailable);
   gauge(
     'replicas_missing_files',
-    'On the leader: artifacts and history files that some broker lacks',
+    'On the leader: artifacts and history files that at least one broker lacks',
     (health) => health.missingFiles,
   );
   gauge('replicas_has_keys', "1 if this broker has the cluster's private keys", ({ hasKeys }) => hasKeys);

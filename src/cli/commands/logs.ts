@@ -131,7 +131,7 @@ const recordsOf = (log: ExaminedLog): number =>
 
 const verdicts: Record<ExaminedLog['verdict'], string> = {
   good: 'good',
-  torn: 'good: a crash interrupted the last write; the next start removes it',
+  torn: 'good: a crash left an incomplete last write, which taskd discards at its next start',
   gaps: 'good, with gaps that a repair has accepted',
   damaged: 'DAMAGED',
   unreadable: 'UNREADABLE',

@@ -129,7 +129,7 @@ export class BrokerKeys {
 
   async #becomeKeeper({ authority, tokenKey, tokens }: taskd.StoreTokensRequest): Promise<ClusterKeeper> {
     if (authority === '') {
-      const text = "this broker does not have the cluster's keys yet: it gets them once all brokers run";
+      const text = "this broker does not have the cluster's keys yet: it gets them once all brokers are running";
       throw new TaskdError(ErrorCode.NOT_READY, text, { retry: Retry.OTHER });
     }
     const { clock, logger } = this.#runtime;

@@ -133,7 +133,7 @@ function isDown(error: TaskdError): boolean {
 }
 
 function lackOf({ address }: OtherBroker, outcome: Exclude<Outcome, 'merged'>): string {
-  if (outcome === 'keyless') return `${address} gets the keys once all brokers run`;
+  if (outcome === 'keyless') return `${address} gets the keys once all brokers are running`;
   if (outcome === 'unable') return `${address} runs an older release, or was started without --brokers`;
   return isDown(outcome) ? `${address} does not answer` : outcome.message;
 }

@@ -30,7 +30,7 @@ await t.test('a broker that does not belong to the cluster is refused, and the c
   broker.list = list.with(other.id - 1, rig.leader.address).with(rig.leader.id - 1, other.address);
   t.match(await rig.refusalOf(broker), /the lists of brokers differ.*in the same order/);
   broker.list = undefined;
-  t.match(await rig.refusalOf(broker), /belongs to one of several brokers.*add --brokers/);
+  t.match(await rig.refusalOf(broker), /belongs to a replicated broker.*add --brokers/);
   broker.list = list;
 
   broker.replaceFolder(rig.copyOf(other));

@@ -117,12 +117,15 @@ class Brokers {
   }
 }
 
-t.test('the keys are copied once all brokers run, and tokens need a majority', async (t) => {
+t.test('the keys are copied once all brokers are running, and tokens need a majority', async (t) => {
   const brokers = await Brokers.create(t);
   await brokers.start(0, 1);
   await brokers.keys[0]!.refresh();
   t.same(brokers.haveKeys, [true, false]);
-  const lack = { code: ErrorCode.NOT_READY, message: /majority.*gets the keys once all brokers run.*does not answer/ };
+  const lack = {
+    code: ErrorCode.NOT_READY,
+    message: /majority.*gets the keys once all brokers are running.*does not answer/,
+  };
   await t.rejects(brokers.tokensAt(1, 0).issue('web', ['view'], undefined), lack);
 
   await brokers.start(2);
