@@ -58,13 +58,11 @@ export interface NameServerOptions {
   readonly folder: string;
   /** Addresses of the other name servers of the cluster. */
   readonly peers: readonly Address[];
-  /**
-   * Used to connect to the peers. Required if the peers listen on non-loopback addresses, where they require a token.
-   */
+  /** Used to connect to the peers. Needed if they require a token, which is the default on non-loopback addresses. */
   readonly credentials?: Credentials | undefined;
   /**
-   * What happens to the peer's instances while the peer is unreachable: `freeze` keeps them, and `expire` removes them
-   * after a while. Only used if there are exactly two name servers.
+   * Only used if there are exactly two name servers. Says what happens to the instances registered at the other one
+   * while it is unreachable: `freeze` keeps them, and `expire` removes them after a while.
    */
   readonly onPeerLoss: 'freeze' | 'expire';
   readonly staticInstances: readonly InstanceClaim[];
@@ -137,10 +135,11 @@ export class NameServer {
   }
 
   /**
-   * Locks the folder and registers handlers for the registry's methods. Without peers, the name server is ready when
-   * this resolves. With peers, it becomes ready later, when it has caught up with them. The peers send their answers
-   * over connections that they open themselves. So the process must accept connections even before the name server is
-   * ready. Rejects if `NodeFolder.open` fails.
+   * Locks the folder and registers handlers for the registry's methods. Rejects if `NodeFolder.open` fails.
+   *
+   * Without peers, the name server is ready when this resolves. With peers, it becomes ready later, when it has caught
+   * up with them. The peers send the data for that over connections that they open themselves. So the process must
+   * accept connections even before the name server is ready.
    */
   static async start(
     runtime: Runtime,
@@ -423,7 +422,7 @@ export class NameServer {
    * incarnation, or when this server is stopped.
    *
    * If the disk is full, the core uses the incarnation before it is stored. This is safe: at the next start, the name
-   * server also consults the wall clock and its peers, so it still picks a higher incarnation.
+   * server chooses an incarnation that is also higher than the wall clock and than any that its peers know.
    */
   #store(incarnation: number): Promise<void> {
     return new Promise((resolve) => {

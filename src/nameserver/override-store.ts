@@ -110,7 +110,7 @@ export class OverrideStore {
 
   /**
    * Writes until everything is on disk. After a failed write, continues only if an operator has queued new changes.
-   * Otherwise `tick` retries later.
+   * Otherwise it returns, and `tick` starts another write later.
    */
   async #write(): Promise<void> {
     this.#isWriting = true;

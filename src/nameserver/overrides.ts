@@ -7,9 +7,9 @@
  * the latest value wins. If two values were set at the same time, the one from the higher node id wins. All copies
  * therefore converge, regardless of the order in which the entries arrive.
  *
- * An override ends when its mode is reset to `enabled` and its weight to the registered weight. The entry is still
- * kept, because otherwise an old copy from another name server would restore the override. If there are too many
- * entries, those with the oldest changes are dropped.
+ * An override is *in force* until its mode is `enabled` and its weight is 0, which means "use the registered weight".
+ * Then it has *ended*. Its entry is still kept, because otherwise an old copy from another name server would restore
+ * the override. If there are too many entries, those with the oldest changes are dropped.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { murmur2 } from '../base/murmur2.js';
@@ -18,8 +18,8 @@ import { type InstanceKey, instanceKey } from './core/instance-key.js';
 export type OverrideMode = 'enabled' | 'draining' | 'disabled';
 
 /**
- * When a value was set, and at which name server. If the value was never set, the fields are 0 and ''. `atMs` may be
- * ahead of the real time, because each update must get a later stamp than the previous update.
+ * When a value was set (wall-clock time), and at which name server. If the value was never set, the fields are 0 and
+ * ''. An update always gets a higher `atMs` than the value that it replaces, even if that is ahead of the wall clock.
  */
 export interface Stamp {
   readonly atMs: number;
@@ -80,8 +80,8 @@ export class Overrides {
   }
 
   /**
-   * Returns the new entry for `target`, but doesn't store it. To store it, call `put`. Throws QUOTA if too many
-   * overrides are in force.
+   * Returns the entry that results from applying `change` to `target`, but doesn't store it. To store it, call `put`.
+   * Throws QUOTA if the change would bring the number of overrides in force above `overridesMax`.
    */
   changed(target: InstanceKey, change: OverrideChange, nodeId: string, wallMs: number): Override {
     const before = this.#entries.get(instanceKey(target));
@@ -182,13 +182,14 @@ function compareStamps(a: Stamp, b: Stamp): number {
 }
 
 /**
- * Equal stamps with different values are possible if a node lost its disk and its clock was set back. In that case, the
- * higher value wins, so that all copies agree.
+ * Orders two entries by when their mode was set. Equal stamps with different modes are possible if a node lost its disk
+ * and its clock was set back. The modes are then compared as text, so that all copies choose the same one.
  */
 function compareMode(a: Override, b: Override): number {
   return compareStamps(a.modeSet, b.modeSet) || compareText(a.mode, b.mode);
 }
 
+/** Like `compareMode`, for the weight. With equal stamps, the higher weight wins. */
 function compareWeight(a: Override, b: Override): number {
   return compareStamps(a.weightSet, b.weightSet) || a.weight - b.weight;
 }

@@ -3,9 +3,9 @@
  * frames to the peer. Frames from the peer arrive on a connection that the peer opened.
  *
  *   DIALLING ──connected──▶ UP ──closed, or replaced (see below)──▶ WAITING ──random time──▶ DIALLING
- *      └──refused, or no answer in time──▶ WAITING
- *   UP ──closed by the peer within 3 s──▶ WAITING, longer each time
+ *      ├──refused, or no answer in time──▶ WAITING
  *      └──the address is this node's own──▶ SELF: never dialled again
+ *   UP ──closed by the peer within 3 s──▶ WAITING, longer each time
  *
  * Name servers send each other a heartbeat every second. If a peer has been silent for 3 s, the network may have
  * failed. After such a failure, TCP may wait a long time before it retransmits, but a new connection works immediately.
@@ -29,24 +29,21 @@ import { Ticker } from '../transport/ticker.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { registryPeer } from '../wire/methods.js';
 
-/**
- * Initial and maximum reconnect backoff. Both are short, so that the name servers find each other within seconds after
- * a network failure.
- */
+/** Initial backoff before a reconnect. */
 const firstWaitMs = 50;
+/** Maximum backoff. It is short, so that the name servers reconnect within seconds after a network failure. */
 const waitMsMax = 1_000;
 /**
  * Maximum backoff when the peer keeps closing new connections within `lastedMs`. This happens if the peer was started
- * with an empty `--name-servers`. A frame from the peer cancels the backoff.
+ * with an empty `--name-servers`. If a frame from the peer arrives during this backoff, the link reconnects at once.
  */
 const refusedWaitMsMax = 60_000;
+/** A connection that stays up for this long counts as accepted by the peer. */
 const lastedMs = 3_000;
 const dialMs = 2_000;
-/**
- * A link is replaced if its peer has been silent for this long. If two ticks are more than `lateMs` apart, this process
- * was paused, and the silence is measured from the end of the pause.
- */
+/** A link is replaced if its peer has been silent for this long. */
 const silentMs = 3_000;
+/** If two ticks are further apart than this, this process was paused, and `silentMs` is counted from zero again. */
 const lateMs = 1_000;
 /**
  * If this process was paused for longer than this, all links are replaced. A peer closes a connection after 9 s without
@@ -54,7 +51,7 @@ const lateMs = 1_000;
  */
 const forgottenMs = 8_000;
 /**
- * Maximum number of bytes that are queued in one link. Even the largest snapshot of a log stays below this limit,
+ * Maximum number of bytes that are queued in one link. Sending a large snapshot of a log doesn't reach this limit,
  * because the peer requests snapshots in parts.
  */
 export const linkBytesMax: number = 64 * 1024 * 1024;
@@ -164,8 +161,9 @@ export class PeerLinks {
   }
 
   /**
-   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If the link was up during that
-   * time, it is broken and gets replaced. This can happen after the peer has restarted.
+   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If `forMs` is at least
+   * `silentMs`, and the link has been up for at least `silentMs`, the link is broken and gets replaced. A link can
+   * break in this way when the peer restarts.
    */
   unheard(nodeId: string, forMs: number, nowMs: number): void {
     if (forMs < silentMs) return;

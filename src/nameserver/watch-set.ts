@@ -9,9 +9,11 @@
  * the length of its last list. Memory use therefore depends on the number of watched instances, not on the number of
  * changes.
  *
- * This node's view of the registry can be incomplete, for example just after startup or during a network partition. An
- * instance missing from such a view may still be alive, so clients keep it. Once the view is complete, the whole list
- * is sent again to each watcher that got an incomplete list or may have missed a removal.
+ * This node's *view* is what it knows about the registry. The view can lack live instances, for example just after
+ * startup or during a network partition. It is then *incomplete*, and each event says so. A client doesn't
+ * remove an instance just because an incomplete list lacks it. If an instance disappears from an incomplete view, its
+ * removal is sent only if a tombstone shows that it has ended. Once the view is complete, the whole list is sent again
+ * to each watcher that got an incomplete list, or from which a removal was withheld.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';
@@ -63,7 +65,7 @@ interface Chunk {
   readonly to: number;
   readonly event: taskd.WatchEvent.$Properties;
   readonly entries: readonly (readonly [name: string, isShown: boolean])[];
-  /** True if an instance disappeared, but may still be alive. */
+  /** True if a removal was left out of the event, because the instance might still be alive. */
   readonly needsCompleteList: boolean;
 }
 
@@ -91,12 +93,11 @@ export class WatchSet {
   readonly #sentVersions = new SentVersions();
   #wasComplete = false;
   #size = 0;
-  /**
-   * Caches for the current flush: the instances that were read, the events that several watchers share, and the state
-   * of the view.
-   */
+  /** The instances that were read in the current flush. */
   readonly #reads = new Map<string, Read>();
+  /** For each journal, the event last built in the current flush. Watchers at the same position share it. */
   readonly #chunks = new Map<ChangeJournal, Chunk>();
+  /** The state of the view at the start of the current flush. */
   #state: RegistryViewState;
 
   constructor(catalog: Catalog, view: WatchedView) {
@@ -314,7 +315,8 @@ export class WatchSet {
     watcher.isListStarted = true;
     const readCount = listing.length - rest;
     listing.length = rest;
-    // If any part is sent while this node's view is incomplete or behind the client, the whole list is incomplete.
+    // The whole list counts as incomplete if, while any part is sent, the view is incomplete or this node hasn't
+    // reached the client's log positions.
     if (!this.#state.isComplete || watcher.isBehind) watcher.needsCompleteList = true;
     if (rest === 0) watcher.listing = undefined;
     return readCount;
@@ -425,7 +427,7 @@ export class WatchSet {
   }
 }
 
-/** Encodes the state of the view. It tells the client how reliable an answer is. */
+/** Returns the message with the state of the view. From it, the client learns how reliable an answer is. */
 export function stateMessage(
   state: RegistryViewState,
   isBehind: boolean,

@@ -28,8 +28,9 @@ export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
  */
 export const behindMs = 500;
 /**
- * A watcher is marked as *behind* while its client has seen newer data than this node. After this long, the mark is
- * cleared anyway, provided that this node knows all live instances (rule `behindEnd`).
+ * Time from the start of a watch until its *behind* mark is cleared, even if this node hasn't caught up. A watcher gets
+ * this mark if its first list is sent while its client has seen newer data than this node. The mark is cleared in this
+ * way only if the node knows all live instances (rule `behindEnd`).
  */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
@@ -51,10 +52,11 @@ export class Watcher {
    */
   listing: string[] | undefined;
   isListStarted = false;
-  /** The changes of the watched service or group. `position`: the position of the next change to send. */
+  /** The changes of the watched service or group. */
   readonly journal: ChangeJournal;
+  /** The position in `journal` of the next change to send. */
   position = 0;
-  /** True if the client can't receive events now. No events are pushed until `resume` is called. */
+  /** True if the client can't receive events now. No events are pushed until `WatchSet.resume` is called. */
   isBlocked = false;
   /** True if the view's state (such as whether it is complete) must be sent, even if no instance has changed. */
   isStateDue = false;

@@ -70,15 +70,19 @@ export interface Append<T> {
   readonly prevTerm: number;
   readonly entries: readonly Entry<T>[];
   readonly committedEnd: number;
-  /**
-   * `boot`: the receiver's latest `Accepted.boot`, as known to the leader. `endAtBoot`: the leader's log end when it
-   * first saw that value. A damaged follower may vote again once it has caught up to `endAtBoot`.
-   */
+  /** The latest `Accepted.boot` that the leader has seen from the receiver, or -1 if it has seen none. */
   readonly boot: number;
+  /**
+   * The leader's log end when it first saw this value of `boot`. A follower that has lost synced entries
+   * (`HardState.isDamaged`) is allowed to vote again once its log matches the leader's up to here.
+   */
   readonly endAtBoot: number;
 }
 
-/** Tells a follower to restart its log at `start`, because the leader has trimmed the entries that it needs. */
+/**
+ * Tells a follower to replace its log by an empty one that begins at `start`. Sent when the leader has trimmed entries
+ * that the follower needs.
+ */
 export interface Restart {
   readonly kind: 'restart';
   readonly start: LogStart;
@@ -88,7 +92,7 @@ export interface Restart {
 export interface Accepted {
   readonly kind: 'accepted';
   readonly end: number;
-  /** Grows with each start of the sender's process. */
+  /** Identifies one start of the sender. A later start must have a higher number (see `Stored.boot`). */
   readonly boot: number;
 }
 

@@ -54,7 +54,10 @@ export interface Stored {
   /** A replica that joins an existing group begins with an empty membership. */
   readonly start: LogStart;
   readonly entries: Iterable<Entry<unknown>>;
-  /** Identifies this start of the replica. Must increase with every restart. */
+  /**
+   * Identifies this start of the replica. The leader must see a higher number after each restart. `RaftDriver` passes a
+   * random id here, and the leader's driver maps these ids to increasing numbers.
+   */
   readonly boot: number;
 }
 
@@ -89,7 +92,7 @@ export class Raft<T> {
    */
   #ticks = 0;
   #timeoutTicks = 0;
-  /** True if the current campaign may depose a live leader. */
+  /** True if the current campaign is forced: replicas answer its requests even while their leader is alive. */
   #isForced = false;
   #transfer: { readonly to: number; ticksLeft: number } | undefined;
   #ready: Ready<T> = { writes: [], sendNow: [], sendAfterSync: [] };
@@ -145,8 +148,8 @@ export class Raft<T> {
   }
 
   /**
-   * Pass `isLate` if this process was paused. A follower then restarts its election timer, because it couldn't receive
-   * heartbeats during the pause.
+   * Advances the timers by one tick. Pass `isLate` if this process was paused. A follower then restarts its election
+   * timer, because it couldn't receive heartbeats during the pause.
    */
   tick(isLate = false): void {
     if (this.#role === 'stopped') return;
@@ -232,8 +235,8 @@ export class Raft<T> {
   change({ kind, replica }: Change): Entry<T> | Refusal {
     const refusal = this.#refusal();
     if (refusal !== undefined) return refusal;
-    // Wait until an entry of this term is committed. Otherwise this change and an earlier leader's uncommitted change
-    // could form disjoint majorities.
+    // Refuse until an entry of this term is committed. Otherwise this change and an earlier leader's uncommitted change
+    // could produce two memberships whose majorities don't overlap.
     if (!this.isEstablished) return 'not established';
     if (this.#log.isChanging) return 'change in flight';
     const membership = changed(this.#log.membership, kind, replica);
@@ -266,8 +269,8 @@ export class Raft<T> {
   }
 
   /**
-   * Call this if a write or a sync has failed. Afterwards, send the next `Ready`'s `sendNow` messages, but drop all
-   * `sendAfterSync` messages.
+   * Stops this replica for good. Call this if a write or a sync has failed. Afterwards, send the next `Ready`'s
+   * `sendNow` messages, but drop all `sendAfterSync` messages.
    */
   stop(): void {
     if (this.#role === 'leader') this.resign();
@@ -299,7 +302,8 @@ export class Raft<T> {
   #follow(term: number, leader: number | undefined): void {
     assert(leader === undefined || this.#role !== 'leader', 'a term has one leader');
     if (term > this.term) this.#store({ term, vote: undefined });
-    // A follower doesn't reset its election timer just for a higher term, because the sender may be unable to win.
+    // A higher term alone doesn't reset a follower's election timer. Otherwise a candidate that can't win could keep
+    // the others from campaigning.
     if (this.#role !== 'follower') this.#resetTimer();
     else if (leader !== undefined) this.#ticks = 0;
     this.#role = 'follower';
@@ -316,8 +320,8 @@ export class Raft<T> {
     const log = this.#log;
     this.#resetTimer();
     this.#leader = undefined;
-    // A replica may campaign until its removal is committed, because it may be the only one whose log is recent enough
-    // to win.
+    // A replica whose removal is not committed yet still campaigns, because it might be the only one whose log is
+    // recent enough to win.
     const isVoter =
       log.membership.voters.includes(this.id) || (log.isChanging && log.formerMembership.voters.includes(this.id));
     if (!isVoter || this.#state.isDamaged) return;
@@ -334,8 +338,8 @@ export class Raft<T> {
   }
 
   /**
-   * A replica votes even if its own log doesn't list it as a voter, because it may not have learned of its promotion
-   * yet.
+   * Answers a vote or pre-vote request. A replica votes even if its own log doesn't list it as a voter, because it
+   * might not have learned of its promotion yet.
    */
   #vote({ kind, from, term, lastTerm, logEnd }: Message<T> & VoteRequest): void {
     const { vote, isDamaged } = this.#state;

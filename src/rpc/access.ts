@@ -1,5 +1,5 @@
 /**
- * The rights of tokens. Servers that only listen on loopback don't check tokens.
+ * The rights of tokens. By default, servers that only listen on loopback don't check tokens.
  *
  * | right             | allows                                                                                   |
  * | ----------------- | ---------------------------------------------------------------------------------------- |
@@ -27,15 +27,15 @@ const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
  * Each method has a `role` that says who may call it (see `wire/methods.ts`). This table lists the verbs that grant
  * each role. A verb is the part of a right before the colon, such as `submit` in `submit:mail`.
  *
- * A token needs any one of the listed verbs. `undefined` allows every token. An empty list allows only administrators
- * and servers of the cluster.
+ * A token needs one of the listed verbs. Error messages suggest the first one. `undefined` allows every token. An empty
+ * list allows only administrators and servers of the cluster.
  */
 const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   none: undefined,
   observer: undefined,
   submitter: ['submit', 'manage', 'work'],
   worker: ['work'],
-  // Error messages suggest the first verb. `consume` is included because consumers write retries and dead letters.
+  // `consume` is included because consumers write retries and dead letters.
   producer: ['produce', 'consume'],
   consumer: ['consume'],
   member: ['register'],
@@ -43,7 +43,7 @@ const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   admin: [],
 };
 
-/** Placeholders for error messages when the real name is unknown. They match the documentation. */
+/** In an error message, these stand for an app, topic or service whose name is unknown. The docs use the same words. */
 const sampleNames: Readonly<Record<Verb, string>> = {
   manage: 'APP',
   submit: 'APP',

@@ -1,9 +1,9 @@
 import type { Method } from '../wire/methods.js';
 
 /**
- * Receives the payload of an answer in parts, so that a large payload is never held in memory as a whole. Its methods
- * must not throw. `begin` is called at most once, before the first `part`. After the last part, the call resolves with
- * an empty payload. If the call rejects, no more parts follow.
+ * Receives the payload of an answer in parts, so that a large payload is never held in memory as a whole. `begin` and
+ * `part` must not throw. `begin` is called at most once, before the first `part`. After the last part, the RPC's
+ * promise resolves with an empty payload. If that promise rejects, no more parts follow.
  */
 export interface PayloadSink<A> {
   /** `payloadBytes` is the total size of all parts. */
@@ -65,7 +65,10 @@ export interface Caller {
   ): ClientStream;
 }
 
-/** A dedicated connection. Use it for state that is tied to the connection's lifetime, such as a session. */
+/**
+ * A connection that is not shared with other callers. Use it if the server keeps state that ends with the connection,
+ * such as a session.
+ */
 export interface OwnConnection extends Caller {
   /** True if calls can be made: the connection is neither closed nor draining. */
   readonly isOpen: boolean;

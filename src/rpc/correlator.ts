@@ -6,7 +6,7 @@
  * the same slot. Free slots are reused in FIFO order, to delay the reuse of a correlation id as long as possible. If no
  * slot is free, calls wait in a bounded queue. Queued calls can time out too.
  *
- * All deadlines share one timer. It is set to the earliest deadline, and checks all slots when it fires.
+ * All deadlines share one timer. It is set to the earliest deadline, and checks all calls when it fires.
  *
  * States: idle → open → draining → closed.
  * - draining: the server sent GOAWAY. New calls fail, and we send our FIN after the last answer.
@@ -75,7 +75,7 @@ export class Correlator extends Handler {
     return this.#queue.size;
   }
 
-  /** Creates the slots. The server chooses their number in its answer to the hello. */
+  /** Creates the slots. The server chooses their number in its answer to the hello, a connection's first request. */
   allow(inFlightMax: number): void {
     this.#slots = new Array<PendingCall | undefined>(inFlightMax).fill(undefined);
     this.#generations = new Uint16Array(inFlightMax);

@@ -31,15 +31,17 @@ import type { RpcStats } from './stats.js';
  * running after its call was cancelled.
  */
 const runningMax = 2 * inFlightCallsMax;
-/** Rate limit for a peer's cancellations. */
+/** Number of calls that a peer may cancel in a burst. If it exceeds this or the rate below, it is disconnected. */
 const cancelBurst = 20_000;
 const cancelsPerSecond = 2_000;
 /** A peer may send one CREDIT frame per pushed message, plus this many extra. */
 const spareCredits = 1_000;
-/** Rate limit for a peer's invalid requests. */
+/**
+ * Number of invalid requests that a peer may send in a burst. If it exceeds this or the rate below, it is disconnected.
+ */
 const faultBurst = 200;
 const faultsPerSecond = 7;
-/** Number of requests between two clock reads, which are slow. The clock is also read for each new chunk of input. */
+/** Reading the clock is slow, so it is read only once per this many requests, and for each new chunk of input. */
 const requestsPerClockRead = 32;
 const busyRetryMs = 100;
 const tooMuchUnread =
@@ -63,7 +65,7 @@ export class Dispatcher extends Handler {
   #running = 0;
   /** CREDIT frames that the peer may still send. */
   #credits = spareCredits;
-  /** Bytes of answers written since the peer stopped reading. */
+  /** Bytes of the answers that were written since the send queue became full. Answers with a payload don't count. */
   #unreadBytes = 0;
   #leaveByMs = Number.POSITIVE_INFINITY;
   /** When the current chunk of received bytes arrived. */
@@ -133,7 +135,7 @@ export class Dispatcher extends Handler {
     this.#endIfDone();
   }
 
-  /** Stops reading requests while the peer doesn't read our answers. */
+  /** Stops reading requests while our send queue is full, which happens when the peer doesn't read our answers. */
   override writabilityChanged(isWritable: boolean): void {
     if (!isWritable) {
       this.channel.stopReading();

@@ -15,7 +15,7 @@ export interface Peer {
   /** The holder of the client's token. Undefined on a server without access control, where everything is allowed. */
   readonly principal?: Principal | undefined;
   readonly isOpen: boolean;
-  /** True once this server has sent GOAWAY or cut the connection. In that case, a disconnect isn't the peer's fault. */
+  /** True once this server has sent GOAWAY or aborted the connection. A disconnect is then not the peer's fault. */
   readonly isSentAway: boolean;
   /** Bytes waiting to be sent to this peer. */
   readonly queuedBytes: number;
@@ -26,7 +26,9 @@ export interface Peer {
   onClose(callback: () => void): void;
   /** Calls back each time bytes arrive from this peer. A new callback replaces the previous one. */
   onActivity(callback: () => void): void;
-  /** Postpones the heartbeat timeout. Call this if another connection shows that the peer's process is alive. */
+  /**
+   * Restarts this connection's idle timeout. Call this if another connection shows that the peer's process is alive.
+   */
   vouch(): void;
   /** Closes the connection with a RST and logs the reason. For peers that violate the protocol. */
   abort(reason: string): void;
@@ -44,7 +46,10 @@ export interface ServerCall<A> {
   onCancel(callback: () => void): void;
   /** Answers the call. The file regions in `payload` are always released, even if the answer is discarded. */
   reply(message: A, payload?: readonly Piece[]): void;
-  /** Sends a `TaskdError` unchanged. Any other error is sent as INTERNAL with an id, and logged with this id. */
+  /**
+   * Fails the call. A `TaskdError` is sent unchanged. Any other error is logged with an id, and the client gets an
+   * INTERNAL error with the same id.
+   */
   fail(error: unknown): void;
 }
 

@@ -19,13 +19,13 @@ export interface FileHandle {
    */
   read(into: Uint8Array, position: number): Promise<number>;
   /**
-   * Writes `chunks` one after another from `position`. When it resolves, the bytes are in the page cache, but perhaps
-   * not on disk.
+   * Writes `chunks` one after another from `position`. When the promise resolves, the bytes are in the page cache, but
+   * perhaps not on disk.
    *
    * With `isThrough`, the written bytes and the resulting file size are durable once the promise resolves. The rest of
    * the file is not necessarily synced.
    *
-   * After a rejection, the file may contain any part of the bytes. After ENOSPC, the caller may write the same bytes
+   * After a rejection, the file may contain any part of the bytes. After ENOSPC, it is safe to write the same bytes
    * again. After any other error, the caller must stop using the file, as after a failed `dataSync`.
    */
   write(chunks: readonly Uint8Array[], position: number): Promise<void>;

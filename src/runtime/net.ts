@@ -81,8 +81,9 @@ export interface TlsIdentity {
 /** The certificates and keys that a server uses to prove its identity. */
 export interface ServerIdentity extends TlsIdentity {
   /**
-   * An optional second certificate, supplied by the operator. Clients that trust the cluster's authority still get the
-   * cluster's certificate, and all other clients get this one. Without it, every client gets the cluster's certificate.
+   * An optional second certificate, supplied by the operator. The first one (`certificate`) is signed by the cluster's
+   * own certificate authority. Clients that trust this authority get the first one, and all other clients get `own`. If
+   * `own` is undefined, every client gets the first one.
    */
   readonly own?: TlsIdentity | undefined;
 }
@@ -98,8 +99,8 @@ export interface TlsTrust {
    */
   readonly authority: string | undefined;
   /**
-   * The key hash of the cluster's authority, as received in the most recent RPC handshake (the hello).
-   * Certificates signed by this authority are also accepted.
+   * The hash of the public key of the cluster's own certificate authority. It is updated from each RPC handshake (the
+   * hello). Unless `authority` is a hash itself, certificates signed by this authority are accepted in addition.
    */
   clusterAuthority?: string;
 }
@@ -112,8 +113,8 @@ export interface Credentials extends TlsTrust {
 /** The network. `dial` and `listen` reject with a `NetError`. */
 export interface Net {
   /**
-   * With `identity`, the listener accepts both TLS and plaintext connections. `Connection.isEncrypted` tells them
-   * apart.
+   * Listens on `address`. With `identity`, the listener accepts both TLS and plaintext connections.
+   * `Connection.isEncrypted` tells them apart.
    */
   listen(address: Address, accept: (connection: Connection) => void, identity?: ServerIdentity): Promise<Listener>;
   /**

@@ -180,8 +180,8 @@ export class RegistryCore {
   }
 
   /**
-   * Removes an instance, unless it is registered with a higher version. The instance may belong to another session.
-   * Returns true if it was visible.
+   * Removes an instance, even if another session has registered it. Does nothing if the instance is registered with a
+   * higher version than `version`. Returns true if a visible instance was removed.
    */
   deregister(sessionId: number, target: InstanceKey, version: InstanceVersion, nowMs: number): boolean {
     this.heard(sessionId, nowMs);
@@ -208,8 +208,8 @@ export class RegistryCore {
    * - `superseded`: the client's claims that a higher claim or a tombstone has overridden. Each is listed until the
    *   client registers the instance with a higher version.
    * - `isFrozen`: this node can't reach a majority, so the client should switch nodes.
-   * - `held`: number of instances that the session holds. If the client's own count differs, the client re-registers
-   *   all its instances.
+   * - `held`: number of instances that the session holds. If the client has registered a different number, it
+   *   registers all its instances again.
    */
   beat(sessionId: number, nowMs: number): { superseded: readonly SupersededClaim[]; isFrozen: boolean; held: number } {
     this.#observe(nowMs);
@@ -374,8 +374,8 @@ export class RegistryCore {
   }
 
   /**
-   * Notes the time of an input. If this process was paused, its copies of the logs may be outdated, so it asks the
-   * peers for digests before anything expires (rule `wakePull`).
+   * Notes the time of an input. If this process was paused, its copies of the logs may be outdated. It then asks the
+   * peers for digests, and nothing expires in the next 500 ms (rule `wakePull`).
    */
   #observe(nowMs: number): void {
     if (this.#time.observe(nowMs) === 0) return;

@@ -5,7 +5,7 @@ import type { OwnerPosition } from './view-state.js';
 
 /** A tombstone is kept for at least this long. */
 export const tombstoneMs = 60_000;
-/** A tombstone is dropped after this time, even if some peers are unreachable. */
+/** `sweep` drops a tombstone of this age, even if some peers are unreachable. */
 export const tombstoneMsMax: number = 24 * 60 * 60_000;
 export const tombstonesMax = 100_000;
 
@@ -13,12 +13,12 @@ export const tombstonesMax = 100_000;
  * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
  * Each name server writes the changes of its instances to its own log, and holds copies of the logs of its peers.
  *
- * A hidden claim may still arrive at this node, or be visible on a peer. Without the tombstone, the instance would
- * reappear. So a tombstone is kept until all of the following are true, but for at most 24 h (../README.md explains the
- * named rules):
+ * A claim that the tombstone hides can still arrive at this node, or be visible on a peer. Without the tombstone, the
+ * instance would reappear. So a tombstone is kept until all of the following are true, or until it is 24 h old
+ * (../README.md explains the named rules):
  *
  * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
- * - No log still contains a hidden claim (also `tombGate`).
+ * - No log contains a claim that the tombstone hides (also `tombGate`).
  * - Every peer has received the tombstone (rule `tombAck`).
  */
 export class Tombstones {
@@ -38,7 +38,7 @@ export class Tombstones {
 
   /**
    * Adds a tombstone for claims up to `version`. `log`: the log that contains the tombstone, if any. `origin`: the log
-   * position at which the tombstone was first written, if this is known.
+   * position at which the tombstone was first written, if this is known. `liveMs`: the current time (see `LiveTime`).
    */
   add(
     instance: KnownInstance,
@@ -107,8 +107,8 @@ export class Tombstones {
 }
 
 /**
- * True if the first log position is at or after the second. Also true if the first is undefined, which means that this
- * node has forgotten the log.
+ * True if the log position `has` is at or after the position in the second argument. Also true if `has` is undefined,
+ * which means that this node has forgotten the log.
  */
 function hasReached(has: OwnerPosition | undefined, { incarnation, sequence }: OwnerPosition): boolean {
   if (has === undefined) return true;

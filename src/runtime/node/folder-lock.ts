@@ -8,14 +8,14 @@
  *
  * The second socket is therefore a file in the folder, `lock.<random>`. Every process on this machine that sees the
  * folder can connect to this file. If nothing listens on the file, its creator is dead, and the next process that locks
- * the folder removes the file. Names are never reused, so this can't remove the lock of a live process.
+ * the folder removes the file. Names are never reused, so no live process can have a lock under the removed name.
  *
  * A new socket file looks stale until its owner starts listening, so another process could remove it. To avoid this
  * race, the file is created as `lock.<random>.new`, and renamed once the process listens. If another process has
  * removed the file before the rename, locking fails.
  *
  * A process checks for other lock files only after its own rename. So if two processes start at the same time, at least
- * one sees the other's file. Both may fail, but they can't both succeed.
+ * one sees the other's file. It is possible that both fail, but not that both succeed.
  *
  * If the file system is read-only or doesn't support sockets, only the first socket is used. The lock doesn't exclude
  * other machines that share a network file system.
@@ -67,8 +67,8 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The second socket, which is a file. Exported so that it can be tested directly. With `lockFolder`, a competing lock
- * attempt would fail on the abstract socket and never reach the file.
+ * The second socket, which is a file. Exported for tests. They can't make two locks compete for the file through
+ * `lockFolder`, because the second attempt would already fail on the abstract socket.
  */
 export class LockFile {
   readonly #path: string;
@@ -80,8 +80,9 @@ export class LockFile {
   }
 
   /**
-   * `short` is a short path to `folder`, because the path of a socket can't have more than 107 bytes. Resolves with
-   * undefined if the folder can't hold a socket. Rejects with LOCKED if the socket of another process answers.
+   * Creates this process's lock file in `folder`. Resolves with undefined if the folder can't hold a socket. Rejects
+   * with LOCKED if the socket of another process answers. `short` is a second, short path to the same folder. It is
+   * needed because the path of a socket can't have more than 107 bytes.
    */
   static async take(folder: string, short: string): Promise<LockFile | undefined> {
     const name = `lock.${randomBytes(8).toString('hex')}`;

@@ -99,8 +99,8 @@ export class KernelCalls {
       if (length <= beginningBytes || this.#isCached(file, position, beginningBytes) !== true) return 0;
       resident = beginningBytes;
     }
-    // cachestat also counts pages that are still being loaded. A non-blocking read of the last byte fails if its page
-    // is one of those.
+    // cachestat also counts pages that are still being loaded, and `sendfile` would wait for those. So check the last
+    // page with a non-blocking read, which fails if that page is still being loaded.
     return this.#isReadable(file, position + resident - 1) === false ? 0 : resident;
   }
 

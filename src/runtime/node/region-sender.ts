@@ -3,14 +3,14 @@ import type { RegionStats } from '../file-region.js';
 import type { KernelCalls } from './kernel-calls.js';
 
 /**
- * Maximum number of bytes that `sendfile` sends in one turn of the event loop, over all sockets. This takes about half
- * a millisecond.
+ * Maximum number of bytes that `sendfile` sends in one turn of the event loop, over all sockets. Sending that many
+ * takes about half a millisecond.
  */
 const turnBytesMax = 1024 * 1024;
 /** Minimum number of bytes allotted to a socket in one turn. */
 const shareBytesMin = 64 * 1024;
 /**
- * Maximum number of concurrent reads for all sockets. The limit leaves threads of Node's thread pool for other work.
+ * Maximum number of concurrent file reads, over all sockets. It keeps some of Node's thread pool free for other work.
  */
 const readsMax = 6;
 /** Memory limit for the buffers that copy file data to sockets. Once it is reached, sockets get small buffers. */
@@ -27,7 +27,8 @@ export interface RegionSource {
   /** Called when the source may read from its file. The source must call `readDone` when the read has ended. */
   read(): void;
   /**
-   * Lets the source notify its writer that queued bytes were sent. Called in the event-loop turn after `noteDrained`.
+   * Called in the event-loop turn after `noteDrained`. The source then reports that queued bytes were sent, by calling
+   * its `drained` callback.
    */
   tellDrained(): void;
 }
@@ -45,7 +46,7 @@ export class RegionSender implements RegionStats {
   #kernel: KernelCalls | undefined;
   #ready: RegionSource[] = [];
   readonly #drained = new Set<RegionSource>();
-  /** In order of arrival. */
+  /** Sources that wait for permission to read from their file, in order of arrival. */
   readonly #waitingToRead = new Set<RegionSource>();
   #isStartingReads = false;
   #reads = 0;
@@ -161,7 +162,7 @@ export class RegionSender implements RegionStats {
     if (this.#ready.length > 0) this.#planTurn();
   };
 
-  /** A source that calls `ready` from within its `send` is queued for a later turn. */
+  /** Lets the source send. If it calls `ready` from within its `send`, it is queued for a later turn. */
   #send(source: RegionSource, bytesMax: number): void {
     this.#isSending = true;
     this.#left -= source.send(bytesMax);

@@ -6,7 +6,10 @@ import { parentPort, Worker as Thread, workerData } from 'node:worker_threads';
 import type { OnOutput } from './own-output.js';
 
 const readyMessage = 'taskd script is ready';
-/** A child process leads its own process group, so that the programs that it starts can be killed with it. */
+/**
+ * True if the platform has process groups. Each child process then leads its own group, so that killing the group also
+ * kills the programs that the child has started.
+ */
 const hasGroups = process.platform !== 'win32';
 
 export interface SideScriptOptions {
@@ -77,7 +80,7 @@ export class SideScript {
     return this.#waiting === undefined;
   }
 
-  /** True while this process must stay alive for the script. */
+  /** Set this to true to keep this process alive while the script works. */
   set isBusy(isBusy: boolean) {
     const does = isBusy ? 'ref' : 'unref';
     this.#target[does]();
@@ -132,8 +135,7 @@ function readOutput(child: ChildProcess, onOutput: OnOutput | undefined): void {
 }
 
 /**
- * Call this in the script. The callback runs when the script exits, but only if the script can still send messages to
- * its parent.
+ * Call this in the script. `last` is called when the script exits, unless the channel to the parent is already closed.
  */
 export function onOwnExit(last: () => void): void {
   process.on('exit', () => {
@@ -159,7 +161,7 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
   listen();
   if (parentPort === null) {
     process.on('disconnect', () => {
-      // Registered last, so that the processor's own exit listeners run first.
+      // Add this listener only now, so that the exit listeners of the user's code run before the group is killed.
       process.on('exit', () => killGroup(process.pid));
       process.exit();
     });
@@ -181,8 +183,8 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
 function startThread(script: URL, args: readonly string[], isPlain: boolean): Thread {
   if (isPlain) return new Thread(script, { workerData: args, execArgv: [] });
   // Omit `execArgv`, so that the thread inherits our options. If they were passed explicitly, Node.js would reject
-  // process-wide ones such as --max-old-space-size. An inherited --input-type forbids a file as the entry point. In
-  // that case, start from a data URL that imports the file.
+  // process-wide ones such as --max-old-space-size. But if the thread inherits --input-type, Node.js refuses a file as
+  // its entry point. The thread then starts from a data URL that imports the file.
   const entry = process.execArgv.some((option) => option.startsWith('--input-type'))
     ? new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(script.href)}`)}`)
     : script;
@@ -202,7 +204,10 @@ function processOptions(): string[] {
   });
 }
 
-/** True for a message from Node.js itself. Under `node --watch`, it uses our IPC channel to report each loaded file. */
+/**
+ * True for a message from Node.js itself. Under `node --watch`, the child's Node.js reports each file that it loads
+ * over the same IPC channel that the script uses.
+ */
 function isWatchReport(message: unknown): boolean {
   return typeof message === 'object' && message !== null && ('watch:import' in message || 'watch:require' in message);
 }

@@ -1,6 +1,6 @@
 /**
- * Sends bytes and file regions on a socket, in the order in which they were added. A piece is either a byte array or a
- * file region. All sockets share a `sendfile` budget for each turn of the event loop (see `RegionSender`).
+ * Sends *pieces* on a socket, in the order in which they were added. A piece is either a byte array or a region of a
+ * file. All sockets share a `sendfile` budget for each turn of the event loop (see `RegionSender`).
  *
  * ```
  * idle ── first piece is bytes ──► written to the socket; continue with the next piece
@@ -140,7 +140,9 @@ export class SocketQueue implements RegionSource {
     this.#isPumping = false;
   }
 
-  /** Always false for TLS sockets, because `sendfile` would bypass the encryption. */
+  /**
+   * True if this region can be sent with `sendfile`. Never true for a TLS socket: `sendfile` bypasses the encryption.
+   */
   #maySendfile({ file }: FileRegion): boolean {
     return this.#sender.kernel !== undefined && file instanceof NodeFileHandle && !(this.#socket instanceof TLSSocket);
   }
@@ -208,7 +210,8 @@ export class SocketQueue implements RegionSource {
   }
 
   /**
-   * Sends the next bytes by an ordinary write, because the socket is full. Node.js calls back once there is room again.
+   * Sends the region's next bytes by an ordinary write, after `sendfile` has found the socket full. Unlike `sendfile`,
+   * this write calls back once the socket has room again.
    */
   #bounce(region: FileRegion, file: NodeFileHandle, position: number): void {
     const bytes = Buffer.allocUnsafe(Math.min(bounceBytes, region.length - this.#sent));
