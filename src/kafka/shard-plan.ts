@@ -5,25 +5,24 @@
  * peer's silence by counting its own beats in the log, not by a clock. If it reads several of its own beats and none
  * from the peer, it considers the peer dead. So a Kafka outage, or a pause of the counting scheduler, removes no peer.
  *
- * A *plan* says which scheduler should own which shard. Any scheduler proposes a plan when the set of schedulers
- * changes. The proposal with the highest offset is in force. Each beat repeats that plan, so that newly started
- * schedulers learn it.
+ * A *plan* says which scheduler should own which shard. A scheduler proposes a plan in its beat when it notices that
+ * the set of schedulers has changed. The proposal with the highest offset is in force. All other beats repeat the plan
+ * in force, so that newly started schedulers learn it.
  */
 import { LeastDispatchedAssignor } from '../broker/groups/assign/least-dispatched-assignor.js';
 
 export const beatMs = 250;
 /** A peer counts as dead once we have read this many of our own beats since the peer's last beat. */
 const silenceMax = 6;
-/**
- * A gap longer than this between two of our own beats indicates an outage. Peers then get a grace period of
- * `extraBeats` to recover.
- */
+/** If more than this time passes between reading two of our own beats, we assume an outage. */
 const outageMs = 1_000;
+/** Grace period after an outage: peers can stay silent for this many beats in addition to `silenceMax`. */
 const extraBeats = 8;
 /** A new scheduler proposes no plan until it has read back this many of its own beats. */
 const listeningBeats = 3;
-/** Rebalance when the loads have changed by this fraction, but at most once per `balanceBeats` beats. */
+/** Rebalance when the changes in the shards' loads add up to more than this fraction of the total load. */
 const changedShare = 0.25;
+/** Minimum number of our own beats between the last plan or rebalance check and the next rebalance. */
 const balanceBeats = 120;
 
 export interface Plan {
@@ -38,7 +37,7 @@ export interface Plan {
 export interface Beat {
   readonly member: string;
   readonly plan?: Plan | undefined;
-  /** Leases per second of the member's shards. */
+  /** The load of each shard that the member owns, in leases per second. */
   readonly loads?: readonly (readonly [shard: number, load: number])[];
   readonly isLeaving?: true;
 }
@@ -102,7 +101,7 @@ export class ShardPlanner {
     return proposal.owners.join() === this.plan.owners.join() ? this.plan : proposal;
   }
 
-  /** Returns a proposal in which `member` has the shard. Undefined if there is no such member. */
+  /** Returns a proposal that moves the shard to `member`. Undefined if `member` is not in the current plan. */
   moved(shard: number, member: string): Plan | undefined {
     const { members = [], owners = [] } = this.plan ?? {};
     const index = members.indexOf(member);

@@ -26,7 +26,7 @@ import { describe } from './storage-error.js';
 export interface SpaceOptions {
   /** Refuse users' records when less than this is free. Default: 5 % of the disk, at most 10 GiB. */
   readonly minFreeBytes?: number;
-  /** Size of the reserve, limited to 5 % of the disk. 0: no reserve. */
+  /** Size of the file `reserve`. It never takes more than 5 % of the disk. 0: no reserve. */
   readonly reserveBytesMax: number;
 }
 
@@ -51,7 +51,10 @@ export class DiskSpace {
   onLow: (isLow: boolean) => void = () => {};
   /** Called once if the data folder has vanished. No measurement follows. */
   onGone: (cause: FileError) => void = () => {};
-  /** Number of free inodes, excluding those reserved for the logs. Updated at each measurement. */
+  /**
+   * Number of inodes available for artifacts: the free inodes minus a share that is kept for the logs. Updated at each
+   * measurement.
+   */
   spareInodes: number = Number.POSITIVE_INFINITY;
   readonly #runtime: Runtime;
   readonly #folder: string;
@@ -103,8 +106,8 @@ export class DiskSpace {
   }
 
   /**
-   * True if users' logs may resume writing after a full disk. Requires that the reserve file exists, or that the free
-   * space exceeds the reserve's size.
+   * True if users' logs are allowed to resume writing after a full disk. If the file `reserve` was deleted, the space
+   * that this freed is meant for taskd's own records. Users' logs then wait until more than the reserve's size is free.
    */
   get isOpenToUsers(): boolean {
     return this.#reserve.bytes > 0 || this.leftBytes > this.#wantedReserve;

@@ -66,8 +66,8 @@ export class Gaps {
   }
 
   /**
-   * True if a gap from an earlier segment extends into this segment. That means a repair has removed this segment from
-   * the log.
+   * True if the segment's base offset lies in a gap that began in an earlier segment. This happens when a repair has
+   * removed the segment from the log.
    */
   covers(segmentBase: number): boolean {
     const gap = this.at(segmentBase);
@@ -89,8 +89,8 @@ export class Gaps {
   }
 
   /**
-   * Returns the position in this segment from which to search for `offset`: the end of the last gap before `offset`, or
-   * 0 if there is none.
+   * Returns the byte position from which to search the segment for `offset`: the end of the segment's last gap before
+   * `offset`, or 0 if there is no such gap.
    */
   beginFor(segmentBase: number, offset: number): number {
     const before = this.#gaps[this.#lastFrom(offset)];
@@ -131,10 +131,10 @@ export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: str
 }
 
 /**
- * Returns the gap that begins where a scan of the segment stopped (the parameter `end`). The gap ends at the next
- * intact batch that this replica wrote to the segment. If there is no such batch, the gap ends at `nextBase`, the base
- * of the next segment. Returns undefined if there is no next segment either, because the number of lost records is then
- * unknown.
+ * Determines the extent of a new gap. The gap begins at `end`, where a scan of the segment stopped. It extends to the
+ * next intact batch that this replica wrote to the segment, searching up to byte `limit`. If there is no such batch, it
+ * extends to `nextBase`, the base offset of the next segment. Returns undefined if there is no next segment either,
+ * because the number of lost records is then unknown.
  */
 export async function gapAfter(
   handle: FileHandle,

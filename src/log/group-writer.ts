@@ -10,8 +10,8 @@
  *           └─ any other error ──► failed (final)
  * ```
  *
- * Writes use O_DSYNC, so the data is on disk when the write returns. This needs one trip through the thread pool
- * instead of two (write and fdatasync), which saves 0.05 ms on a 0.3 ms write.
+ * By default, writes use O_DSYNC, so the data is on disk when the write returns. This needs one trip through the thread
+ * pool instead of two (write and fdatasync), which saves 0.05 ms on a 0.3 ms write.
  *
  * With a flush interval, a group accepts batches until the interval ends. The batches are written without O_DSYNC as
  * they arrive, and one fdatasync at the end makes them durable (gathering ⇄ writing ──► syncing). A power loss before
@@ -19,11 +19,12 @@
  * ever incomplete.
  *
  * A log is stored in files called segments. If a group begins a new segment, the writer waits until all earlier groups
- * are on disk. Then it creates the file, syncs the folder and writes the group. So a crash can tear only the last
- * group, and only in the last segment.
+ * are on disk. Then it creates the file, syncs the folder and writes the group. So a crash can leave only the last
+ * group incomplete, and that group is always in the last segment.
  *
- * A failed write or sync is final, because the kernel reports such an error only once and may then drop the data from
- * memory. A full disk is not final: the same bytes are written again later. Until then, new appends are refused.
+ * After a failed write or sync, the writer stops for good. A retry could falsely succeed, because the kernel reports
+ * such an error only once and can then drop the data from memory. The exception is a write that fails on a full disk:
+ * the same bytes are written again later. Until then, new appends are refused.
  */
 
 import { writeGroupBytesMax } from '../base/limits.js';
@@ -59,7 +60,10 @@ export interface GroupEvents {
   full(shortage: Shortage | undefined): void;
   /** Called when the disk is full. Resolves with true if it freed some space. */
   makeRoom(): Promise<boolean>;
-  /** After a full disk: true if this log may write again. The remaining space may be reserved for other logs. */
+  /**
+   * Called before a write is retried on a full disk. Returns false if this log must keep waiting, because the free
+   * space is reserved for taskd's own logs.
+   */
   mayWrite(): boolean;
   /** The writer has failed and writes nothing more. */
   failed(error: unknown): void;
@@ -75,6 +79,7 @@ export class GroupWriter {
   readonly #segments: Segment[];
   readonly #segmentBytes: number;
   readonly #events: GroupEvents;
+  /** The groups that aren't synced yet, oldest first. Only the first one is being written. */
   readonly #groups: WriteGroup[] = [];
   /** Writing of the first group has begun. */
   #isBegun = false;
@@ -91,8 +96,8 @@ export class GroupWriter {
   #wake: (() => void) | undefined;
   #lastSyncMs = -preallocateWithinMs;
   /**
-   * The log's new end during a truncation. Groups beyond this offset will be discarded, so they don't wait for disk
-   * space.
+   * During a truncation, the offset at which the log will end; otherwise Infinity. If the disk is full, the write of a
+   * group that begins at or above this offset is abandoned, because the truncation would remove that group anyway.
    */
   #truncationEnd = Number.POSITIVE_INFINITY;
 
@@ -253,8 +258,8 @@ export class GroupWriter {
         if (this.#flushIntervalMs > 0) this.#events.written(part.end);
       }
       if (this.#isSealed) return true;
-      // Don't wait if a flush or a new group arrived during the write. `#wake` wasn't set then, so the wake-up was
-      // missed.
+      // Check for a flush request or a new group before waiting. If one arrived during the write, it could not wake
+      // this loop, because `#wake` was not set yet.
       if (!group.hasMore && !this.#isFlushRequested && this.#groups.length === 1) await this.#nextAppend(dueMs);
       if (this.#failed) return false;
     }

@@ -50,7 +50,10 @@ import { crc32 } from '../base/crc32.js';
 import type { CleanEnd, RaftState, ReplicaState, SegmentPosition } from './replica-state.js';
 
 const magic = 0x544b_4a31;
-/** Records are aligned to this many bytes, which speeds up the search for the next record after a damaged one. */
+/**
+ * Records are aligned to this many bytes. After a damaged record, the search for the next one only has to try multiples
+ * of this number.
+ */
 export const journalAlignment = 64;
 export const startRecordBytes = 64;
 export const replicaRecordBytes = 192;

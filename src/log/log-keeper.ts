@@ -32,7 +32,7 @@ export interface LogStats {
 
 type StateChange = Partial<Pick<ReplicaState, 'term' | 'truncationEnd' | 'raft'>>;
 
-/** How long a log keeps its records. 0: no limit. */
+/** Limits on the age and the total size of a log's records. In both fields, 0 means no limit. */
 export interface Retention {
   readonly retentionMs: number;
   readonly retentionBytes: number;
@@ -106,9 +106,9 @@ export class LogKeeper {
   }
 
   /**
-   * Discards the snapshot if it covers offsets above `end`, which is possible on a Raft follower. Call this when the
-   * log leaves its cluster: different records will then be written at those offsets. Durable after the next flush of
-   * the journal.
+   * Discards the snapshot if it covers offsets above `end`. A Raft follower can have such a snapshot, received from its
+   * leader. Call this before the log is used outside its former cluster, because different records will then be written
+   * at those offsets. The change is durable after the next flush of the journal.
    */
   forgetSnapshotAbove(end: number): void {
     const state = this.#state;
@@ -157,8 +157,8 @@ export class LogKeeper {
    * The last segment is never removed. `isLastOld` is true if all earlier segments have expired and the last one is
    * older than `retentionMs`. The caller can then begin a new segment, which makes the old one removable.
    *
-   * Timestamps may come from a clock that was wrong. A segment with future timestamps expires when the next segment
-   * does. A segment is never treated as older than the segments before it.
+   * Two rules protect against timestamps from a wrong clock. A segment whose last timestamp is in the future expires
+   * when a later segment does. And a segment is never treated as older than the segments before it.
    */
   async expired(): Promise<{ readonly start: number; readonly isLastOld: boolean }> {
     const { retentionMs, retentionBytes } = this.#retention;
@@ -198,8 +198,8 @@ export class LogKeeper {
   }
 
   /**
-   * Waits for running trims, truncations, snapshots and file removals. No file is removed after that. If a trimmed
-   * segment is still being read, its file stays until taskd restarts.
+   * Waits for running trims, truncations, snapshots and file removals. Starts no further removals: if a trimmed segment
+   * is still being read, its file stays until taskd restarts.
    */
   async close(): Promise<void> {
     await Promise.all([this.#changing, this.#saving]);
@@ -208,8 +208,8 @@ export class LogKeeper {
   }
 
   /**
-   * Runs trims and truncations one at a time, because each changes the list of segments over several turns of the event
-   * loop.
+   * Runs `change`, a trim or a truncation, after all earlier ones have finished. They must not overlap, because each
+   * changes the list of segments over several turns of the event loop.
    */
   alone(change: () => Promise<void>): Promise<void> {
     const changed = this.#changing.then(change);
@@ -270,7 +270,7 @@ export class LogKeeper {
     await this.#removing;
   }
 
-  /** If a file can't be removed, taskd tries again when it restarts. */
+  /** Removes a segment's file and its index file. If that fails, taskd tries again when it restarts. */
   async #removeFiles(segment: Segment): Promise<void> {
     this.#host.handles.drop(segment);
     if (this.#isClosed) return;

@@ -27,8 +27,9 @@ const internalTailCacheBytesMax = 24 * 1024 * 1024;
 /** Maximum number of segment files open for reading. Each log also has its last segment open for writing. */
 const readHandlesMax = 256;
 /**
- * Delay between a sync and persisting the recovery points. A log's *recovery point* is the offset below which
- * everything is known to be on disk. Crash recovery reads and rewrites only the batches after it.
+ * After a sync, wait this long before storing the new recovery points in the state journal. A log's *recovery point* is
+ * the offset below which everything is known to be on disk. Crash recovery reads and rewrites only the batches after
+ * that offset.
  */
 const recoveryPointMs = 1_000;
 
@@ -42,7 +43,10 @@ export interface LogStoreOptions {
   readonly segmentBytes?: number;
   /** If set, the store watches the free disk space and keeps a reserve. */
   readonly space?: SpaceOptions;
-  /** Bytes of recently appended batches kept in memory, across all partitions. Default 128 MiB. */
+  /**
+   * Memory limit for recently appended batches. It applies separately to all users' topics (default 128 MiB) and to all
+   * internal topics (default 24 MiB).
+   */
   readonly tailCacheBytesMax?: number;
 }
 
@@ -110,7 +114,8 @@ export class LogStore {
     space.onLow = (isLow) => {
       if (isLow) void this.#trash.empty(true);
     };
-    // Fail the store. Writes to open files would still succeed, but taskd would not find those records after a restart.
+    // If the folder is gone, fail the store. Writes to open files would still succeed, but taskd would not find those
+    // records after a restart.
     space.onGone = (cause) => {
       const remedy = 'put it back, or start taskd with its new path; move a data folder only while taskd is stopped';
       this.#fail(storageFailed(`the data folder ${folder} was moved or deleted`, remedy, cause));
@@ -139,7 +144,8 @@ export class LogStore {
     journal.onRoomUsed = () => space.journalWritten();
     journal.waitsForSpace = true;
     for (const state of [...journal.states()].sort((a, b) => a.replicaId - b.replicaId)) {
-      // A crash during `replace` may leave both replicas in the journal.
+      // A crash during `replace` can leave both the old and the new replica in the journal. Keep the new one, which has
+      // the higher id.
       const replaced = this.#find(state.topicId, state.partition);
       if (replaced !== undefined) journal.remove(replaced);
       this.#replicas.set(`${state.topicId}/${state.partition}`, state);
@@ -265,7 +271,10 @@ export class LogStore {
     return this.#trash.removed;
   }
 
-  /** Empties the trash and allocates the disk space reserve. Call this periodically. */
+  /**
+   * Call this periodically. Creates the reserve file if it is missing and there is room. Deletes expired logs from the
+   * trash, or all of them if disk space is low.
+   */
   async maintain(): Promise<void> {
     this.space.maintainReserve();
     await this.#trash.empty(this.space.isLow);
@@ -372,8 +381,8 @@ export class LogStore {
   }
 
   /**
-   * Returns the state of a new replica. Skips any replica id whose folder already exists, which can happen after a
-   * crash.
+   * Returns the state of a new replica. Skips any replica id whose folder already exists. A crash can leave such a
+   * folder behind, because the folder is created before the id is stored in the journal.
    */
   async #newState(topicId: number, partition: number, salt: number, logStart: number): Promise<ReplicaState> {
     for (;;) {

@@ -33,8 +33,8 @@ import type { WriteGroup } from './write-group.js';
 const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
- * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. Both end offsets are exclusive and lie at batch boundaries. With
- * one replica, everything below `syncedEnd` is committed. For a replicated log, see `committedEnd`.
+ * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. The last two are exclusive and lie at batch boundaries. A record is
+ * committed once it is below `syncedEnd`. In a replicated log, it must also be below `committedEnd`.
  */
 export class PartitionLog {
   readonly topicId: number;
@@ -52,7 +52,7 @@ export class PartitionLog {
   onFull: () => void = () => {};
   /** Called once, when the log fails. Batches above `syncedEnd` will never be acknowledged. */
   onFailed: (error: TaskdError) => void = () => {};
-  /** The recovery point stays at or below this offset, because the batches above it may still be truncated. */
+  /** Raft's commit offset, or Infinity without Raft. Caps the recovery point, as Raft can truncate later batches. */
   committedEnd: number = Number.POSITIVE_INFINITY;
   /** Manages the log's start, retention and snapshot. */
   readonly keeper: LogKeeper;
@@ -150,7 +150,7 @@ export class PartitionLog {
     this.#writer.isUrgent = isUrgent;
   }
 
-  /** See `TopicConfig.flush_interval_ms`. With 0, the default, every write group is synced. */
+  /** See `TopicConfig.flush_interval_ms`. With 0, the default, each write group is synced immediately. */
   get flushIntervalMs(): number {
     return this.#writer.flushIntervalMs;
   }
@@ -171,7 +171,7 @@ export class PartitionLog {
     return this.#gaps.all;
   }
 
-  /** Why the log is read-only: the damage, its location, and how to repair it. Undefined if the log is healthy. */
+  /** Why the log is read-only (damage, or a failed write) and how to repair it. Undefined if the log is healthy. */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -200,10 +200,10 @@ export class PartitionLog {
    * written into the copy. When replicating a batch from another log, pass its original timestamp and term as
    * `keptTimeMs` and `term`.
    *
-   * If it throws, nothing was appended:
+   * If it throws, nothing was appended. "Retry AFTER" means that the caller can try again after a delay.
    * - STORAGE_FAILED, final: a write or sync has failed, or the log has a `problem`.
-   * - STORAGE_FULL, retry AFTER: the disk is full. Also thrown while space is low, unless `isOwn` is true.
-   * - BUSY, retry AFTER: too many bytes wait for the disk.
+   * - STORAGE_FULL, retry AFTER: the disk is full, or space is low. taskd's own records (`isOwn`) ignore low space.
+   * - BUSY, retry AFTER: too many bytes are waiting to be synced.
    */
   append(batch: Uint8Array, isOwn: boolean = this.isInternal, keptTimeMs?: number, term: number = this.#term): number {
     this.#refuse();
@@ -384,10 +384,10 @@ export class PartitionLog {
   }
 
   /**
-   * Calls `visit` with the header of each batch that ends above `from`, in order, up to `syncedEnd`. `visit` also gets
-   * the bytes of each control batch, which holds the broker's own bookkeeping. The bodies of other batches are not
-   * checked. `start` is the position of the batch that begins at `from`, if known. Headers that can't be read are
-   * recorded as gaps and skipped.
+   * Calls `visit` with the header of each synced batch, in order, beginning with the batch that holds offset `from`.
+   * For a control batch (one with internal records such as TRIM), `visit` also gets the batch's bytes. The bodies of
+   * other batches are not checked for damage. `start` is the file position of the batch that begins at `from`, if
+   * known. Unreadable parts of the log are recorded as gaps and skipped.
    */
   eachHeader(
     from: number,
@@ -428,7 +428,7 @@ export class PartitionLog {
     }
   }
 
-  /** Called by `LogStore`. Moves the recovery point up to `syncedEnd`. Returns true if the journal must be flushed. */
+  /** Called by `LogStore`. Advances the recovery point as far as is safe. Returns true if the journal needs a flush. */
   moveRecoveryPoint(): boolean {
     this.#bytesSincePoint = 0;
     const point = Math.min(this.#syncedEnd, this.#truncationEnd, this.committedEnd);

@@ -111,7 +111,7 @@ class Recovery {
     return { ...this.#found(), problem: undefined, isReadable: true };
   }
 
-  /** Ends recovery and leaves the log read-only. Everything except the gaps can still be read. */
+  /** Ends recovery and leaves the log read-only. All records outside the gaps can still be read. */
   async abandon(damage: string): Promise<Recovered> {
     await this.#closeHandles(undefined);
     for (const segment of this.#segments) segment.handle = undefined;
@@ -190,8 +190,10 @@ class Recovery {
     const { recoveryPoint, logStart, term } = this.#state;
     const segments = this.#segments;
     // The scan needs at least one batch, to learn the last term and timestamp. A segment that starts exactly at the
-    // recovery point may be empty, so begin in an earlier one. However, skip segments that were trimmed from the log. A
-    // power loss can undo the deletion of one trimmed segment but not the next, and the hole would look like lost data.
+    // recovery point might be empty, so begin in an earlier one.
+    //
+    // But never begin in a segment that lies wholly below the log's start. After a power loss, one such deleted segment
+    // can reappear while the next one stays deleted. The scan would report the missing segment as lost data.
     let at = segments.length - 1;
     while (at > 0 && segments[at]!.base >= Math.max(recoveryPoint, logStart + 1)) at--;
     this.#point = await this.#startIn(segments[at]!);

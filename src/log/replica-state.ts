@@ -36,19 +36,20 @@ export interface ReplicaState {
 
 /** What Raft stores besides `ReplicaState.term`. A replica's id in Raft is the id of its broker. */
 export interface RaftState {
-  /** Identifies the cluster of brokers in which this state is valid. See `BrokersFile.founding`. */
+  /** Random id of the cluster of brokers in which this state is valid. See `BrokersFile.founding`. */
   readonly founding: number;
   /** Id of the broker that this replica voted for in the current term, or 0. */
   readonly vote: number;
-  /** See `HardState.isDamaged`. */
+  /** True if this replica has lost synced entries. See `HardState.isDamaged`. */
   readonly isDamaged: boolean;
   /**
-   * Bit mask of the brokers that may vote, as of the recovery point or later. Bit N stands for broker N. All other
-   * brokers are learners.
+   * Bit mask of the brokers that are allowed to vote. Bit N stands for broker N. All other brokers are learners. The
+   * mask includes at least all membership changes below the recovery point.
    */
   readonly voters: number;
-  /** `startOffset`: base offset of the batch that contains `logStart`. `startTerm`: term of the preceding batch. */
+  /** Base offset of the batch that contains `logStart`. */
   readonly startOffset: number;
+  /** Term of the batch that ends at `startOffset`. */
   readonly startTerm: number;
 }
 

@@ -54,7 +54,8 @@ export class SegmentReader {
       if (gap !== undefined) throw dataLost(gap, `${segment.path}, byte ${gap.position}`, restore);
       const found = await this.#withFile(segment, (handle) => this.#readFrom(segment, handle, offset, bytesMax));
       if (typeof found !== 'string') return found;
-      // The first failure records the gap, and the next attempt reports it. If retries find no gap, give up.
+      // A failed read records the damage as a gap, so the next attempt normally throws above. If three attempts fail
+      // and no gap contains `offset`, throw a general DATA_LOSS error.
       if (attempt > 1) throw this.#lost(segment, offset, found);
     }
   }
@@ -81,7 +82,7 @@ export class SegmentReader {
       if (step.chunk !== undefined) return [step.chunk];
       position += step.skipped;
       if (step.skipped > 0) continue;
-      // The next batch is larger than what was read. If it is the requested one, it is returned alone.
+      // The next batch is larger than what was read, so read it in full. If it holds `offset`, return only this batch.
       const whole = await readRange(handle, position, Math.min(limit, position + step.need));
       const header = readBatch(whole, 0);
       if (typeof header === 'string') return this.#findGaps(segment, handle, header);
@@ -91,9 +92,9 @@ export class SegmentReader {
     }
   }
 
-  /** Finds the lost offsets and records them as gaps. Returns the `why` argument unchanged. */
+  /** Scans the segment after a failed read, and records damaged parts as gaps. Returns `why`, the read's error. */
   async #findGaps(segment: Segment, handle: FileHandle, why: string): Promise<string> {
-    // An index that was loaded from a file may itself be wrong, so rebuild it first.
+    // If the index was loaded from a file, the index itself might be the cause, so rebuild it.
     if (segment.isIndexLoaded) await this.#indexes.rebuild(segment, handle);
     else await this.#indexes.findGaps(segment, handle);
     return why;
@@ -165,7 +166,7 @@ export class SegmentReader {
     const segments = this.#segments.slice(Math.max(0, this.#indexOf(offset)));
     for (const segment of segments) {
       if (segment.synced === 0) continue;
-      // Clients wait for these reads, so don't throttle them as background reads.
+      // Open in 'read' mode, because clients are waiting. Reads in 'background' mode are throttled.
       await this.#withOwnFile(segment, 'read', async (handle) => {
         const known = start?.segmentBase === segment.base ? start.position : 0;
         const isRight = await startsAt(handle, known, segment.synced, offset);
@@ -270,8 +271,9 @@ export class SegmentReader {
     const nextBase = segments.slice(low).find(({ synced }) => synced > 0)?.base;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
-    // If the clock was set back before `timestampMs`, batches with future timestamps were written before that
-    // correction. They are too old to match, so skip them.
+    // `backMs` is when the next segment began. If that is at or before `timestampMs`, any batch with a future timestamp
+    // in `segment` was really written before `timestampMs`, by a clock that ran ahead. `latestMs` excludes such
+    // batches.
     const backMs = await this.#beganMs(segments, low);
     const isSetBack = backMs !== undefined && backMs <= timestampMs;
     const latestMs = isSetBack ? this.#runtime.clock.wallMs() + setBackMsMax : Number.POSITIVE_INFINITY;
@@ -291,8 +293,8 @@ export class SegmentReader {
    * Base offset of the segment's first batch whose append time is between `timestampMs` and `latestMs`, inclusive.
    * Returns undefined if there is none, and the string 'index' if the index doesn't match the segment.
    *
-   * Skips gaps. Exception: if the matching batch may be in a gap that no operator has accepted, returns the gap's first
-   * offset. The reader then learns of the loss.
+   * Gaps are skipped, unless the matching batch might lie in a gap whose loss no operator has accepted. In that case,
+   * returns the gap's first offset, so that a read from that offset reports the loss.
    */
   async #firstSince(
     segment: Segment,
@@ -414,8 +416,9 @@ function pacedReads(handle: FileHandle, pace: (bytes: number) => Promise<void>):
 }
 
 /**
- * True if the batch at byte `position` has the base offset `offset`, or if `position` is the end of the data. Always
- * false for position 0.
+ * Checks a remembered file position. True if the batch at byte `position` has the base offset `offset`, or if
+ * `position` equals `limit`, the end of the synced data. Returns false for position 0, which callers pass when they
+ * don't know the position.
  */
 async function startsAt(handle: FileHandle, position: number, limit: number, offset: number): Promise<boolean> {
   if (position === 0) return false;

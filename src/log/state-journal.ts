@@ -17,7 +17,7 @@
  *
  * When taskd starts, the newest generation might be only in the page cache. So taskd first writes that generation again
  * to the same place and syncs it. Only then does it write and sync a new generation in the other file. Without the
- * rewrite, taskd could overwrite the only generation that is really on disk.
+ * rewrite, the other file might hold the only generation that is really on disk, and taskd would overwrite it.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -37,8 +37,8 @@ import { fullRetryMs, shortageOf, storageFailed } from './storage-error.js';
 export const journalNames: readonly string[] = ['state.0', 'state.1'];
 
 /**
- * Minimum space for a generation. The file is filled with zeros in advance, so that on most file systems, later writes
- * need no new disk blocks. btrfs and ZFS need new blocks for every write.
+ * Minimum space for a generation. This space is filled with zeros in advance, so that later writes need no new disk
+ * blocks. That doesn't help on btrfs and ZFS, which need new blocks for every write.
  */
 const generationBytesMin = 256 * 1024;
 /** A larger file is not a state journal. */

@@ -87,7 +87,7 @@ export class TailCacheBudget {
   }
 }
 
-/** The slabs of one log, oldest first, without a gap between them. */
+/** The slabs of one log, oldest first. Together they hold a contiguous range of offsets. */
 export class TailCache {
   readonly #budget: () => TailCacheBudget;
   readonly #slabs: Slab[] = [];
@@ -96,7 +96,8 @@ export class TailCache {
   #nextSlabBytes = slabBytesMin;
 
   /**
-   * `budget` is called lazily, once. The budget depends on whether the topic is internal, which may not be known yet.
+   * `budget` is called once, on first use. The budget depends on whether the topic is internal, and the log is marked
+   * as internal only after its cache has been constructed.
    */
   constructor(budget: () => TailCacheBudget, syncedEnd: number) {
     let chosen: TailCacheBudget | undefined;
@@ -117,8 +118,8 @@ export class TailCache {
   }
 
   /**
-   * Call this when all batches below `end` are on disk. They may now be read and dropped. Drops the oldest slabs if
-   * there are too many.
+   * Call this when all batches below `end` are on disk. From then on, readers can get them and the cache can evict
+   * them. Drops the oldest slabs if this cache or its budget is over its memory limit.
    */
   synced(end: number): void {
     this.#syncedEnd = end;

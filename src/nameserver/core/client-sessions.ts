@@ -13,12 +13,14 @@ export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
 /**
- * Thresholds for a mass disconnect (rules `massHold` and `silentMass` in ../README.md). A session is *lost* when it
- * closes or falls silent. In a mass disconnect, at least `massMin` sessions are lost within `massMs`. The lost sessions
- * must also exceed the fraction `massPart` of all sessions. Only sessions that hold instances are counted.
+ * In a *mass disconnect*, the sessions lost within `massMs` exceed this fraction of all sessions (rules `massHold` and
+ * `silentMass` in ../README.md). A session is *lost* when it closes or falls silent. Only sessions that hold instances
+ * are counted.
  */
 const massPart = 0.2;
+/** Minimum number of lost sessions in a mass disconnect. */
 const massMin = 3;
+/** Time window in which lost sessions are counted. */
 const massMs = 4_000;
 /** How long a mass disconnect delays the removal of instances. */
 const massDelayMs = 30_000;
@@ -61,7 +63,8 @@ export class ClientSession {
  *   OPEN ──9 s of silence──▶ SUSPECT ──12 s──▶ MARKED ──15 s, and 3 s after the mark──▶ ended
  *     ◀──────any frame──────────┴───────────────┘
  *
- * A session whose connection has closed is SUSPECT until it ends.
+ * The 9, 12 and 15 s all count from the last frame. MARKED is a last wait before the end (see `expired`). A session
+ * whose connection has closed is SUSPECT until it ends.
  *
  * A mass disconnect delays the removal of instances, because the clients are probably alive: a switch or a NAT failed,
  * or this process was paused.
@@ -121,8 +124,8 @@ export class ClientSessions {
   }
 
   /**
-   * Marks a session as suspect. Returns false if it was already suspect. Sessions with instances count towards a mass
-   * disconnect.
+   * Makes a session suspect. Returns false if it was already suspect. If the session holds instances, it counts towards
+   * a mass disconnect.
    */
   markSuspect(session: ClientSession, liveMs: number): boolean {
     if (session.isSuspect) return false;
@@ -137,7 +140,7 @@ export class ClientSessions {
     return true;
   }
 
-  /** Returns the sessions that have been silent for `suspectMs` and aren't marked as suspect yet. */
+  /** Returns the sessions that have been silent for `suspectMs` and aren't suspect yet. */
   silent(liveMs: number): ClientSession[] {
     const found: ClientSession[] = [];
     for (let at = this.#oldest; at !== undefined && liveMs - at.heardMs >= suspectMs; at = at.newer) {

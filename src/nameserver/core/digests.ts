@@ -13,12 +13,10 @@ const beatMs = 1_000;
 const digestMs = 2_000;
 const digestJitterMs = 200;
 
-/**
- * A log that this node must pull from the sender of a digest, because the local copy lags behind. `isWhole`: the whole
- * log is needed, not only the missing changes.
- */
+/** A log that this node must pull (request) from the sender of a digest, because the local copy is behind or wrong. */
 export interface LaggingLog {
   readonly owner: Owner;
+  /** True if the whole log is needed, not only the missing changes. */
   readonly isWhole: boolean;
 }
 
@@ -69,8 +67,8 @@ export class Digests {
   }
 
   /**
-   * Makes a digest due at the next tick. Call this when this node has pulled changes, because some peers may be able to
-   * get these changes only from this node.
+   * Makes a digest due at the next tick. Call this after pulling changes. The digest tells the peers that this node has
+   * the changes, which matters to peers that can't get them from any other node.
    */
   sendSoon(): void {
     this.#nextDigestMs = Math.min(this.#nextDigestMs, this.#time.nowMs);
@@ -155,8 +153,8 @@ export class Digests {
   }
 
   /**
-   * Returns the time stamp of this node that a digest echoes, or -Infinity if there is no echo. The digest was made
-   * after the returned time.
+   * Returns the time stamp that a digest echoes from one of this node's beats, or -Infinity if there is no such echo.
+   * The digest was made after the returned time.
    */
   #echoed(echoes: readonly taskd.Echo.$Properties[]): number {
     for (const { node, boot, stamp } of echoes) {

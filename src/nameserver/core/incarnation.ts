@@ -3,11 +3,11 @@ import type { Random } from '../../runtime/random.js';
 /** How long a starting node (a name server) waits for its peers to report which incarnations it has used before. */
 export const askMs = 500;
 export const askAgainMs = 100;
-/** Higher incarnations are refused. Real incarnations are start times in milliseconds, which are far lower. */
+/** The highest valid incarnation. Real ones are close to the wall clock in milliseconds, which is far lower. */
 export const incarnationMax: number = 2 ** 48;
 /**
- * Incarnations above this limit are ignored when a peer reports them. A node must choose an incarnation above any
- * reported one, so this limit leaves room below `incarnationMax`.
+ * If a peer reports an incarnation above this limit, the report is ignored. The limit is well below `incarnationMax`,
+ * because a node must be able to choose a valid incarnation above any reported one.
  */
 export const hearsayMax: number = 2 ** 47;
 /**
@@ -16,8 +16,8 @@ export const hearsayMax: number = 2 ** 47;
  */
 const riseMax = 1_024;
 /**
- * Limit on how often peers may report a higher incarnation within `raiseWindowMs`. Above the limit, this node concludes
- * that another process is using its id.
+ * Maximum number of times within `raiseWindowMs` that this node raises its incarnation because a peer reported a higher
+ * one. If that happens more often, this node concludes that another process is using its id.
  */
 const raisesMax = 8;
 const raiseWindowMs = 60_000;
@@ -74,7 +74,10 @@ export class Incarnation {
     this.#highest = Math.max(this.#highest, incarnation);
   }
 
-  /** Returns the incarnation to store now, or 0 if the peers still have time to answer. */
+  /**
+   * Chooses the first incarnation of this process, and returns it for the caller to store. Returns 0 while still
+   * waiting for answers from peers, or if an incarnation has already been chosen.
+   */
   draw(liveMs: number, wallMs: number): number {
     if (!this.isAsking || (this.#answered.size < this.#peers && liveMs < this.#asksUntilMs)) return 0;
     return this.#store(wallMs);

@@ -30,7 +30,7 @@ export interface Tombstone {
   readonly origin: OwnerPosition | undefined;
   /**
    * The log that contains the tombstone. Undefined if this node doesn't know that log, or if the log's owner has since
-   * started a new incarnation. A tombstone without a log is called a *kept* tombstone.
+   * started a new incarnation. The node then keeps the tombstone outside any log, as a *kept* tombstone.
    */
   log: OwnerLog | undefined;
   /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
@@ -53,7 +53,7 @@ export class KnownService {
   readonly group: string;
   readonly name: string;
   readonly instances: Map<string, KnownInstance> = new Map();
-  /** Hashes of the service's name. They seed the hashes of its instances' ids. */
+  /** Two independent hashes of the service's name. They are the seeds for `hashA` and `hashB` of its instances. */
   readonly hashA: number;
   readonly hashB: number;
   /** Number of visible instances. */
@@ -203,8 +203,8 @@ export class InstanceTable {
   }
 
   /**
-   * Call this when something about the instance has changed. After `RegistryCore` has handled its current input, it
-   * recomputes what clients see of the instance, and resolves conflicting claims.
+   * Marks the instance as changed. After `RegistryCore` has handled its current input, it recomputes what clients see
+   * of each marked instance, and resolves conflicting claims.
    */
   touch(instance: KnownInstance): void {
     if (instance.isTouched) return;

@@ -26,7 +26,10 @@ export class MergedView {
   readonly #self: string;
   readonly #owners: Owners;
   readonly #changed: (instance: KnownInstance) => void;
-  /** Instances that stay visible only until `conflictGraceMs` has passed. They must be checked again regularly. */
+  /**
+   * Instances that are visible only because of the grace period (`conflictGraceMs`). The caller must update them
+   * regularly, so that they disappear when the period ends.
+   */
   readonly waiting: Set<KnownInstance> = new Set();
   /**
    * Instances whose tombstone hides a claim that another name server owns. The tombstone must be sent to that name
@@ -81,9 +84,9 @@ export class MergedView {
   }
 
   /**
-   * Picks the claim to show for `conflictGraceMs` after a conflict (rule `tombWait`). The conflict began at `atMs`, and
-   * was caused by the tombstone or claim with version `by`. Never picks a claim from the client process that caused the
-   * conflict.
+   * Picks the claim to show during the grace period after a conflict (rule `tombWait`). `by` is the version of the
+   * tombstone or claim that won the conflict, and `atMs` is when it arrived. Claims with the same incarnation as `by`
+   * come from the same client process, and are never picked.
    *
    * Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a reachable name
    * server. Returns undefined if no claim qualifies, or if the grace period is over.

@@ -6,9 +6,10 @@ import type { KnownInstance, LogEntry } from './instance-table.js';
  * One change in an owner's log. Here, an *owner* is the name server with which an instance is registered.
  * src/nameserver/README.md explains the other terms and the named rules.
  *
- * A claim can end because a claim with a higher version replaces it. `movedBy` is then that higher version, and the old
- * claim is kept for a while as a *ghost*. If the instance itself has ended, `movedBy` is undefined and a *tombstone*
- * records the removal.
+ * A 'put' adds or updates a *claim*, one registration of an instance. An 'end' removes a claim, for one of two reasons:
+ * - A claim with a higher version replaces it. `movedBy` is that version, and the old claim is kept for a while as a
+ *   *ghost*.
+ * - The instance itself has ended. `movedBy` is undefined, and a *tombstone* records the removal.
  */
 export type Change =
   | { readonly kind: 'put'; readonly claim: InstanceClaim; readonly health: Health }
@@ -30,7 +31,7 @@ export class OwnerLog {
   readonly owner: string;
   incarnation = 0;
   sequence = 0;
-  /** Two checksums over the entries. Each change updates both. Equal states have equal checksums. */
+  /** Two checksums over the entries, updated at each change. Copies with the same entries have the same checksums. */
   hashA = 0;
   hashB = 0;
   readonly entries: Map<KnownInstance, LogEntry> = new Map();
@@ -39,7 +40,7 @@ export class OwnerLog {
    * `endedMs` is in live time, which excludes pauses of this process (see live-time.ts).
    */
   former: { readonly incarnation: number; readonly sequence: number; readonly endedMs: number } | undefined;
-  /** True if the owner is gone, so its claims are shown as suspect. */
+  /** True if the owner is gone: no node has heard from it for 5 s. Its claims are then shown as suspect. */
   isOwnerGone = false;
   /**
    * True if the owner was down for so long that its entries were hidden from clients. Only entries up to
@@ -47,7 +48,7 @@ export class OwnerLog {
    */
   isHidden = false;
   hiddenSequence = -1;
-  /** The latest changes, up to the one at `sequence`. At most twice `historyMax`. */
+  /** The latest changes, ending with the one at `sequence`. Holds fewer than 2 * `historyMax` changes. */
   #history: Change[] = [];
 
   constructor(owner: string) {

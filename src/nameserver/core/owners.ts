@@ -8,7 +8,7 @@ import type { LogTable } from './log-table.js';
 import type { OwnerLog } from './owner-log.js';
 import type { OwnerInfo, OwnerPosition } from './view-state.js';
 
-/** An owner is alive if any node has heard from it within this time. */
+/** After this long without a sign of life, an owner counts as silent. It isn't gone until `goneMs` has passed. */
 const silentMs = 2_000;
 /**
  * A peer is unreachable if this node hasn't heard from it for this long. An owner is gone if no node has heard from it
@@ -44,17 +44,15 @@ export class Owner {
   readonly log: OwnerLog;
   /** When the last frame from this owner arrived. */
   heardMs: number = Number.NEGATIVE_INFINITY;
-  /**
-   * `aliveMs`: when any node last heard from this owner. `aliveSkippedMs`: the total length of this node's pauses
-   * before `aliveMs`.
-   *
-   * This node tells its peers how long the owner has been silent. That age must include pauses, which live time leaves
-   * out. So `Owners.ageMs` adds all pauses that are not counted in `aliveSkippedMs`.
-   *
-   * A frame that is read right after a pause may have waited for the whole pause. That pause must count towards the
-   * age, so it is left out of `aliveSkippedMs`.
-   */
+  /** When any node last heard from this owner. */
   aliveMs: number = Number.NEGATIVE_INFINITY;
+  /**
+   * Total length of this node's pauses before `aliveMs`. `Owners.ageMs` uses it to add the later pauses to the owner's
+   * age. The age is sent to peers, so it must be in real time, and live time leaves pauses out.
+   *
+   * If `aliveMs` was set right after a pause, this total excludes that pause. The frame might have arrived when the
+   * pause began, so the pause must count towards the age.
+   */
   aliveSkippedMs = 0;
   /** When the owner last reported that it hears from this node. */
   hearsUsMs: number = Number.NEGATIVE_INFINITY;
@@ -88,8 +86,11 @@ export class Owner {
   /** The time up to which this node has received all of the owner's changes. */
   caughtUpMs: number = Number.NEGATIVE_INFINITY;
   /**
-   * More fields of the owner's latest digest. `positions`: the owner's position in each log. `coldLeftMs`: the owner's
-   * remaining warm-up time (see readiness.ts). `atMs` and `madeAfterMs` have the same meaning as in `digest`.
+   * The part of the owner's latest digest that `Readiness` needs (see readiness.ts).
+   * - `isReady`: other nodes can become ready by catching up with the owner
+   * - `positions`: the owner's position in each log
+   * - `coldLeftMs`: the owner's remaining warm-up time
+   * - `atMs` and `madeAfterMs`: as in `digest`
    */
   readiness:
     | {
@@ -105,14 +106,13 @@ export class Owner {
    * `floor`).
    */
   floor = 0;
-  /** `boot`: a random number that the owner chooses at each start. `stamp`: the time stamp of its last heartbeat. */
+  /** A random number that the owner chooses at each start. */
   boot = 0;
+  /** The time stamp in the owner's last heartbeat. This node echoes it in its digests. */
   stamp = 0;
-  /**
-   * `receivedAck`: how far the owner has acknowledged this node's log. `sentAckIncarnation` and `sentAckSequence`: how
-   * far this node has acknowledged the owner's log.
-   */
+  /** How far the owner has acknowledged this node's log. */
   receivedAck: { readonly incarnation: number; readonly sequence: number } | undefined;
+  /** Together with `sentAckSequence`: how far this node has acknowledged the owner's log. */
   sentAckIncarnation = 0;
   sentAckSequence = 0;
 
@@ -209,7 +209,7 @@ export class Owners {
     return Number.isFinite(heardMs) ? Math.round(this.#time.nowMs - heardMs) : 0;
   }
 
-  /** True if all reachable peers have acknowledged this node's log completely. */
+  /** True if every peer that was heard from within `silentMs` has acknowledged all of this node's log. */
   haveAcknowledged({ incarnation, sequence }: OwnerLog): boolean {
     const sinceMs = this.#time.nowMs - silentMs;
     for (const { heardMs, receivedAck } of this.#owners.values()) {
@@ -239,9 +239,9 @@ export class Owners {
   }
 
   /**
-   * True if this node may not know all instances. This happens while an owner's clients may be moving to other nodes,
-   * or while this node may lack part of an owner's log. Answers to clients are then marked incomplete (rules `backSus`,
-   * `sureCaught`).
+   * True if there might be live instances that this node doesn't know. That is the case while an owner's clients might
+   * be moving to other nodes, or while this node might lack part of an owner's log. Answers to clients are then marked
+   * incomplete (rules `backSus`, `sureCaught`).
    */
   get mayMissInstances(): boolean {
     const caughtSinceMs = this.#time.nowMs - behindMs;
@@ -298,8 +298,9 @@ export class Owners {
    * Marks silent owners as gone, hides them later, and eventually forgets them. If `expiresNothing` is true, no owner
    * is hidden (rule `freeze`).
    *
-   * An owner is marked as gone only while this node still hears from another peer. A two-node cluster has no other
-   * peer, so it can disable this check with `isLoneExpiry`.
+   * An owner is marked as gone only while this node still hears from another peer, because otherwise this node might be
+   * the one that is cut off. `isLoneExpiry` disables this check. It is meant for two-node clusters, which have no other
+   * peer.
    */
   sweep(expiresNothing: boolean, isLoneExpiry: boolean): void {
     const nowMs = this.#time.nowMs;
@@ -336,8 +337,8 @@ export class Owners {
   }
 
   /**
-   * True if any node has recently heard from the owner. In that case, this node rejects relayed copies of the owner's
-   * log that are marked as hidden, and pulls the log directly from the owner.
+   * True if any node has heard from the owner within `goneMs`. If a peer relays the log of such an owner and marks it
+   * as hidden, this node rejects that copy and pulls the log directly from the owner.
    */
   isAlive(owner: Owner): boolean {
     return this.#time.nowMs - owner.aliveMs < goneMs;
@@ -416,8 +417,8 @@ export class Owners {
     // may send such digests until it has chosen an incarnation above the one that its peers know.
     if (by.incarnation !== log.incarnation) return;
     if (owner.goneSinceMs !== undefined || by.atMs <= nowMs - goneMs) return;
-    // Shortly after a process pause, ignore digests that may predate the end of the pause. A newer one may still be
-    // unread.
+    // Shortly after a process pause, ignore digests that might have been made before the pause ended. A newer digest
+    // might be waiting to be read.
     if (nowMs - resumedMs < goneMs && by.madeAfterMs < Math.floor(resumedMs)) return;
     owner.isStale = false;
     if (!log.isHidden) return;

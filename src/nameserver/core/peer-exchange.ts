@@ -20,8 +20,8 @@ import { SnapshotSender } from './snapshot-sender.js';
 import type { Tombstones } from './tombstones.js';
 
 /**
- * A claim's owner may not know that a tombstone hides the claim. After this long, the tombstone is sent to the owner,
- * if the owner is reachable (rule `tombSend`).
+ * If a tombstone has hidden a claim for this long, the claim's owner might not know of the tombstone. This node then
+ * sends it to the owner, if the owner is reachable (rule `tombSend`).
  */
 const sendTombstoneAfterMs = 3_000;
 const sentTombstonesMax = 256;
@@ -189,9 +189,9 @@ export class PeerExchange {
 
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
-    // If the peer's incarnation has gone backwards, its log is refused. The peer probably lost its disk and didn't
-    // learn its previous incarnation at startup. Tell the peer the highest incarnation that it is known to have used,
-    // `floor` (rule `floorSend`).
+    // `floor` is the highest incarnation that the peer is known to have used. If the peer now uses a lower one, its log
+    // is refused. It probably lost its disk and didn't learn its previous incarnation at startup. Send it `floor`, so
+    // that it chooses a higher incarnation (rule `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -338,7 +338,7 @@ export class PeerExchange {
     }
   }
 
-  /** Handles tombstones that hide claims of this node. */
+  /** Stores tombstones that a peer has sent because they hide claims in this node's own log (rule `tombSend`). */
   #onHidden(hidden: taskd.Hidden.$Properties): void {
     const { logs, instances, time, tombstones } = this.#parts;
     for (const message of hidden.by ?? []) {
@@ -357,8 +357,8 @@ export class PeerExchange {
   }
 
   /**
-   * Pulls a log directly from its owner (rule `hidMark`). Called after rejecting a copy from the peer `from`: the copy
-   * marks the owner as dead, but this node knows that the owner is alive.
+   * Pulls a log directly from its owner (rule `hidMark`). Called after rejecting a copy from the peer `from`. That copy
+   * was marked as hidden, but this node knows that the owner is alive.
    */
   #askOwner(owner: Owner, from: Owner): void {
     this.#receiver.answered(owner.id, from.id);

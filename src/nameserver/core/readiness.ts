@@ -9,7 +9,7 @@ import type { OwnerPosition } from './view-state.js';
  * answers as incomplete, because some clients may not have registered yet.
  */
 export const coldMs: number = 2 * removalMs;
-/** Timeout for catching up with the peers. */
+/** If this node hasn't caught up with its peers after this long, its gate opens anyway (see `Readiness`). */
 export const gateMs = 10_000;
 
 /**
@@ -27,13 +27,15 @@ export const gateMs = 10_000;
  * Each peer sends *digests*, which list its position in every log. This node has caught up with a peer when it has
  * reached those positions. Digests made before the gate shut are ignored as stale (`askGate`).
  *
- * The first opening of the gate decides how long this node is cold (see `coldMs`). If there is no ready peer, it is
- * cold for 30 s. If it has caught up with a cold peer, it inherits that peer's remaining cold time (`coldPass`).
+ * The first opening of the gate decides how long this node is cold (see `coldMs`). If this node has caught up with a
+ * ready peer, it inherits that peer's remaining cold time, which can be 0 (`coldPass`). Otherwise it is cold for 30 s.
  *
  * The gate shuts again when:
  * - This process resumes after a pause (`wakePull`).
  * - This node loses or regains contact with a majority of the nodes (`majGate`).
  * - This node loses contact with its last peer, or hears from a peer again after that.
+ *
+ * While a READY node reaches no peer or no majority, its gate stays shut, even after 10 s.
  */
 export class Readiness {
   readonly #time: LiveTime;
@@ -45,7 +47,7 @@ export class Readiness {
    */
   readonly #isLoneExpiry: boolean;
   #status: 'starting' | 'notReady' | 'ready' | 'leaving' = 'starting';
-  /** True if this node is ready and hears from no peer. */
+  /** True if this node is ready and hears from none of its peers. Always false if `#isLoneExpiry` is set. */
   isAlone = false;
   /**
    * True if this node hears from no peer. Instances registered at other nodes then don't expire (rule `freeze`). Unlike
@@ -92,7 +94,9 @@ export class Readiness {
     return Number.isFinite(this.#coldUntilMs) ? Math.max(0, this.#coldUntilMs - this.#time.nowMs) : 0;
   }
 
-  /** True if clients should move to another node (rule `majMove`). */
+  /**
+   * True if this node reaches no peer or no majority. Its clients should then move to another node (rule `majMove`).
+   */
   get isFrozen(): boolean {
     return this.isAlone || this.#isMinorityNow;
   }
