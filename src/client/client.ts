@@ -84,7 +84,7 @@ export type { AnyTasks, Json, RunId, Task, TaskMap, WithCodec } from './tasks.js
 export type { TopicProducer } from './topic-producer.js';
 export type { PartitionInfo, TopicChange, TopicDescription, TopicInfo, TopicOptions } from './topics.js';
 
-/** How long `close` waits for commands that are in progress. */
+/** How long `close` waits for submissions, job changes and similar calls that are in progress. */
 const commandsMsMax = 5_000;
 
 /**
@@ -195,8 +195,8 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Closes the consumers and producers, then the connections. Consumers wait for their handlers, up to
-   * `closeTimeoutMs`. Pending records, submissions and changes get up to 5 seconds to be stored. Pending queries reject with
-   * CANCELLED.
+   * `closeTimeoutMs`. Each later step that waits for pending submissions, changes or records to be stored is limited to
+   * 5 seconds. Pending queries reject with CANCELLED.
    *
    * A consumer's handler may await this method without deadlocking: the promise resolves even though that handler is
    * still running.

@@ -44,8 +44,9 @@ export interface FetchEvents {
    * Reading can't continue from the current offset. `logStart` is where the log now begins. No callbacks follow.
    *
    * - If records were lost, the error is DATA_LOSS. `error.lost` gives their range, if the broker knows it.
-   * - If the log was restored from an older copy, the error is OFFSET_OUT_OF_RANGE. If the copy still has every record
-   *   delivered so far, `intactEnd` is the offset after those records. A new fetcher can start there.
+   * - If the log has no record at the offset, or was restored from an older copy, the error is OFFSET_OUT_OF_RANGE.
+   * - `intactEnd` is set only if a restored log still has every record delivered so far. It is the offset after those
+   *   records. A new fetcher can start there.
    */
   lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
@@ -89,7 +90,10 @@ export class Fetcher {
   readonly #bytesMax: number;
   readonly #waitMs: number;
   readonly #marks: ReaderMarks;
-  /** True if the last answer was ignored because the broker has restarted. `#confirm` must then verify the log. */
+  /**
+   * True if the last answer was ignored because the broker has restarted. `#confirm` must then check that the log still
+   * contains the records read so far.
+   */
   #mustConfirm = false;
   #offset: number;
   #logStart = 0;
@@ -98,17 +102,17 @@ export class Fetcher {
   #isHeld = false;
   /** The next fetch, sent before the previous answer was fully handled. */
   #next: SentFetch | undefined;
-  /** The latest fetch. If an older fetch has no answer yet, its answer will be ignored. */
+  /** The answer to the latest fetch. An answer to an older fetch is ignored, unless it has already begun to arrive. */
   #latest: FetchAnswer | undefined;
   /** True if the last answer had a damaged batch. The next fetch then asks the broker to check what it sends. */
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * Each `poke` asks the broker where the log ends. The fetcher remembers up to two end offsets that it hasn't reached
-   * yet: the oldest in `#endCheck`, and the newest in `#laterEndCheck`. It calls `caughtUp` each time it reaches one of
-   * them.
+   * Each `poke` asks the broker where the log ends. This is the oldest such end that the fetcher hasn't reached yet. On
+   * reaching it, the fetcher calls `caughtUp`.
    */
   #endCheck: EndCheck | undefined;
+  /** The newest log end, if more were reported after `#endCheck`. It becomes the next `#endCheck`. */
   #laterEndCheck: EndCheck | undefined;
   #isCheckingEnd = false;
   #mustCheckEndAgain = false;
@@ -144,7 +148,10 @@ export class Fetcher {
     return this.#marks.last;
   }
 
-  /** Asks for the log end now, so that `caughtUp` need not wait for the long poll. */
+  /**
+   * Asks the broker where the log ends, and calls `caughtUp` once the fetcher has reached that offset. Without this,
+   * `caughtUp` would be called only when the current long poll returns.
+   */
   poke(): void {
     if (this.#isClosed) return;
     if (this.#isCheckingEnd) this.#mustCheckEndAgain = true;
@@ -161,7 +168,7 @@ export class Fetcher {
     this.#wake?.();
   }
 
-  /** No callbacks follow. */
+  /** Stops fetching. No callbacks follow. */
   close(): void {
     this.#isClosed = true;
     this.#wake?.();
@@ -230,8 +237,8 @@ export class Fetcher {
     };
     const answer: FetchAnswer = new FetchAnswer(offset, beganMs, {
       begins: (found, startId) => {
-        // Deliver this answer only if everything before it was delivered. If records are missing, an earlier fetch has
-        // failed. `#run` then fetches again, from the first missing record.
+        // Deliver this answer only if it starts at the next record to deliver. If it doesn't, an earlier fetch has
+        // failed, and `#run` fetches again from the first missing record.
         if (this.#isClosed || this.#latest !== answer || this.#offset !== offset) return false;
         this.#logStart = found.logStart ?? 0;
         this.#mustConfirm = !this.#marks.accepts(startId);

@@ -12,7 +12,7 @@ import { checkName } from './job-definition.js';
 import type { BrokerNetwork } from './topic-producer.js';
 import { Topics } from './topics.js';
 
-/** `MOVING`: some partitions are being moved from one member to another. */
+/** The state of a consumer group. `MOVING` means that some partitions are being moved from one member to another. */
 export type GroupState = 'EMPTY' | 'STABLE' | 'MOVING';
 
 export interface GroupSummary {

@@ -22,7 +22,7 @@ import {
 } from './policy.js';
 import type { ArgumentsOption, ProcessorName, TaskMap } from './tasks.js';
 
-// The scheduler enforces the same limits; a test compares them.
+// The limits below are copies of the scheduler's limits. A test checks that they are equal.
 export const priorityMax = 9;
 export const attemptsMax = 100;
 export const retryDelaysMax = 32;
@@ -86,7 +86,10 @@ export interface Submission extends Work {
   readonly traceparent?: string;
   /** If a run of the app already has this key, the call returns that run's id and creates no run. At most 256 bytes. */
   readonly idempotencyKey?: string;
-  /** The key is reserved until the run has ended, and for at least this long after submission. Default: 24 hours. */
+  /**
+   * How long `idempotencyKey` stays reserved, counted from the submission. The key is always reserved at least until
+   * the run has ended. Default: 24 hours.
+   */
   readonly idempotencyMs?: number;
 }
 
@@ -164,7 +167,7 @@ function invalid(message: string): TaskdError {
 export function checkName(name: unknown, what: string): asserts name is string {
   if (name === undefined || name === '') throw invalid(`${what} is not specified: give a non-empty name`);
   if (typeof name !== 'string') throw invalid(`${what} is ${shown(name)}: give its name as a string`);
-  // Skip counting bytes for short names: a character takes at most three bytes.
+  // Count the bytes only if the name could be too long. Each UTF-16 code unit takes at most three bytes in UTF-8.
   if (name.length * 3 > nameLengthMax) {
     const bytes = Buffer.byteLength(name, 'utf8');
     if (bytes > nameLengthMax) throw invalid(`${what} has ${bytes} bytes; at most ${nameLengthMax} are allowed`);
@@ -277,9 +280,11 @@ export function jobPut(
 }
 
 /**
- * The record that submits a single run. Throws INVALID, or TOO_LARGE with the limit that was exceeded. If `clock` is
- * given, also throws INVALID when `runAtMs` is more than `aheadMsMax` in the future. Without this check the submission
- * would succeed, but the run would end as REFUSED. `items` is the number of items passed to `runs.map`.
+ * Returns the record that submits a single run. Throws INVALID, or TOO_LARGE with the limit that was exceeded. `items`
+ * is the number of items passed to `runs.map`.
+ *
+ * If `clock` is given, also throws INVALID when `runAtMs` is more than `aheadMsMax` in the future. Without this check
+ * the submission would succeed, but the run would end as REFUSED.
  * @internal
  */
 export function runSubmit(

@@ -17,7 +17,10 @@ import type { AnyTasks, ProcessorName, TaskMap } from './tasks.js';
 const pageMax = 1_000;
 /** Maximum attempts of `update` while other clients keep changing the same job. */
 const updateTriesMax = 10;
-/** The version of the replay rules (`App.rules`) that a shard needs for `jobs.run` and for the `quartz` dialect. */
+/**
+ * `jobs.run` and the `quartz` dialect need at least this version of the *replay rules* (`App.rules`).
+ * The replay rules say how a shard interprets its records.
+ */
 const jobRunRules = 2;
 
 interface ListOptions {
@@ -167,8 +170,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Creates a run for each scheduled time in the period, even if the job already ran at that time. These runs execute
-   * one at a time, oldest first, and the job's regular runs take precedence. A time that already has an unfinished
-   * backfill run gets no second run, so the call is safe to repeat.
+   * one at a time, oldest first, and the job's regular runs take precedence. If a scheduled time already has an
+   * unfinished backfill run, no second run is created for it. So repeating the call doesn't duplicate unfinished runs.
    */
   async backfill(
     appName: string,
@@ -206,7 +209,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     });
   }
 
-  /** Rejects with NOT_FOUND if there is no such job. */
+  /** Returns a job. Rejects with NOT_FOUND if there is no such job. */
   async get(appName: string, name: string): Promise<Job> {
     return this.#payloads.job(await this.#find(appName, name));
   }
@@ -293,8 +296,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Waits until the scheduler has decided on the change at `offset`. Returns the updated job, or rejects if the
-   * scheduler has rejected the change.
+   * Waits until the scheduler has accepted or refused the change `stored`. Returns the updated job, or rejects if the
+   * change was refused.
    */
   async #decided(name: string, stored: StoredChange): Promise<Job> {
     const { app, offset } = stored;

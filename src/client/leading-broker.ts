@@ -1,12 +1,14 @@
 /**
  * Finds the leader among replicated brokers. That broker leads all partitions, and the others answer NOT_LEADER.
  *
- * A *probe* is a small lookup that only the leader answers without an error. A *search* probes the last known leader
- * first, and then all brokers at once, until one probe succeeds. So a hung broker doesn't delay the search.
+ * A *probe* is a small request that succeeds only on the leader. A *search* sends probes in *rounds* until one
+ * succeeds. The first round probes only the last known leader, if there is one. Later rounds probe all brokers in
+ * parallel, so a hung broker can't block the search.
  *
- * A search begins when a call fails, or when a broker with pending calls sends nothing. If that broker stays silent and
- * another broker is the leader, the connections to the silent broker are reset. The pending calls then fail, and their
- * callers retry. This includes calls to a scheduler that runs in the silent broker's process.
+ * A search begins when a call fails, or when a broker is *silent*: it has pending calls but sends nothing. If that
+ * broker stays silent and another broker is the leader, the connections to the silent broker are reset. All calls on
+ * these connections then fail, and their callers retry. That also applies to calls to a scheduler that runs in the
+ * silent broker's process.
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { type Instance, listedBrokers } from '../discovery/instance.js';
@@ -15,20 +17,25 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
 import { describeTopics } from '../wire/methods.js';
 
-/**
- * Minimum pause between rounds of probes. The pause grows during a long search, because a majority is then probably
- * down.
- */
+/** Minimum pause between rounds of probes. */
 const roundMs = 20;
+/** Maximum pause between rounds of probes. */
 const roundMsMax = 500;
+/**
+ * The pause between rounds is the duration of the search so far, divided by this number. A long search probably means
+ * that most brokers are down, and then frequent probes don't help.
+ */
 const searchMsPerRoundMs = 25;
+/** Interval between checks for silent brokers. */
 const watchMs = 200;
 /**
- * Thresholds for how long a broker with pending calls has been silent, in intervals of `watchMs`. A healthy broker is
- * also silent during a long poll, so the first step is only a probe.
+ * Probe a broker after it has been silent for this many checks. Silence alone doesn't show a failure, because a healthy
+ * broker is also silent during a long poll.
  */
 const probeAfter = 2;
+/** Begin a search after a broker has been silent for this many checks. */
 const searchAfter = 3;
+/** Reset the connections to a broker after it has been silent for this many checks, if another broker is the leader. */
 const abandonAfter = 5;
 /** Once a new leader is found, the old one has this long to answer its probe before its connections are reset. */
 const graceMs = 50;
@@ -40,7 +47,7 @@ interface Member {
   probe: Promise<void> | undefined;
   /** The error of the last probe in the current search. */
   problem: TaskdError | undefined;
-  /** See `Connections.readsWhileWaiting`. */
+  /** How often data had arrived from this broker at the last check. Undefined if no call was pending then. */
   reads: number | undefined;
   /** Number of consecutive `watchMs` intervals in which calls were pending and the broker sent nothing. */
   silent: number;
@@ -67,7 +74,7 @@ export class LeadingBroker {
     this.#connections = connections;
   }
 
-  /** False with a single broker and on Kafka. */
+  /** True if the cluster has replicated brokers. False if it has a single broker, or stores its logs in Kafka. */
   get isReplicated(): boolean {
     return this.#members.length > 0;
   }
@@ -93,7 +100,10 @@ export class LeadingBroker {
     return instances;
   }
 
-  /** Starts watching for silent brokers. Call this before each request to a process that may run a broker. */
+  /**
+   * Starts watching for silent brokers. Call this before each request to a server, if that server's process might
+   * contain a broker.
+   */
   watch(): void {
     if (this.isReplicated) this.#watchLater();
   }
@@ -184,12 +194,13 @@ export class LeadingBroker {
     member.problem = error;
     // A leader that is only busy or slow stays in use.
     if (member === this.#leader && !isTaskdError(error, ErrorCode.BUSY, ErrorCode.DEADLINE)) this.#leader = undefined;
-    // End the search only if most brokers return a permanent error, which means that this client is misconfigured. A
-    // single broker may just have a wrong certificate.
+    // A permanent error ends the search only if most brokers return one, because then this client is misconfigured. If
+    // only one broker returns it, the fault might be that broker's, for example a wrong certificate.
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
     const hinted = this.#members.find(({ address }) => formatAddress(address) === error.hint);
-    // Start a search if this follower reports no leader, or a different leader from ours. Our leader may be hung.
+    // A NOT_LEADER error names the leader in its hint. If it names none, or not the leader that we know, our leader
+    // might be hung, so start a search.
     if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))
       this.check();
     if (isFirst && this.#round !== undefined && hinted !== undefined && hinted !== member) this.#probe(hinted);

@@ -18,7 +18,10 @@ import {
   shareMax,
 } from '../wire/policy-rules.js';
 
-/** The version of the replay rules (`App.rules`) that these settings need. */
+/**
+ * The settings in this file need at least this version of the *replay rules* (`App.rules`).
+ * The replay rules say how a shard interprets its records.
+ */
 export const policyRules = 6;
 
 /** A rate limit: at most `count` runs start in any window of `perMs`. */
@@ -41,14 +44,15 @@ export interface RunPolicy {
   /** Groups related runs, for example by customer. The scheduler serves keys in turn, and applies limits per key. */
   readonly key?: string;
   /**
-   * Maximum number of concurrent runs with this key. If a job has no key, the limit covers the job's runs and parts.
+   * Maximum number of concurrent runs with this key. For a job without a key, the limit applies to all of the job's
+   * runs and their parts together.
    */
   readonly concurrency?: number;
   /** Limits how often runs start, including retries. Applies to the same runs as `concurrency`. */
   readonly rate?: Rate;
   /** The key's weight: how many of its runs start each time the scheduler serves the key. 1 to 1,000. Default 1. */
   readonly share?: number;
-  /** Default 'least-dispatched'. */
+  /** How the run's worker is chosen. Default 'least-dispatched'. */
   readonly strategy?: Strategy;
   /** Only workers with all these tags get the run. */
   readonly tags?: readonly string[];
@@ -74,7 +78,10 @@ export type JobReference = string | { readonly app: string; readonly job: string
 export interface JobPolicy<Time = number> {
   /** What happens if the job fires while an earlier run is unfinished. Default 'queue-one'. */
   readonly overlap?: (typeof overlapNames)[number];
-  /** With overlap 'queue-all', limits the job's waiting runs. With 'allow', limits all its runs. Default 1,000. */
+  /**
+   * With overlap 'queue-all', the maximum number of the job's runs that wait to start. With 'allow', running ones count
+   * too. Runs that wait for a retry don't count. Default 1,000.
+   */
   readonly queueMax?: number;
   /** What to do if the job fires more than a minute late. Default 'once'. */
   readonly missed?: (typeof missedNames)[number];
@@ -94,9 +101,9 @@ export interface JobPolicy<Time = number> {
   readonly calendars?: readonly string[];
   /** The job fires once all these jobs have succeeded since it last fired. At most 10 jobs. */
   readonly after?: readonly JobReference[];
-  /** Maximum age of a successful run that counts for the `after` setting. */
+  /** A successful run of a job listed in `after` is ignored once it is older than this. */
   readonly afterWithinMs?: number;
-  /** Other apps whose jobs may run after this job and read its results. */
+  /** Other apps whose jobs are allowed to list this job in `after`, and to read its results. */
   readonly sharedWith?: readonly string[];
 }
 

@@ -33,7 +33,8 @@ interface QueueState {
   readonly queue: SendQueue<BufferedCall>;
   readonly guard: MarkGuard;
   /**
-   * The producer id last given to this queue. `#identify` checks it, so that the queue never gets the same id twice.
+   * The producer id last given to this queue. A queue that has lost its id (see `SendQueue.isIdentified`) needs a
+   * different one, so `#identify` compares with this field.
    */
   usedId: number;
   /** When the queue's timer fires, or Infinity if no timer is set. */
@@ -70,8 +71,9 @@ export class Producer {
   #isFlushing = false;
   /** Wall-clock time of the first record in this event-loop turn, shared by all batches started in the turn. */
   #turnWallMs = 0;
-  /** 0 until a broker has assigned an id. */
+  /** The latest producer id that a broker has assigned, or 0 if there is none yet. */
   #producerId = 0;
+  /** True if a queue must wait for the acknowledgement of an epoch's first batch before it sends the second. */
   #isFirstAlone = false;
   #isAskingId = false;
   /** Error of the last failed request for a producer id. */
@@ -170,7 +172,7 @@ export class Producer {
     });
   }
 
-  /** Resolves once the send buffer has room for a new call. */
+  /** Resolves once the send buffer has room for another call to `send` or `sendAll`. */
   room(): Promise<void> {
     return new Promise((resolve) => this.#buffer.whenRoom(resolve));
   }
@@ -266,8 +268,8 @@ export class Producer {
     this.#fail(queue.expire(nowMs, this.#idProblem));
     this.#buffer.expire(nowMs - this.#settings.deliveryTimeoutMs, () => noRoom(this.#settings.deliveryTimeoutMs));
     if (queue.isEmpty) return;
-    // Sending requires a producer id and the partition's leader. Until both are known, the timer only has to expire
-    // records. `#touchAll` wakes the queue when the id or the leader arrives.
+    // Sending requires a producer id and the partition's leader. While either is unknown, the queue's timer is set only
+    // for the next delivery timeout. `#touchAll` wakes the queue when the id or the leader becomes known.
     let dueMs = queue.expiryMs();
     if (queue.isIdentified || this.#identify(state)) {
       const leader = this.#topics.locate(topicId, partition);

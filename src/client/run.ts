@@ -26,7 +26,7 @@ export const deadStates: readonly RunState[] = ['DEAD', 'TIMED_OUT'];
  * happened yet.
  */
 export interface Run extends RunLinks {
-  /** `shard:offset`. */
+  /** The run's id, in the form `shard:offset`. */
   readonly id: string;
   readonly app: string;
   /** The job that created the run; empty for a run from `runs.submit`. */
@@ -51,15 +51,20 @@ export interface Run extends RunLinks {
   readonly error: string;
   /** Id of the dead run that this run replays. */
   readonly replayOf?: string;
-  /** For a run of a job with `after`: maps the name of each upstream job to the id of its run. */
+  /** For a run of a job with `after`: maps the name of each job listed in `after` to the id of that job's run. */
   readonly after?: Readonly<Record<string, string>>;
   /** What the run is waiting for, as text. */
   readonly waitsFor: string;
-  /** Set only by `runs.get` and `runs.result`; empty in lists. `runs.result` doesn't load an `argumentsArtifact`. */
+  /**
+   * The run's arguments. Empty in lists: only `runs.get` and `runs.result` return them. If they are stored as an
+   * artifact, only `runs.get` loads them.
+   */
   readonly arguments: Uint8Array;
+  /** The processor's result. Empty in lists: only `runs.get` and `runs.result` return it. */
   readonly result: Uint8Array;
-  /** Digests of the artifacts that hold the arguments and the result. Each is absent if no artifact is used. */
+  /** Digest of the artifact that holds the arguments. Absent if they are not stored as an artifact. */
   readonly argumentsArtifact?: string;
+  /** Digest of the artifact that holds the result. Absent if it is not stored as an artifact. */
   readonly resultArtifact?: string;
   /** The full size of the arguments. Set only if the history truncated them to 8 KiB. */
   readonly argumentsBytes?: number;
@@ -92,10 +97,11 @@ export interface UnsuccessfulRun extends EndedRun {
 /** A part of a run, as `runs.parts` yields it. */
 export interface Part {
   readonly index: number;
-  /** The id and state of the part's latest run. Both are undefined until the part is created. */
+  /** Id of the part's latest run. Undefined until the part is created. */
   readonly id: string | undefined;
+  /** State of the part's latest run. Undefined until the part is created. */
   readonly state: RunState | undefined;
-  /** As in `EndedRun`. */
+  /** The part's decoded result, like `EndedRun.value`. */
   readonly value: unknown;
   readonly result: Uint8Array;
   readonly error: string;

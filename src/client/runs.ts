@@ -244,9 +244,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Call this when a request for a run in `range` has failed. Resolves with true if the caller should look up the run's
    * range again and retry.
    *
-   * That is the case if the broker has switched back to a data folder that this client used earlier. The folder of
-   * `range` is then assumed to be gone for good. If this client may have got `id` from that abandoned folder, the call
-   * rejects with DATA_REPLACED instead.
+   * That happens only if the broker has left the data folder of `range`, and returned to a folder that this client used
+   * before it. The folder of `range` is then assumed to be gone for good. Both folders can have a run with this id. If
+   * this client might have submitted `id` in the folder of `range`, this method rejects with DATA_REPLACED.
    */
   async #hasOtherRange(id: string, range: RunRange | undefined, cause: unknown): Promise<boolean> {
     if (range === undefined || !isTaskdError(cause, ErrorCode.DATA_REPLACED)) return false;
@@ -318,12 +318,15 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Waits until the run has ended. `value` is set only if `state` is SUCCEEDED. To get a typed value for an id that did
    * not come from `submit`, pass the processor name as a type argument: `result<'greet'>(id)`.
    *
-   * Older runs are loaded from the history. Rejects with NOT_FOUND if the history has truncated the result.
+   * If the scheduler no longer has the run, it is loaded from the history. Rejects with NOT_FOUND if the history has
+   * truncated the result.
    *
-   * Rejects with DEADLINE after `timeoutMs` (default: no timeout). If the broker switches to a different data folder,
-   * the call waits for the original folder to return. It rejects with DATA_REPLACED in two cases:
-   * - The broker is restored from an older copy and reuses the id.
-   * - This client got the id from a different folder, and the broker is back on a folder that the client used before.
+   * Rejects with DEADLINE after `timeoutMs` (default: no timeout).
+   *
+   * If the broker is restarted with a different data folder, the call waits until the broker uses the run's folder
+   * again. The call rejects with DATA_REPLACED in two cases:
+   * - The broker is restored from an older copy, and the id now belongs to a different run.
+   * - This client used folder A, then submitted the run in folder B, and the broker has now returned to folder A.
    */
   async result<P extends ProcessorName<T> = never>(
     id: RunId<P>,
@@ -390,9 +393,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 }
 
 /**
- * True if the run was created later than the last run in `range`. The range covers runs that this client submitted,
- * including this run's id. So a later creation time means that either the id was reused or the broker's clock was set
- * back.
+ * True if the run was created later than the last run in `range`. The range contains this run's id, so the run should
+ * be no newer than that last run. If it is newer, either the id was reused or the broker's clock was set back.
  */
 function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
   return range?.startId !== undefined && createdMs > range.toMs;

@@ -1,6 +1,6 @@
 /**
- * Moves the bytes of artifacts between a client and the broker. Every request may be repeated, so a lost connection or
- * a restart of the broker only delays a transfer.
+ * Moves the bytes of artifacts between a client and the broker. Every request is safe to repeat, so a lost connection
+ * or a restart of the broker only delays a transfer.
  */
 
 import { findMissingMax, transferBytesMax, transferRangesMax } from '../../base/artifact-limits.js';
@@ -71,12 +71,15 @@ export class Transfers {
     this.#brokers = brokers;
   }
 
-  /** Calls a method that has no payload. */
+  /** Calls a broker method that carries no artifact bytes. Retries until the method's own deadline. */
   ask<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     return this.#call(method, request, undefined, (message) => message, method.deadlineMs);
   }
 
-  /** Returns the indexes of the digests that the app doesn't have. Renews the leases of the others. */
+  /**
+   * Returns the indexes of the digests for which the app has no artifact. Renews the leases of the artifacts that it
+   * has, for at least `keepMs`. An artifact's *lease* is the time during which the broker won't delete it.
+   */
   async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
     const missing: number[] = [];
     for (let first = 0; first * digestBytes < digests.length; first += findMissingMax) {
@@ -116,8 +119,8 @@ export class Transfers {
   }
 
   /**
-   * Tells the broker to scan this artifact's text for digests. The artifacts with those digests are then kept as long
-   * as this one.
+   * Tells the broker to scan this artifact's text for the digests of other artifacts. The broker keeps those artifacts
+   * for as long as it keeps this one.
    */
   async markText(app: string, digest: Uint8Array): Promise<void> {
     await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {});
@@ -200,8 +203,8 @@ export class Transfers {
   }
 
   /**
-   * Rejects if the digests differ. First asks the broker to verify its copy, so that a damaged copy is repaired, or is
-   * replaced by the next upload.
+   * Rejects with DATA_LOSS if the digests differ. Before rejecting, asks the broker to verify its copy. If the copy is
+   * damaged, the broker either repairs it or lets the next upload replace it.
    */
   async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
     if (Buffer.compare(wanted, found) === 0) return;
@@ -225,7 +228,10 @@ export class Transfers {
     return group.reduce((sum, { size }) => sum + size, 0);
   }
 
-  /** Uploads in parts. Retries once on CONFLICT, because the parts left by an earlier upload may be corrupt. */
+  /**
+   * Uploads in parts, continuing after the parts that the broker already has. CONFLICT means that the stored bytes
+   * don't match the digest. Parts left by an earlier upload can cause that, so the upload is retried once.
+   */
   #putParts(app: string, source: Source, keepMs: number): Promise<number> {
     return this.#resume(app, source, keepMs).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.CONFLICT)) throw error;
@@ -235,7 +241,7 @@ export class Transfers {
 
   async #resume(app: string, source: Source, keepMs: number): Promise<number> {
     const { digest, size } = source;
-    /** Resolves with the number of stored bytes, or Infinity if the artifact is complete. */
+    /** Sends one part. Resolves with the number of bytes stored so far, or Infinity if the artifact is complete. */
     const put = (offset: number, bytes: Uint8Array): Promise<number> => {
       const request = { app, keepMs, ranges: [{ digest, size, offset, length: bytes.length }] };
       return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY);
@@ -254,7 +260,10 @@ export class Transfers {
     return missingBytes;
   }
 
-  /** Calls `use` with the answer, and returns its result. The answer's payload is valid only until `use` returns. */
+  /**
+   * Calls `method` on a broker, with retries. Passes the answer to `use`, and resolves with what `use` returns. The
+   * answer's payload is valid only until `use` returns.
+   */
   async #call<Q, A, QIn, AIn, T>(
     method: Method<Q, A, QIn, AIn>,
     request: QIn,

@@ -13,9 +13,9 @@
  * 4. The progress is committed durably.
  * 5. The member reports to the coordinator that it has released the partition.
  *
- * A partition is *lost* if it may already belong to another member, for example after missed heartbeats. It is dropped
- * immediately, without these steps. The signals of its handlers are aborted, and none of its records is committed or
- * moved to a retry topic.
+ * A partition is *lost* if it might already belong to another member, for example after missed heartbeats. The driver
+ * skips these steps for a lost partition, and aborts the signals of its handlers immediately. It commits no more
+ * progress for the partition, and moves no more of its records to a retry topic.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -254,8 +254,8 @@ export class ConsumerDriver {
   // ---- taking partitions
 
   /**
-   * Starts to consume newly assigned partitions. First looks up their topics, then starts the partitions together. If a
-   * topic isn't found, its partitions start later: `#takeLater` retries the lookup in the background.
+   * Starts to consume newly assigned partitions, once the names of their topics have been looked up. If a topic isn't
+   * found, the other topics' partitions start anyway, and `#takeLater` retries the lookup in the background.
    */
   async #take(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     const ids = [...new Set(holdings.map(({ topicId }) => topicId))];
@@ -338,7 +338,7 @@ export class ConsumerDriver {
     const limitMs = isClosing ? this.#settings.closeTimeoutMs : this.#settings.releaseTimeoutMs;
     if (partition !== undefined) {
       const { clock } = this.#network.runtime;
-      // Reserve the last part of the time limit for the final commits.
+      // Wait for the handlers for at most 85 % of the time limit, to leave time for the final commits.
       const drainEndMs = clock.monotonicMs() + limitMs * 0.85;
       const endMs = clock.monotonicMs() + limitMs * 0.9;
       const drained = this.#consumption.drain(partition, limitMs, isClosing ? 'closing' : 'revoked');
@@ -463,7 +463,7 @@ function isWanted({ isReleasing, isGone }: Holding<OpenPartition>): boolean {
   return !isReleasing && !isGone;
 }
 
-/** True while this member must consume the partition. */
+/** Like `isWanted`, but takes an open partition. Also false once the consumer has removed that partition. */
 function isHeld({ holding, isOver }: OpenPartition): boolean {
   return !isOver && holding !== undefined && isWanted(holding);
 }

@@ -56,11 +56,11 @@ export interface ConsumerOptions {
   readonly sessionTimeoutMs?: number;
   /**
    * When a partition moves to another member, the handlers still running for that partition have this long to finish.
-   * Default 60 s.
+   * After 80 % of this time their signals are aborted. Default 60 s.
    */
   readonly releaseTimeoutMs?: number;
   /**
-   * Which records may be handled at the same time. `concurrency` limits the total.
+   * Which records can be handled at the same time. `concurrency` limits the total number of running handlers.
    * - 'partition' (default): one record per partition.
    * - 'key': up to `concurrencyPerKey` records per key (default 1). Records without a key don't wait for each other.
    * - 'none': any records, in any order.
@@ -90,9 +90,9 @@ export interface ConsumerOptions {
    * - By default, the record is retried once for each delay in the topic's `retryDelaysMs`. If the last attempt
    *   fails too, the record becomes a dead letter.
    * - `{ delaysMs }` uses these delays instead of the topic's.
-   * - `{ inPlace: true }` keeps the record in memory between its attempts. Later records with its key wait until it has
-   *   succeeded or become a dead letter. Needs `order: 'key'`. The count of attempts starts again when the partition
-   *   moves or the consumer restarts.
+   * - `{ inPlace: true }` keeps the record in memory between its attempts. Later records with the same key wait until
+   *   the failed record has succeeded or become a dead letter. Needs `order: 'key'`. The count of attempts starts again
+   *   when the partition moves or the consumer restarts.
    * - `false` disables retries, so `run()` rejects with the error. Consumers without a group never retry.
    */
   readonly retry?: false | { readonly delaysMs?: readonly number[]; readonly inPlace?: boolean };
@@ -109,14 +109,15 @@ export interface ConsumerOptions {
    */
   readonly onAssigned?: (partitions: readonly TopicPartition[]) => unknown;
   /**
-   * Called with partitions that move to another member, after their handlers have ended. Once the returned promise has
-   * resolved, the partitions' offsets are committed and the other member takes over.
+   * Called with partitions that this member gives up, because they move to another member or because the consumer is
+   * closing. The call comes after their handlers have ended. Once the returned promise has resolved, the partitions'
+   * offsets are committed and another member can take over.
    */
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => unknown;
   /**
    * Called with partitions that this consumer has lost without a handover, for example after a session timeout. Another
-   * member may be processing them already, beginning at the last committed offset. Without a group, partitions are lost
-   * only when their topic is deleted.
+   * member might already be processing them, beginning at the last committed offset. Without a group, partitions are
+   * lost only when their topic is deleted.
    */
   readonly onLost?: (partitions: readonly TopicPartition[]) => unknown;
   /**

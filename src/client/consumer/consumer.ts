@@ -122,7 +122,7 @@ export class Consumer {
       for (;;) {
         const next = waiting.shift();
         if (next !== undefined) {
-          // The record's partition was revoked, or the consumer is closing.
+          // Skip the record if its partition was revoked or lost, or if the consumer is closing.
           if (next.handling.abortCause !== undefined) continue;
           this.#driver!.runner.begin(next.handling);
           yield next.handling.records[0]!;
@@ -137,7 +137,7 @@ export class Consumer {
       await running;
     } finally {
       const closed = this.close();
-      // Don't wait for the last record: it will be delivered again.
+      // Abort the record that the loop was processing, so that `close` doesn't wait for it. It will be delivered again.
       this.#driver?.runner.abort(undefined, 'closing');
       await closed;
     }
@@ -159,9 +159,11 @@ export class Consumer {
   }
 
   /**
-   * Starts no more handlers for these partitions until `resume` is called. Without `partitions`, pauses the whole
-   * consumer, even before it runs. Running handlers continue. A partition in `partitions` is ignored unless it is
-   * assigned now. If it is revoked and later reassigned, it is no longer paused.
+   * Starts no more handlers for these partitions until `resume` is called. Running handlers continue. Partitions that
+   * are not currently assigned to this consumer are ignored. A paused partition that is revoked and later reassigned is
+   * no longer paused.
+   *
+   * Without `partitions`, pauses the whole consumer. This also works before `run` is called.
    */
   pause(partitions?: readonly TopicPartition[]): void {
     this.#pause(partitions, true);

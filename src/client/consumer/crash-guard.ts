@@ -13,10 +13,10 @@
  * Before each record, the note "alone N" is committed; N counts the attempts with this record. After `aloneMax`
  * crashes, the record becomes a dead letter.
  *
- * In-place retries need special care. While a record is retried in place, the committed offset can't advance, and each
- * crash resets the record's attempt count. The examination would never reach a later record that causes the crashes. So
- * if an examined record fails, the examination ends. The rest of the partition then waits until the failed record is
- * done and committed.
+ * If an examined record fails and is to be retried in place, the examination ends, because it could get stuck. The
+ * committed offset can't pass a record that waits for a retry, and each crash resets that record's attempt count. So if
+ * a later record causes the crashes, the examination would never reach it. To prevent this, the partition's later
+ * records wait until the failed record is done and committed.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -36,10 +36,13 @@ export interface Taken {
   readonly note: string;
 }
 
+/** A partition is examined after this many crashes in a row. */
 const beganMax = 2;
+/** An examined record becomes a dead letter after this many crashes. */
 const aloneMax = 3;
-/** An examination ends after this many records or this time, whichever comes first. */
+/** An examination ends after this many records. */
 const examinedMax = 100;
+/** An examination ends after this time. Also the time limit for each of its commits. */
 const examinationMs = 30_000;
 /** An examination ends if no record comes for this long. */
 const quietMs = 2_000;

@@ -2,8 +2,8 @@
  * Maintains a member's session with the coordinator of its group: opens the stream, sends heartbeats, and rejoins after
  * interruptions. `member-core.ts` makes the decisions.
  *
- * The core's effects run in order: join, drop lost partitions, release partitions, take new ones. The heartbeat is sent
- * last, so it never reports a partition as released while a handler is still processing a record from that partition.
+ * The core's effects are performed in the order in which the core returns them, and a heartbeat always comes last. So
+ * the consumer is asked to stop work on a lost partition before a heartbeat reports that the member no longer holds it.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
@@ -33,7 +33,9 @@ export interface MemberOptions {
   readonly beatsWhileBlocked: boolean;
   /** If true, other members get the partitions as soon as the connection closes. */
   readonly leavesOnClose?: boolean;
-  /** The load of the partitions that this member holds, for the assignor `least-dispatched`. */
+  /**
+   * Returns the load of each partition that this member holds. Heartbeats carry it to the `least-dispatched` assignor.
+   */
   readonly load?: () => taskd.IPartitionWork[];
 }
 
@@ -59,11 +61,14 @@ const backoffMaxMs = 2_000;
 /** Minimum interval between `trouble` calls during one outage. */
 const reportMs = 500;
 const leaveMs = 3_000;
-/** The event loop counts as blocked after this time: two heartbeat intervals. */
+/**
+ * The event loop counts as blocked after this time (two heartbeat intervals), or after 40 % of the session timeout if
+ * that is shorter.
+ */
 const stallMs = 2_000;
 /**
- * Flow control: the number of messages (*pushes*) that the coordinator may send ahead on the stream. Each time this
- * member receives one, it grants credit for one more.
+ * Flow control: how many messages (*pushes*) the coordinator can send on the stream before it must wait for more
+ * credit. Each time this member receives a push, it grants credit for one more.
  */
 const pushCredit = 64;
 
@@ -281,8 +286,9 @@ export class GroupSession<W> {
   }
 
   #isFinal(error: TaskdError): boolean {
-    // Retry a failed certificate check if this member has joined before. Its connection string is known to work, so the
-    // cause is the server or a wrong clock, and may be temporary.
+    // If this member has joined before, keep retrying when the server's certificate can't be verified. The earlier join
+    // shows that the client is configured correctly. The cause must be the server or a wrong clock, and might be
+    // temporary.
     if (this.#hasJoined && isUnverifiedServer(error)) return false;
     return finalCodes.includes(error.code) && error.retry === Retry.NEVER;
   }

@@ -54,9 +54,9 @@ export class GrouplessTopics {
   /** With `stopAtEnd`: the end offset of each partition when reading began. */
   readonly #ends = new Map<OpenPartition, number>();
   /**
-   * For each partition that has disappeared, the offset at which to resume, by partition key. A topic also disappears
-   * while the broker runs with a different data folder. When the original folder is back, the topic returns with the
-   * same id, and reading resumes at these offsets.
+   * The offset at which to resume each partition that has disappeared, by `partitionKey`. A deleted topic never returns
+   * with the same id. But a topic also disappears if the broker is started with a different data folder. When the
+   * broker uses the original folder again, the topic returns with the same id, and reading resumes at these offsets.
    */
   readonly #resumeOffsets = new Map<number, number>();
   #growthTimer: Timer | undefined;
@@ -120,7 +120,9 @@ export class GrouplessTopics {
     if (added.length > 0) await this.#read(added, true);
   }
 
-  /** Call this after records were processed or read. */
+  /**
+   * With `stopAtEnd`, ends the consumer once every partition is done. Call this after records were read or processed.
+   */
   checkEnd(): void {
     if (!this.#settings.stopAtEnd || !this.#events.isRunning()) return;
     for (const partition of this.#consumption.partitions) {
@@ -130,7 +132,9 @@ export class GrouplessTopics {
     this.#events.ended();
   }
 
-  /** Call this when a broker answers that a partition does not exist, which means that its topic was deleted. */
+  /**
+   * Stops reading a deleted topic. Call this when a broker answers that one of the topic's partitions does not exist.
+   */
   gone({ topic, topicId }: OpenPartition): void {
     if (!this.#events.isRunning()) return;
     const gone = [...this.#consumption.partitions].filter((each) => each.topicId === topicId);
@@ -148,6 +152,7 @@ export class GrouplessTopics {
     void this.#await(topic);
   }
 
+  /** Waits until a deleted topic exists again, then starts reading it. */
   async #await(topic: string): Promise<void> {
     while (this.#events.isRunning()) {
       try {
@@ -175,7 +180,7 @@ export class GrouplessTopics {
     });
   }
 
-  /** `isNew`: the partitions were created after the consumer started. */
+  /** Starts reading these partitions. `isNew` is true if they appeared after the consumer started. */
   async #read(partitions: readonly OpenPartition[], isNew: boolean): Promise<void> {
     for (const partition of partitions) this.#consumption.partitions.add(partition);
     await this.#events.assigned(partitions);

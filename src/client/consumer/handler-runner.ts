@@ -25,7 +25,7 @@ import { elapse } from './waiting.js';
 import type { PartitionWork, Task, WorkQueue } from './work-queue.js';
 
 export interface RunnerOptions {
-  /** 0: no limit. */
+  /** Time limit for one handler call, or 0 for no limit. */
   readonly handlerTimeoutMs: number;
   /** Set if failed records are retried in place. Each handler call then has one record. */
   readonly inPlace: InPlaceRetries | undefined;
@@ -51,10 +51,11 @@ export interface RunnerEvents {
 /** At the time limit, the runner aborts the handler's signal. It then waits this long for the handler to end. */
 const stopGraceMs = 10_000;
 /**
- * If a handler's timeout fires more than this many ms late, the event loop was blocked. The timeout is then extended by
- * the length of the delay, up to `extensionsMax` times.
+ * If a handler's timeout fires more than this many ms late, the event loop was blocked. The handler then gets as much
+ * extra time as the timeout was late.
  */
 const blockedMs = 100;
+/** How often one handler call can get extra time because the event loop was blocked. */
 const extensionsMax = 10;
 /** A handler that runs longer than this is reported once. */
 const slowMs = 60_000;
@@ -151,7 +152,10 @@ export class HandlerRunner {
     }
   }
 
-  /** Suspends the handler timeout. Used when the program reads with `for await`, and hasn't taken these records yet. */
+  /**
+   * Cancels the handler timeout until `begin` is called. With `for await`, this covers the time in which the record
+   * waits for the program's loop to ask for it.
+   */
   hold(handling: Handling): void {
     handling.startedMs = Number.POSITIVE_INFINITY;
     this.#timers.cancel(handling.timer);
@@ -274,9 +278,9 @@ export class HandlerRunner {
   }
 
   /**
-   * Copies each record to a retry or dead-letter topic. A record counts as done only once its copy is stored. Failed
-   * copies are retried for as long as this consumer owns the partition. A record that is retried in place is copied
-   * only when it becomes a dead letter.
+   * Copies each record to a retry or dead-letter topic. A record counts as done only once its copy is stored. If
+   * storing a copy fails, the runner keeps trying for as long as this consumer owns the partition. A record that is
+   * retried in place is copied only when it becomes a dead letter.
    */
   async #moveAll(
     handling: Handling,

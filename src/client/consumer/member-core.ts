@@ -19,8 +19,8 @@
  * These rules prevent two members from processing the same partition at the same time:
  * - Each heartbeat lists the partitions that the member holds, in `owned`. A partition stays in this list until all its
  *   handlers have ended and its progress is committed.
- * - No handler starts while the session is *in doubt*. In this state, the coordinator may have removed the member and
- *   assigned its partitions to others. The member joins again, and resumes when the first push arrives on the new
+ * - No handler starts while the session is *in doubt*, which means that the coordinator might have removed the member
+ *   and assigned its partitions to others. The member joins again, and resumes when the first push arrives on the new
  *   stream.
  * - The session is in doubt once the last confirmed heartbeat (or join) is older than the session timeout. The member
  *   measures this age from when it sent the heartbeat. The coordinator measures from when the heartbeat arrived, so the
@@ -88,8 +88,9 @@ const heartbeatMsMin = 50;
 /** The member shortens the session timeout by this fraction to allow for clock drift. */
 const clockMargin = 0.02;
 /**
- * After a disconnect, new handlers may start only for this long. The coordinator waits twice as long before it removes
- * the member. The margin is needed because the coordinator may notice the disconnect first.
+ * After a disconnect, the member keeps starting handlers for this long. The coordinator waits twice as long before it
+ * removes the member. The difference is a safety margin, because the coordinator can notice the disconnect before the
+ * member does.
  */
 const disconnectGraceMs = 500;
 /**
@@ -108,13 +109,13 @@ export class MemberCore<W> {
   #heartbeatMs = groupBeatMs;
   /** When the member sent the latest join or heartbeat that the coordinator has confirmed. */
   #heardMs = Number.NEGATIVE_INFINITY;
-  /** When the last stream was lost; infinity while there is a stream. */
+  /** When the stream was lost. Reset to infinity when the first push arrives on a new stream. */
   #lostMs = Number.POSITIVE_INFINITY;
   /** When the current stream was opened. Used until its first push arrives. */
   #openedMs = Number.NEGATIVE_INFINITY;
   #beatNumber = 0;
   #beatMs = 0;
-  /** Heartbeats that the coordinator has not confirmed, by number. */
+  /** Heartbeats that the coordinator has not confirmed, oldest first. */
   #unconfirmed: SentBeat[] = [];
   #beatDueMs = Number.POSITIVE_INFINITY;
   #mustBeat = false;
@@ -159,7 +160,7 @@ export class MemberCore<W> {
     return nowMs <= this.#heardMs + this.#sessionTimeoutMs * (1 - clockMargin);
   }
 
-  /** Returns the effects since the last call. */
+  /** Returns the effects that were requested since the last call, and clears the list. */
   take(): MemberEffect<W>[] {
     const effects = this.#effects;
     if (this.#mustBeat && this.#state === 'in') {

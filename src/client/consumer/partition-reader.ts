@@ -34,15 +34,18 @@ export interface ReaderEvents {
 
 export interface ReaderOptions {
   /**
-   * Name of the topic. A *retry topic* holds records that a group failed to process and will try again. When reading a
-   * retry topic, this is the name of the topic that the records came from.
+   * The topic name that handlers see in the records. Normally this is the topic being read. For a *retry topic*, which
+   * holds records that a group failed to process and will try again, it is the topic that the records came from.
    */
   readonly topic: string;
-  /** Set only for a retry topic: the group that owns it. Each record has its failure history in a header. */
+  /**
+   * The group that owns the retry topic being read. Undefined for other topics. The records of a retry topic have their
+   * failure history in a header.
+   */
   readonly retryOf: string | undefined;
   /**
    * If true, each record gets its own copy of its bytes. Otherwise records share their batch's buffer, so one waiting
-   * record keeps the whole batch in memory. `bytesMax` doesn't count that memory.
+   * record keeps the whole batch in memory, although only that record's bytes count towards `bytesMax`.
    */
   readonly copiesRecords: boolean;
   /**
@@ -137,7 +140,10 @@ export class PartitionReader {
     );
   }
 
-  /** Adds the records of a batch to the queue. By default, they point into one uncompressed copy of its body. */
+  /**
+   * Adds the records of a batch to the queue. Unless `copiesRecords` is set, the records share one uncompressed copy of
+   * the batch's body.
+   */
   #add(header: BatchHeader, bytes: Uint8Array): void {
     const from = this.#work.fetchedEnd;
     const { baseOffset, recordCount, appendTimestamp } = header;
@@ -182,7 +188,8 @@ export class PartitionReader {
     const { topic, retryOf } = this.#options;
     const note = retryOf === undefined ? undefined : headers.find(({ name }) => name === failureHeader);
     const failure = note === undefined ? undefined : readFailure(note.value);
-    // Ignore records of another group. A program with write access to the topic may have copied them here.
+    // Ignore records of another group. A program with write access might have copied them into this retry topic, or two
+    // groups might share the topic (see `retryTopicNames`).
     if (failure !== undefined && failure.group !== retryOf) return undefined;
     return new ConsumerRecord({
       topic,
@@ -208,7 +215,10 @@ export class PartitionReader {
   }
 }
 
-/** Copies the record's bytes. Avoids `Buffer.from`, because a small Buffer keeps Node's shared pool slab in memory. */
+/**
+ * Copies the record's bytes. Avoids `Buffer.from`, which puts small copies into a larger buffer that Node.js shares.
+ * One waiting record would keep that whole buffer in memory.
+ */
 function copyOf(record: StoredRecord): StoredRecord {
   const { key, value, headers } = record;
   return {

@@ -28,8 +28,8 @@ export function deadTopicName(group: string, topic: string): string {
 /**
  * Returns the names of all topics that may hold the group's retries for `topic`. New retries go to the first one.
  *
- * If the group name contains dots, the list also includes the legacy topic name from taskd's first release. Legacy
- * names can collide between groups, so consumers skip records that belong to a different group.
+ * If the group name contains dots, the list also includes the name that taskd's first release used. Two groups can have
+ * the same topic under that older naming, so consumers skip records that belong to a different group.
  */
 export function retryTopicNames(group: string, topic: string): readonly string[] {
   const name = retryTopicName(group, topic);
@@ -58,9 +58,9 @@ function namePart(group: string): string {
 const retryOrDeadName = /^(?:retry|dlq)\.(?:\.([1-9]\d*)\.(.*)|[^.]+\.(.+))$/;
 
 /**
- * Returns the source topic of the retry or dead-letter topic `name`, or undefined for any other kind of topic. Names
- * from the first release are ambiguous: `retry.a.b.c` is read as group a and topic b.c, although it may belong to group
- * a.b and topic c.
+ * If `name` is a retry or dead-letter topic, returns the topic that its records came from. Otherwise returns undefined.
+ * Names from taskd's first release are ambiguous: `retry.a.b.c` is read as group a and topic b.c, but could also belong
+ * to group a.b and topic c.
  */
 export function retriedTopic(name: string): string | undefined {
   const [, dots, groupAndTopic, topic] = retryOrDeadName.exec(name) ?? [];

@@ -13,14 +13,15 @@
  *   `'key'`, records with the same key start in offset order, `concurrencyPerKey` at a time; records without a key
  *   never wait. With `'none'`, no record waits. If the handler takes batches, `order` is ignored, and each partition
  *   runs one batch at a time.
- * - A record that is retried in place is *blocking* from its first failure until it is done: no further record with its
- *   key starts. Between its attempts it is PARKED, and doesn't count as a running handler.
+ * - A record that is retried in place is *blocking* from its first failure until it is done: no other record with the
+ *   same key starts. Between attempts, the blocking record is PARKED and doesn't count as a running handler.
  * - The `doneEnd` of a partition is the offset to commit: all records below it are done. Records above `doneEnd` stay
  *   in the queue even if they are done, and the queue holds at most `aheadMax` records per partition. So if one handler
  *   never ends, its partition stalls `aheadMax` records later.
- * - A *stopped* partition hands out only records below `startedMax`, the highest offset started so far. Once they are
- *   done, every started record is below `doneEnd`, so the group member that takes over the partition reprocesses
- *   nothing. A *dropped* partition hands out nothing.
+ * - A partition is *stopped* before it moves to another group member. It then hands out only records below
+ *   `startedMax`, the highest offset started so far. Once all records up to `startedMax` are done, the commit covers
+ *   every record that was started, so the other member processes no record a second time.
+ * - A *dropped* partition hands out nothing.
  */
 import { assert } from '../../base/errors.js';
 
@@ -137,6 +138,7 @@ export interface WorkQueueOptions {
   readonly batchRecords: number;
 }
 
+/** The fetched records of all partitions of one consumer. The rules are at the top of the file. */
 export class WorkQueue<R> {
   readonly #order: Order;
   readonly #concurrency: number;
@@ -148,7 +150,7 @@ export class WorkQueue<R> {
   #runningCount = 0;
   #bytes = 0;
   #isPaused = false;
-  /** While there are reserved partitions, `next` returns nothing. */
+  /** The partitions that were passed to `reserve`. While there are any, `next` returns nothing. */
   readonly #reserving = new Set<PartitionWork<R>>();
 
   constructor(options: WorkQueueOptions) {
@@ -246,8 +248,9 @@ export class WorkQueue<R> {
   }
 
   /**
-   * The handler for the records of one `next` call has ended. `isDone` is false if the records will be handled again,
-   * by this member or another one. Returns true if `doneEnd` has advanced.
+   * Call this when the handler for `tasks` has ended. `tasks` is the result of one call to `next` or `nextOf`. `isDone`
+   * is false if the records will be handled again, by this member or another one. Returns true if `doneEnd` has
+   * advanced.
    */
   finished(tasks: readonly Task<R>[], isDone: boolean): boolean {
     const work = tasks[0]!.work;
@@ -271,7 +274,10 @@ export class WorkQueue<R> {
     return work.doneEnd > before;
   }
 
-  /** Call this when a running record has failed. No further record with its key starts until it is finished. */
+  /**
+   * Call this when a running record has failed and is to be retried in place. No other record with the same key starts
+   * until the failed record is finished.
+   */
   block(task: Task<R>): void {
     const { work, line } = task;
     if (work.blocking.has(task)) return;
