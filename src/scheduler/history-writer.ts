@@ -30,7 +30,7 @@ const retryMs = 1_000;
 const readMsMax = 30_000;
 /** Maximum number of runs per batch. Each run holds up to 128 KiB of arguments and result in memory. */
 const batchMax = 1_000;
-/** A round may start early once a shard has this many runs to write. */
+/** When a shard has this many runs to write, `#dispatched` starts the next round early. */
 const earlyBatchMin = 256;
 /** Maximum wait for all shards to load at startup. After that, writing begins with the shards that are ready. */
 const startMsMax = 60_000;
@@ -42,10 +42,16 @@ interface Queue {
   taken: EndPosition;
   /** The last run that was written. */
   written: EndPosition;
-  /** Set while unwritten runs are missing from the shard's memory. `ids` and `head` then come from the backlog. */
+  /**
+   * Reads runs from the shard's log. Set only while some unwritten runs have been evicted from the shard's memory.
+   * `ids` and `head` then come from this backlog.
+   */
   backlog: HistoryBacklog | undefined;
+  /** Ids of the runs to write, in the order in which they ended. */
   ids: readonly number[];
+  /** Index in `ids` of the run after `head`. */
   next: number;
+  /** The next run to write, or undefined if it hasn't been looked up yet. */
   head: RunSnapshot | undefined;
 }
 
@@ -181,9 +187,9 @@ export class HistoryWriter {
   }
 
   /**
-   * False while shards are still loading at startup. The runs of all shards are written in order of end time, and a
-   * shard that is still loading may have the oldest ones. This matters after an upgrade, when a data folder may hold
-   * many unwritten runs.
+   * False while the app directory or a shard is still loading at startup. The wait for shards ends after `startMsMax`.
+   * The writer waits because it writes the runs of all shards in order of end time, and a shard that is still loading
+   * may have the oldest ones. This matters after an upgrade, when a data folder may hold many unwritten runs.
    */
   #mayStart(): boolean {
     if (!this.#apps.isCaughtUp) return false;
@@ -269,7 +275,8 @@ export class HistoryWriter {
       this.#add(batch, first, run);
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
-      // End the batch here: the backlog's unread runs may be older than the runs of the other shards.
+      // This queue must be refilled from its backlog, so end the batch. Continuing with the other shards could break
+      // the order of end times, because the backlog's next runs may have ended earlier than theirs.
       if (first.backlog !== undefined && isEmpty(first)) break;
     }
     return batch;
@@ -291,7 +298,8 @@ export class HistoryWriter {
     if (this.#topicId === undefined) {
       const config = { retentionBytes: historyTopicBytes };
       this.#topicId = (await this.#deps.ensureTopic(historyTopicName, 1, config)).topicId;
-      // The broker starts reading a new history topic only on the first query, so send one now.
+      // The broker starts reading a new history topic only when it gets the first query about the history. This call is
+      // such a query. Its answer isn't needed.
       await this.#deps.historyEnds();
     }
     return this.#topicId;

@@ -55,7 +55,7 @@ export class RecordReader {
 
   /**
    * Resolves with the record at `offset`, or undefined if it is no longer in the log. Rejects with BUSY if
-   * `requestsMax` records are already being read, and with DRAINING after `close`.
+   * `requestsMax` records are already being read. After `close`, rejects with DRAINING.
    */
   async at(offset: number): Promise<StoredRecord | undefined> {
     const place = this.#space.placeOf(offset);
@@ -105,13 +105,14 @@ export class RecordReader {
   }
 
   /**
-   * Reads the records at these sorted offsets, and stops after about `bytesMax` bytes. Returns at least one entry.
-   * Rejects if the log is damaged or was replaced, whereas `all` would report the records as missing.
+   * Reads the records at these sorted offsets. It can stop early, and always stops after about `bytesMax` bytes. The
+   * result has an entry for at least the first offset. Rejects if the log is damaged or was replaced, whereas `all`
+   * would report the records as missing.
    */
   async copies(offsets: Float64Array, bytesMax: number): Promise<(StoredRecord | undefined)[]> {
     const space = this.#space;
-    // Read either records that exist only as copies in Carry records, or ordinary records. Mixing the two could require
-    // reading backwards, which a pass can't do.
+    // Records below `space.base` exist only as copies in Carry records. One call reads either only such copies, or only
+    // ordinary records. Mixing the two could require reading backwards, which a pass can't do.
     const carried = lastAtMost(offsets, space.base - 1) + 1;
     const places = offsets
       .slice(0, Math.min(carried || offsets.length, copiesMax))
@@ -180,8 +181,8 @@ export class RecordReader {
 
   /**
    * Reads the records at the sorted offsets in `targets`, and hands them to the callback `each`. Stops early if the
-   * next target is more than `gapMax` offsets ahead, or `each` returns false. If the log can't be read up to the next
-   * target, resolves with the error.
+   * next target is too far ahead (see `isNear`), or if `each` returns false. If the log can't be read up to the next
+   * target, the promise resolves with the error instead of rejecting.
    */
   #pass(
     targets: Float64Array,

@@ -70,7 +70,7 @@ const appVerbs = ['submit', 'manage', 'work'] as const;
 export interface SchedulerOptions {
   /** Number of shards for a new cluster. Ignored for an existing cluster. */
   readonly shards: number;
-  /** Returns the newest version in core/replay-rules.ts that every running scheduler supports. Never rejects. */
+  /** Returns the newest replay rules (see core/replay-rules.ts) that all running schedulers support. Never rejects. */
   readonly replayRules: () => Promise<number>;
   /** If undefined, alarms are disabled. */
   readonly alarms?: AlarmOptions | undefined;
@@ -175,7 +175,7 @@ export class Scheduler {
     if (this.#stall !== undefined) this.addDirectAlarm(this.#stall);
   }
 
-  /** Registers an alarm. Its messages carry this scheduler's node id, and `listAlarms` includes it while active. */
+  /** Registers an alarm. Its messages carry this scheduler's node id. `listAlarms` lists the alarm if it is active. */
   addDirectAlarm(alarm: DirectAlarm): void {
     alarm.server = this.#nodeId;
     this.#directAlarms.push(alarm);
@@ -200,13 +200,13 @@ export class Scheduler {
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
   }
 
-  /** True if no shard has reached its log recently. Ignores damaged shards. See `StaleGuard.isSilent`. */
+  /** True if no shard's log has been reachable recently. Ignores damaged shards. See `StaleGuard.isSilent`. */
   get isSilent(): boolean {
     const drivers = this.#drivers().filter(({ isDamaged }) => !isDamaged);
     return drivers.length > 0 && drivers.every(({ staleGuard }) => staleGuard.isSilent);
   }
 
-  /** A scheduler that is cut off and `isSilent` refuses calls for apps and shards: another may have newer state. */
+  /** Pass true if another scheduler may have newer state. Calls for apps and shards then fail while `isSilent`. */
   setCutOff(isCutOff: boolean): void {
     this.#isCutOff = isCutOff && this.isSilent;
     if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());

@@ -79,8 +79,9 @@ export class ShardDriver {
   #rulesCheckedMs: number = Number.NEGATIVE_INFINITY;
   /** When the end of the log was last checked. */
   #logReadMs = 0;
-  /** The epoch of the latest Acquire or Release. `#seenMs` is when this process first saw that epoch. */
+  /** The shard's epoch at the last call of `#mayAcquire`. */
   #seenEpoch = -1;
+  /** When this process first saw `#seenEpoch`. */
   #seenMs: number;
   /** Counters for metrics. */
   dispatchesTotal = 0;
@@ -127,17 +128,17 @@ export class ShardDriver {
     return this.#state;
   }
 
-  /** True while the core's state is up to date with the log, whether or not this process owns the shard. */
+  /** True in the states FOLLOWING and ACTIVE: the core has caught up with the log, and replays new records. */
   get isFollowing(): boolean {
     return this.#state === 'active' || this.#state === 'following';
   }
 
-  /** True if the log can be reached and the core's state is up to date. */
+  /** True if `isFollowing` is true and the driver has reached the end of the log within the last `silentMs`. */
   get isCurrent(): boolean {
     return this.isFollowing && this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
   }
 
-  /** True if the core's state is up to date, but the Acquire can't be written. Queries are then answered anyway. */
+  /** True if the core is up to date, but our Acquire record can't be written. Queries are still answered then. */
   get isReadOnly(): boolean {
     if (!this.#block.isBlocked || this.isDamaged || this.staleGuard.isLogAway) return false;
     return this.#runtime.clock.monotonicMs() - this.#logReadMs < silentMs;
@@ -291,7 +292,7 @@ export class ShardDriver {
       this.#seenEpoch = epoch;
       this.#seenMs = now;
     }
-    // Reclaim a shard that is still held by this node's previous process, which has exited.
+    // The log names this node as the owner, for example from before a restart. Acquire the shard again.
     if (owner?.owner === this.#scheduler.nodeId) return true;
     const isMine = this.#scheduler.assignment.isMine(this.shard, owner === undefined ? 0 : this.#seenMs, owner);
     if (isMine !== undefined) return isMine;

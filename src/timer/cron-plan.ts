@@ -120,8 +120,9 @@ class EveryMatchPlan implements CronPlan {
       const sec = wall - segment.offsetSec;
       if (sec < segment.endSec) return sec > lastSec ? undefined : sec * 1_000;
       // A segment is a period with a constant UTC offset. The match is past the end of this segment, so search again
-      // from the start of the next one. If the clocks go back there, an earlier wall time may match. If two searches in
-      // a row find the same wall time, skip the segments in between and continue shortly before that time.
+      // from the start of the next one: if the clocks go back there, an earlier wall time may match. If two searches in
+      // a row find the same wall time, no earlier one matches. Then jump to `offsetSecMax` before that time, instead of
+      // visiting each segment on the way.
       after = segment.endSec - 1;
       if (wall === before) after = Math.max(after, wall - offsetSecMax);
       before = wall;
@@ -155,7 +156,10 @@ class TimesOfDayPlan implements CronPlan {
     return undefined;
   }
 
-  /** Returns the first instant with this wall time. If the clocks skip this time, returns the end of the gap. */
+  /**
+   * Returns the first instant at which the zone's clocks show the time `wall`. If the clocks jump over that time,
+   * returns the instant of the jump.
+   */
   #instantOf(wall: number): number {
     let segment = this.#zone.segmentAt(wall - offsetSecMax);
     for (;;) {

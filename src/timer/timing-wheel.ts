@@ -89,7 +89,7 @@ export class TimingWheel {
   /** One bit per slot, set while its list isn't empty. */
   readonly #busy: Int32Array = new Int32Array((levels * slotsPerLevel) / 32);
 
-  /** `startMs` is the wheel's initial time, on any clock. It is rounded down. */
+  /** `startMs` is the wheel's initial time, and is rounded down. The wheel works with wall-clock or monotonic time. */
   constructor(startMs: number) {
     this.#startMs = Math.floor(startMs);
     const capacity = 4_096;
@@ -237,8 +237,8 @@ export class TimingWheel {
   }
 
   /**
-   * Moves each timer of a slot, or of the overflow list, to its new level. Called when the tick reaches that list. The
-   * timers of a slot move down by at least one level.
+   * Moves each timer of a slot, or of the overflow list, to its new level. The timers of a slot move down by at least
+   * one level. Called when the tick reaches the start of the slot, or a multiple of `horizonMs` for the overflow list.
    */
   #spread(list: number): void {
     this.#moveAll(list, firingList);
@@ -313,7 +313,7 @@ export class TimingWheel {
     return this.#next[list] === list;
   }
 
-  /** The first busy slot of the first busy level; -1 when all timers are in the overflow list, or none is armed. */
+  /** Returns the first non-empty slot of the lowest level that has timers, or -1 if all levels are empty. */
   #firstBusySlot(): number {
     // Slots before the current tick are empty, so the lowest busy slot of a level is also the next one due.
     for (let word = 0; word < this.#busy.length; word++) {

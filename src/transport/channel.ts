@@ -120,7 +120,7 @@ export class Channel implements ConnectionEvents {
   get isTimeSliced(): boolean {
     return this.#backlog !== undefined;
   }
-  /** True if a part of the last chunk was postponed. */
+  /** True while received bytes that `postpone` has kept are waiting to be handled. */
   get hasRest(): boolean {
     return this.#rest !== undefined;
   }
@@ -131,7 +131,10 @@ export class Channel implements ConnectionEvents {
   get queuedBytes(): number {
     return this.out.pendingBytes + this.#connection.queuedBytes;
   }
-  /** Bytes held in memory for this peer: output that it hasn't read yet, plus input that we have postponed. */
+  /**
+   * Bytes held in memory for this peer: output that is queued in the connection, plus input that we have postponed.
+   * Output that is sent directly from files doesn't count.
+   */
   get unreadBytes(): number {
     const { queuedBytes, queuedFileBytes = 0 } = this.#connection;
     return queuedBytes - queuedFileBytes + (this.#rest?.length ?? 0);

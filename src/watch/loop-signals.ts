@@ -57,7 +57,8 @@ export class LoopSignals {
    */
   announce(leases: readonly { readonly token: number }[]): boolean {
     const words = this.#words;
-    // Set CALLED to its maximum while writing the tokens, so that `shut` can't return a half-written list.
+    // `shut` reports the tokens from index CALLED on. Set CALLED to its maximum while writing the tokens, so that
+    // `shut` reports no tokens instead of a half-written list.
     Atomics.store(words, Word.CALLED, announcedMax);
     for (let i = 0; i < leases.length; i++) this.#numbers[1 + i] = leases[i]!.token;
     this.#numbers[0]! += leases.length;
@@ -83,7 +84,7 @@ export class LoopSignals {
 
   // Methods for the thread.
 
-  /** Returns how long the event loop has been blocked. */
+  /** Returns the time since the event loop's last `heartbeat`. */
   silentMs(nowMs: number): number {
     return ((nowMs | 0) - Atomics.load(this.#words, Word.HEARTBEAT)) | 0;
   }

@@ -17,7 +17,7 @@ import { GatherBuffer, gatherBlockBytes } from './gather-buffer.js';
 
 /** The maximum lengths of frames. They depend on the connection's state: they are lower until the handshake is done. */
 export interface FrameLimits {
-  /** Frames up to this `length` are allowed for every method. */
+  /** A frame whose header field `length` is at most this value is allowed for every method. */
   readonly anyMethodMax: number;
   /** The maximum `length` of this method's frames. Only needed for frames above `anyMethodMax`. */
   ofMethod(method: number): number;
@@ -55,7 +55,7 @@ export class FrameDecoder {
   /** Receives the parts of the current payload, of which `#payloadBytesLeft` bytes have yet to arrive. */
   #takePart: TakePart | undefined;
   #payloadBytesLeft = 0;
-  /** True if `openPayload` has decided that the gathered frame is passed on whole, not in parts. */
+  /** True if `openPayload` returned undefined for the current frame. The frame is then gathered and passed on whole. */
   #mustGather = false;
   #isStopped = false;
   #isHalted = false;
@@ -220,8 +220,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Returns the size of the frame at `at`. The frame's first 8 bytes must have arrived. Throws if the length is not
-   * allowed.
+   * Returns the size of the frame at `at`, including its 4-byte field `length`. The frame's first 8 bytes must have
+   * arrived. Throws if the length is not allowed.
    */
   #check(buffer: Buffer, at: number): number {
     const length = readU32(buffer, at);

@@ -16,21 +16,24 @@ import { checkLength, type FrameLimits } from './frame-decoder.js';
 import type { Codec } from './methods.js';
 import protobuf from './protobuf.js';
 
-/**
- * A new slab is `slabTurns` times as large as the data that was written in the last turn of the event loop. So an idle
- * connection needs little memory, and a busy connection rarely allocates.
- */
+/** Minimum size of a new slab. */
 const slabBytesMin = 512;
+/** Maximum size of a new slab. */
 const slabBytesMax = 64 * 1024;
+/**
+ * Within those limits, a new slab is this many times as large as the data written to the slab in the last event-loop
+ * turn. So an idle connection needs little memory, and a busy connection rarely allocates.
+ */
 const slabTurns = 16;
 /** Payloads up to this size are copied, which is cheaper than sending a separate chunk. */
 const copyBytesMax = 4 * 1024;
 
 /**
- * Protobuf tags of `credit` (field 14, only in requests that open a stream) and `deadline_ms` (field 15, in all
- * requests). Sending the initial flow-control credit with the request saves a round trip.
+ * Protobuf tag of `credit`, the initial flow-control credit. Only requests that open a stream have this field. Sending
+ * the credit with the request saves a round trip.
  */
 const creditTag = 14 << 3;
+/** Protobuf tag of `deadline_ms`. All requests have this field. */
 const deadlineTag = 15 << 3;
 
 /** A frame to send. The same object can be used for the next frame as soon as `write` returns. */
@@ -45,8 +48,9 @@ export class OutboundFrame {
   message: unknown;
   /** With `Flag.CRC`, must not contain file regions. The writer doesn't read files, so it couldn't checksum them. */
   payload: readonly Piece[] | undefined;
-  /** `credit` and `deadlineMs` are appended to the meta. A value of 0 is omitted. */
+  /** Appended to the meta as the field `credit`, unless it is 0. */
   credit = 0;
+  /** Appended to the meta as the field `deadline_ms`, unless it is 0. */
   deadlineMs = 0;
 }
 

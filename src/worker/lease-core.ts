@@ -95,8 +95,10 @@ export interface ClaimLists {
 }
 
 /**
- * `start`: the lease was queued and will start. `repeat`: the worker has this lease already, so ignore the dispatch.
- * `return`: the lease must not start here, so return it to the owner.
+ * What the driver must do with a dispatch:
+ * - `start`: nothing yet. The lease is now queued, and waits for a slot.
+ * - `repeat`: ignore the dispatch, because the worker already has this lease.
+ * - `return`: return the lease to the owner, because it must not start here.
  */
 export type DispatchAction = 'start' | 'repeat' | 'return';
 
@@ -106,8 +108,8 @@ export class LeaseCore<L extends HeldLease> {
   readonly #folders = new Map<number, FolderLeases<L>>();
   #currentFolder = new FolderLeases<L>();
   /**
-   * The first queue holds leases subject only to the worker's slot limit. It is followed by one queue for each
-   * processor with its own limit.
+   * The queues of leases that wait for a slot. The first is for processors without their own slot limit. After it comes
+   * one queue for each processor that has such a limit.
    */
   readonly #slotQueues: SlotQueue<L>[] = [new SlotQueue<L>(new Slots(Number.POSITIVE_INFINITY), isQueued)];
   #nextQueue = 0;
@@ -319,7 +321,9 @@ export class LeaseCore<L extends HeldLease> {
     return true;
   }
 
-  /** Forgets a lease that was cleared to start, but whose session ended before the processor was called. */
+  /**
+   * Forgets a lease that `next` or `begun` allowed to start, but whose session ended before the processor was called.
+   */
   drop(lease: L): void {
     if (lease.phase === LeasePhase.RUNNING) this.#forgetUnstarted(lease);
   }
@@ -401,7 +405,9 @@ export class LeaseCore<L extends HeldLease> {
     return running;
   }
 
-  /** Removes and returns the leases that have waited too long for a slot. The caller must hand them back to the owner. */
+  /**
+   * Removes and returns the leases that have waited too long for a slot. The caller must hand them back to the owner.
+   */
   takeStuck(nowMs: number): L[] {
     if (this.#queuedCount === 0 || !this.#isClaimed || !this.isValid(nowMs)) return [];
     return this.#forgetAll(LeasePhase.QUEUED, (lease) => {

@@ -34,7 +34,7 @@ const answerLateMs = 500;
 const lookAgainMs = 200;
 const backoffMinMs = 20;
 const backoffMaxMs = 1_000;
-/** Delay before an outage is first reported. Also the minimum time between two reports. */
+/** Delay before the first warning that the worker has no session. Also the minimum time between two such warnings. */
 const reportMs = 500;
 /** Maximum backoff after the cluster rejects the worker's token. It is long because the fix needs an operator. */
 const refusedMs = 60_000;
@@ -88,7 +88,7 @@ interface OpenSession {
   stream: ClientStream | undefined;
   pushesTaken: number;
   pingDueMs: number;
-  /** See `SessionPingRequest.is_full`. */
+  /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
   isFull: boolean;
   /** When to ask whether another scheduler owns the app; undefined if all pings are answered. */
   ownerCheckDueMs: number | undefined;
@@ -140,7 +140,10 @@ export class OwnerSession {
     return this.#session?.connection;
   }
 
-  /** See `RunLogs`. */
+  /**
+   * Where `RunLogs` sends the log lines of runs. 'none' if the scheduler doesn't store them. Undefined until there is a
+   * session whose claim has been answered.
+   */
   get logTarget(): LogTarget | 'none' | undefined {
     return this.#session?.logTarget;
   }
@@ -229,8 +232,8 @@ export class OwnerSession {
 
   #connectLater(error: unknown): void {
     if (this.#isClosed || this.#isResting || this.#retry !== undefined) return;
-    // Before the first session, treat authentication errors as fatal. That includes a server whose identity can't be
-    // verified, which probably means that the connection string is wrong.
+    // If the worker has never had a session, authentication errors are fatal. A server whose identity can't be verified
+    // causes such an error too. In that case, the connection string is probably wrong.
     const failsStart = isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
     if (failsStart && !this.#hasHadSession && this.#events.refused !== undefined) {
       this.#events.refused(error);
@@ -412,8 +415,8 @@ export class OwnerSession {
         this.#events.changed();
       },
       (error: unknown) => {
-        // Ignore timeouts, because `tick` ends a session that stays silent. Any other error means that this scheduler
-        // isn't the owner.
+        // Ignore timeouts, because `tick` ends a session that stays silent. End the session on any other error, for
+        // example if this scheduler is no longer the owner.
         if (isTaskdError(error, ErrorCode.DEADLINE)) return;
         this.#lost(session, error instanceof Error ? error : new Error(String(error)));
       },

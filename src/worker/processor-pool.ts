@@ -31,7 +31,7 @@ const killGraceMs = 5_000;
 export interface HostRun {
   readonly kind: 'run';
   readonly arguments: Uint8Array;
-  /** The values in `after` are still bytes. */
+  /** The processor's context. The results of upstream jobs in `context.after` are not decoded yet. */
   readonly context: Omit<RunContext, 'signal' | 'deadline' | 'log' | 'progress'>;
   readonly deadline: number | undefined;
   /** The attempt's tracing span, as a W3C `traceparent` string. Empty if the worker has not started a span. */
@@ -48,7 +48,10 @@ export interface HostReport {
   readonly report: Report;
   /** What the processor threw, if the attempt has failed. */
   readonly thrown?: ErrorCopy;
-  /** False if the processor's file could not be loaded. Node.js caches that failure, so the host can't be reused. */
+  /**
+   * False if the processor's file could not be loaded. Node.js caches that failure, so this thread or process can't be
+   * reused.
+   */
   readonly isLoaded: boolean;
 }
 
@@ -93,7 +96,10 @@ function hostScript(): URL {
 
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly bytes = true;
-  /** Runs wait here until a thread or process is free. While they wait, they don't occupy a worker slot. */
+  /**
+   * One slot for each thread or process that the pool may start. A run that waits for one of these slots doesn't occupy
+   * one of the worker's slots.
+   */
   readonly slots: Slots;
   readonly #clock: Clock;
   readonly #name: string;

@@ -93,8 +93,8 @@ export interface ManagedProcessor<A = any, R = unknown> {
 }
 
 /**
- * A factory for one kind of processor, such as "run this SQL statement". It must check the settings, and must not open
- * any resources before the processor's `start` is called.
+ * A factory for one kind of processor, such as "run this SQL statement". The factory must check the settings, but must
+ * not open any resources. Open those in the `start` method of the processor that it returns.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as in `JsonProcessor`
 export type ProcessorType<S, A = any, R = unknown> = (settings: S) => ManagedProcessor<A, R>;
@@ -103,7 +103,8 @@ type Decoding<A, R> = JsonProcessor<A, R> | ManagedProcessor<A, R>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
- * Arguments are sent as JSON, so a `Date` arrives as a string, unless the map is a `WithCodec`.
+ * Arguments are sent as JSON, so a `Date` arrives as a string. With a codec, wrap the map in `WithCodec` to keep the
+ * declared types.
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (Uint8Array extends T[P]['args']

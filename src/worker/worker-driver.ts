@@ -43,7 +43,7 @@ const disconnectedMs = 10_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
-/** Threshold for a quick processor call. While calls return faster than this, starts are announced in batches. */
+/** While processor calls return within this time on average, more starts are announced together. See `#burst`. */
 const quickMs = 0.1;
 /**
  * How long a draining worker waits for each kind of server reply: permission to start its remaining guarded runs, and
@@ -221,7 +221,9 @@ export class WorkerDriver {
     void this.stop();
   }
 
-  /** Resolves with true once the report of this attempt is on disk, or with false after `limitMs`. */
+  /**
+   * Resolves with true once this attempt's report is on disk, or with false after `limitMs` or when the worker stops.
+   */
   async reportStored(attempt: Attempt, limitMs: number): Promise<boolean> {
     const isStored = (): boolean => attempt.phase === LeasePhase.FORGOTTEN;
     await this.#shards.of(attempt.shard).#waits.until(isStored, limitMs);
@@ -239,7 +241,8 @@ export class WorkerDriver {
     if (!(caller instanceof Attempt) || caller.folder?.byToken.get(caller.token) !== caller) return this.#drained;
     const isRest = (): boolean => this.runningCount === 0 || (this.runningCount === 1 && isRunning(caller));
     await this.#waits.until(isRest);
-    // Give the calling processor time to finish. Most processors don't await `drain`, and end within `callerGraceMs`.
+    // Usually the calling processor doesn't await `drain` and ends soon. The worker then stops, which ends this wait.
+    // If the processor does await `drain`, the time limit ends the wait and prevents a deadlock.
     await this.#waits.until(() => false, callerGraceMs);
   }
 
@@ -428,7 +431,7 @@ export class WorkerDriver {
     let isOpen = this.#announce(attempts, signals);
     for (const attempt of attempts) {
       isOpen &&= signals.call();
-      // Several processors are started together only if they are quick, so they can share one start time.
+      // All these attempts get the same start time. That is accurate enough, because only quick calls are grouped.
       if (isOpen) this.#runner.start(attempt, beganMs);
       else this.#core.drop(attempt);
     }
@@ -448,9 +451,9 @@ export class WorkerDriver {
     // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
     // they get no announcement.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // Use `sendNow` to keep the order of writes. With `send`, this connection's next write, which also carries the
-    // reports, would be scheduled before the processors run. A new run submitted by a processor would then be written
-    // only after the reports.
+    // `sendNow` writes the announcement before any processor runs. It also keeps the order of later writes. `send`
+    // would schedule this connection's next write now, and the reports of these attempts would join that write. The
+    // reports would then be sent before any new run that these processors submit.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }

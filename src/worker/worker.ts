@@ -66,7 +66,10 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   readonly processors: Processors<T>;
   /** Maximum number of concurrent runs. Default: 64. */
   readonly slots?: number;
-  /** Maximum number of runs that wait for a slot in this process. Default: the greater of 256 and `slots`. */
+  /**
+   * Maximum number of runs that wait for a slot in this process. `slots` plus `prefetch` must not exceed 4,096.
+   * Default: the greater of 256 and `slots`, reduced if necessary to fit that limit.
+   */
   readonly prefetch?: number;
   /**
    * If no scheduler has answered for this long, the signals of all attempts are aborted, because their runs may have
@@ -83,7 +86,7 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
   readonly weight?: number;
   /** Encodes arguments and results. Default: JSON. */
   readonly codec?: PayloadCodec;
-  /** Chooses the delay after a failed attempt, or prevents the retry. Default: the run's own delays. */
+  /** Chooses the delay after a failed attempt, or prevents the retry. Default: the run's retry settings decide. */
   readonly retryRule?: RetryRule;
   /**
    * Absolute path of a file in which the worker keeps the addresses of brokers and schedulers. With this file, the

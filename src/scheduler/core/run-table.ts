@@ -14,11 +14,11 @@ export const Flag = {
   INVALID: 2,
   /** The run is CANCELLING because its attempt timed out, not because a client cancelled it. */
   TIMED_OUT: 4,
-  /** The run was a dead letter and has been replayed. */
+  /** The run was a dead letter, and a RunReplay record has created a new run to try it again. */
   REPLAYED: 8,
-  /** Created by a RunReplay. */
+  /** A RunReplay record created this run from a dead letter. */
   IS_REPLAY: 16,
-  /** The run was a dead letter, and was discarded or dropped to make room for newer ones. */
+  /** The run is no longer a dead letter: a client discarded it, or it was dropped to make room for newer ones. */
   DROPPED: 32,
   /** REPLAYED | DROPPED: the run is no longer in the list of dead letters. */
   UNLISTED: 40,
@@ -50,7 +50,7 @@ export const Place = {
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
-  /** The run is a parent that is due, holds its job's turn, and is waiting for its parts. */
+  /** The run is a parent that is due and waits for its parts. It holds its job's turn (see job-turns.ts). */
   HELD: 8,
 } as const;
 
@@ -66,11 +66,14 @@ export const Mark = {
   HUNG: 4,
   /** `ShardCore.watchRun` was called for the run. */
   WATCHED: 8,
-  /** The pending decision ends the lease. */
+  /** The run is PENDING, and the owner's decision will end its lease. */
   ENDING: 16,
   /** The run is READY but not in its queue, because a decision on it is pending. */
   OFF_QUEUE: 32,
-  /** The worker has announced the start of the attempt, or doesn't announce starts at all. */
+  /**
+   * The attempt counts as started, because the worker has announced its start (see starts.ts) or has claimed its lease.
+   * If the worker doesn't announce starts, the mark is set when the run is dispatched.
+   */
   STARTED: 64,
 } as const;
 
@@ -89,8 +92,8 @@ export class RunTable {
   readonly waitsSince: DoubleColumn = new DoubleColumn();
   readonly created: DoubleColumn = new DoubleColumn();
   /**
-   * The token of the run's last lease, or -1. It is kept after the lease has ended, because a late success of that
-   * attempt still counts.
+   * The token of the run's last lease, or -1. The token is kept after the lease has ended. If the worker later reports
+   * that the attempt succeeded, that report still counts.
    */
   readonly lease: DoubleColumn = new DoubleColumn(minusOnes);
   /** Append time of the last RunLeased. */

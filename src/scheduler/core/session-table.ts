@@ -6,12 +6,13 @@ import type { ShardState } from './shard-state.js';
 
 export const weightDefault = 100;
 /**
- * A session gets new leases only if one of its pings was answered within this time. Without a recent answer, the worker
- * doesn't know whether this process still owns the shard, and would return the leases.
+ * A session gets new leases only if the owner has answered one of its pings within this time. Without a recent answer,
+ * the worker doesn't know whether this process still owns the shard, and would return the leases.
  */
 const answeredWithinMs = 4_000;
 /**
- * Cooldown after a session's reservation times out (see `pickIdle`), as a multiple of that timeout.
+ * After a reservation times out, the session isn't reserved again for a while (see `pickIdle`). That pause is the
+ * reservation's timeout multiplied by this number.
  */
 const pausesPerReservation = 4;
 const soleIsolationMs = 10_000;
@@ -193,10 +194,10 @@ export class SessionTable {
   }
 
   /**
-   * Returns an idle session on which to isolate a *suspect*: a run that may be crashing its workers (see `isSuspect`).
-   * If no session is idle, returns undefined and reserves the least busy one. A reserved session gets no new leases
-   * until it is idle. Suspects may reserve or occupy up to half of the app's responsive sessions, and always at least
-   * one.
+   * Returns an idle session on which a *suspect* can run alone. A suspect is a run that is possibly crashing its
+   * workers (see `isSuspect`). If no session is idle, returns undefined and reserves the least busy one. A reserved
+   * session gets no new leases until it is idle. No session is reserved if half of the app's responsive sessions
+   * (rounded down, but at least one) are already reserved or executing a suspect.
    *
    * Two rules keep suspects from blocking other runs:
    * - A session alternates between suspects and other runs.
@@ -240,8 +241,9 @@ export class SessionTable {
   }
 
   /**
-   * Ends the isolation of a suspect run after `soleIsolationMs` if it occupies the app's only worker. Otherwise one
-   * long-running suspect would block the whole app. Other suspects still wait until the worker is idle.
+   * Lets the app's only responsive worker take other runs again once it has executed a suspect alone for
+   * `soleIsolationMs`. Otherwise one long-running suspect would block the whole app. Other suspects still wait until
+   * the worker is idle.
    */
   limitIsolation(app: App, monoMs: number): void {
     if (app.isolatedMs === undefined || monoMs - app.isolatedMs < soleIsolationMs) return;
@@ -297,7 +299,7 @@ export class SessionTable {
 }
 
 /**
- * Returns the number that identifies a session's timer in `Owner.wheel`. Sessions use odd numbers, and runs use even
- * numbers. Index 0 is not a real session: its timer covers all leases that no session holds.
+ * Returns the payload of a session's timer in `Owner.wheel`. The payload is odd for a session, and even for a run.
+ * Index 0 is not a real session: its timer checks the expiry of the leases that no session holds.
  */
 export const sessionPayload = (index: number): number => index * 2 + 1;

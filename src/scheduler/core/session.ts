@@ -41,13 +41,12 @@ export interface SessionInfo {
   readonly tags?: readonly string[];
 }
 
-/**
- * The leases that a worker still has when it connects, by token. `running`: attempts that are running. `unreported`:
- * attempts that have ended, but whose reports were not acknowledged.
- */
+/** The leases that a worker still has when it connects. */
 export interface Claim {
   readonly incarnation: number;
+  /** Lease tokens of the attempts that are running. */
   readonly running: readonly number[];
+  /** Lease tokens of the attempts that have ended, but whose reports were not acknowledged. */
   readonly unreported: readonly number[];
   /**
    * The highest log offset that the worker has received in an acknowledgement of its reports. Undefined if no report
@@ -66,12 +65,12 @@ export interface Stall {
   readonly unstarted: ReadonlySet<number>;
 }
 
-/** Time limit when a session is first reserved for a run suspected of crashing workers. See `SessionTable.pickIdle`. */
+/** Timeout of a session's first reservation. See `Session.isReserved` and `SessionTable.pickIdle`. */
 export const reservationMsMin = 5_000;
 
 /** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
 const numbersMax = 2 ** 24;
-/** Added to the rank of a full worker. It exceeds any difference in `Session.key`, so full workers rank last. */
+/** Added to the rank of a full worker (see `#isFull`). Exceeds any difference in `key`, so full workers rank last. */
 const fullRank = 2 ** 32;
 
 /**
@@ -120,8 +119,9 @@ export class Session {
   isAlone = false;
   /** True if the session's last run was suspected of crashing workers, and so ran alone. Cleared by the next lease. */
   wasAlone = false;
-  /** When the last reservation began, and how long a reservation may hold up other runs. Monotonic clock. */
+  /** When the last reservation began. Monotonic clock. */
   reservedMs: number = Number.NEGATIVE_INFINITY;
+  /** Timeout of a reservation. Doubles each time a reservation times out. */
   reservationMs: number = reservationMsMin;
   /** The session isn't reserved again before this time. */
   pausedUntilMs: number = Number.NEGATIVE_INFINITY;
@@ -145,7 +145,7 @@ export class Session {
   #dispatchedTotal = 0;
   /** The session's virtual finish time in weighted fair queuing. Each lease adds 1 / weight. See `rank`. */
   key = 0;
-  /** See `SessionPingRequest.is_full`. */
+  /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
   #isFull = false;
   /** Handle of the timer that checks for expired leases, or 0. */
   timer = 0;
@@ -221,13 +221,16 @@ export class Session {
     this.#ownCredit(queue)?.attemptEnded(monoMs);
   }
 
-  /** The worker couldn't start a run from `queue`, and is returning the lease. Lowers the slot limit (see `Credit`). */
+  /**
+   * Call this when the worker returns a lease because it couldn't start the run from `queue`. The worker then gets
+   * fewer leases (see `Credit.leaseReturned`).
+   */
   leaseReturned(queue: ReadyQueue): void {
     this.#credit.leaseReturned();
     this.#ownCredit(queue)?.leaseReturned();
   }
 
-  /** Copies the slot limit from the worker's previous session. */
+  /** Copies the lease limit of the worker's previous session, which `leaseReturned` may have lowered. */
   inheritCredit(previous: Session): void {
     this.#credit.inherit(previous.#credit);
   }

@@ -102,7 +102,7 @@ export class ShardCore {
     return this.#owner.isActive;
   }
 
-  /** The offset of the Acquire record in force, or -1 if there is none. */
+  /** The offset of the last Acquire or Release record that took effect, or -1 if there is none. */
   get epoch(): number {
     return this.#state.ownership.epoch;
   }
@@ -144,11 +144,12 @@ export class ShardCore {
   }
 
   /**
-   * Applies an uncommitted batch if it only submits runs, so that one sync covers the runs and their leases too.
+   * Applies a batch before it is on disk, so that one sync covers both its runs and their leases. Returns true if it
+   * was applied. Only the owner does this, and only for a batch of RunSubmit records. See `LogReader.preview`.
    *
    * This is safe: the batch causes no effects, leases take effect only when read back, and queries hide uncommitted
-   * runs. Records with a request id (their key) are excluded, because a client's retry could be acknowledged before the
-   * original is on disk. See `LogReader.preview`.
+   * runs. A batch is not applied if one of its records has a request id (stored as the record's key). Otherwise a
+   * client's retry of that request could be acknowledged before the original is on disk.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
@@ -245,11 +246,11 @@ export class ShardCore {
 
   /**
    * Call this when a worker's event loop is blocked. The worker starts no more runs of this session, so the core ends
-   * the leases that the worker hasn't started.
+   * the leases whose attempts haven't started. Returns the run that blocks the event loop, or undefined if unknown.
    *
-   * A worker announces each start (see `started`), but some announcements may still be in flight. The parameter
-   * `starts` says how many were sent. The core waits for all of them before it ends those leases.
-   * Returns the run that blocks the event loop, or undefined if that run is unknown.
+   * `starts`: the number of starts that the worker has announced (see `started`). Some announcements may still be in
+   * flight, so the core ends the leases only when all have arrived. `unstarted`: tokens of attempts that were announced
+   * but not started. `blocking`: token of the attempt that blocks the event loop, or 0.
    */
   stalled(sessionId: number, starts: number, unstarted: readonly number[], blocking: number): number | undefined {
     const session = this.#owner.sessions.find(sessionId);
@@ -361,7 +362,7 @@ export class ShardCore {
     return this.#decider.nextWakeMs(wallMs, monoMs);
   }
 
-  /** Returns the state of a lease whose dispatch was delayed. `cancelling`: its attempt must be stopped. */
+  /** Returns a lease's state, to check it before a delayed dispatch. `cancelling`: its attempt must be stopped. */
   leaseOf(run: number, token: number): 'valid' | 'cancelling' | 'ended' {
     const { runs } = this.#state;
     const row = runs.find(run);

@@ -24,8 +24,8 @@ import { Verdicts } from './verdicts.js';
 import { type WorkerIdentity, workerIdentities } from './worker-identity.js';
 
 /**
- * Callbacks during replay. They are called whether or not this process owns the shard. `row` is the run's row in the
- * run table.
+ * Callbacks that replay calls when a run or a proposal changes, whether or not this process owns the shard. `row` is
+ * the run's row in the run table.
  */
 export interface Observer {
   /**
@@ -70,7 +70,10 @@ export class ShardState {
   readonly ended: EndedRuns;
   /** Runs that ended after this log offset stay in memory until they are in the history. See unwritten-runs.ts. */
   keptAfter: number = Number.POSITIVE_INFINITY;
-  /** True if there is no limit on the number of runs kept because of `keptAfter`. */
+  /**
+   * Normally, runs that `keptAfter` holds in memory are evicted anyway once the shard has twice its limit of ended
+   * runs. If `keepsAll` is true, they stay in memory however many there are.
+   */
   keepsAll = false;
   /** The highest `EndPosition` (see unwritten-runs.ts) of any run that this process has evicted from memory. */
   readonly evicted: { cause: number; run: number } = { cause: -1, run: -1 };

@@ -24,7 +24,10 @@ export class SharedLimits {
   readonly #clock: Clock;
   readonly #splits: SplitTable;
   readonly #drivers: readonly ShardDriver[];
-  /** When runs began waiting in an extra shard, and when they were last seen waiting. Keyed by `shard/appId`. */
+  /**
+   * For each app in an extra shard, keyed by `shard/appId`: when its runs began to wait (`sinceMs`), and when this
+   * process last found them waiting (`seenMs`).
+   */
   readonly #waits = new Map<string, { readonly sinceMs: number; readonly seenMs: number }>();
   /** Shards for which `#hasCopy` has a write in progress. */
   readonly #copying = new Set<number>();
@@ -73,8 +76,9 @@ export class SharedLimits {
   }
 
   /**
-   * True if an extra shard's runs have waited long enough for the home shard to have seen them. Pass `isLast` if the
-   * caller may lease all the waiting runs. The wait then starts over for the next run.
+   * True if runs have waited in an extra shard for `gapMs`. By then, the home shard knows about them and has stopped
+   * using this shard's turn. `isLast` is true if the caller's allowance covers all the waiting runs. A run that arrives
+   * after those must then wait `gapMs` again.
    */
   #isSeen(key: string, isLast: boolean): boolean {
     const nowMs = this.#clock.monotonicMs();
