@@ -1,8 +1,8 @@
 import { assert } from './errors.js';
 
 /**
- * Limits that are shared by several source folders. Their names end with the unit. A limit that only one file needs is
- * in that file. The relations between the limits are asserted when this module loads.
+ * Limits that are shared by several source folders. The name of a size or a duration includes its unit. A limit that
+ * only one file needs is in that file. The relations between the limits are asserted when this module loads.
  */
 
 const KIB = 1024;
@@ -16,8 +16,8 @@ export const helloDeadlineMs: number = 5_000;
 export const preHelloConnectionsMax: number = 1_024;
 /**
  * Concurrent connections of a server, including those whose hello is incomplete. Further connections are reset. Some
- * systems allow a process only 20,000 file descriptors. This limit leaves 5,000 of them for segment files, the log and
- * connections to other servers.
+ * systems allow a process only 20,000 file descriptors. This limit leaves 5,000 of them for files, such as segments,
+ * and for connections to other servers.
  */
 export const connectionsMax: number = 15_000;
 /**
@@ -53,21 +53,17 @@ export const heartbeatMs: number = 3_000;
 export const inFlightCallsMax: number = 4_096;
 /** Calls that a client queues for one connection while the maximum number of calls is in flight. Above this: BUSY. */
 export const queuedCallsMax: number = 65_536;
-/**
- * Water marks of a connection's send queue. Above the high mark, stop reading from the peer; below the low mark,
- * resume.
- */
+/** Stop reading from a peer when its connection's send queue exceeds this size. */
 export const writeHighWaterBytes: number = 1 * MIB;
+/** Resume reading from the peer when the send queue falls below this size. */
 export const writeLowWaterBytes: number = 256 * KIB;
-/**
- * Within this time, a peer must read `writeStallBytes`, or everything that is queued if that is less. Otherwise it is
- * disconnected.
- */
+/** A peer is disconnected if it takes longer than this to read `writeStallBytes` of its queued data. */
 export const writeStallMs: number = 30_000;
+/** Bytes that a peer must read within `writeStallMs`. If fewer bytes are queued, it must read all of them. */
 export const writeStallBytes: number = 256 * KIB;
 /**
- * Maximum bytes of answers queued for a peer that has stopped reading. Above this, its requests get BUSY. Fetches have
- * limits of their own.
+ * Maximum bytes of answers queued for a peer that has stopped reading. Above this, its calls of idempotent methods get
+ * BUSY. Answers to fetches don't count, because they have limits of their own.
  */
 export const unreadAnswerBytesMax: number = 16 * MIB;
 /**
@@ -90,8 +86,8 @@ export const headersMax: number = 64;
  */
 export const expandedBytesMax: number = 64 * MIB;
 /**
- * Largest total size of a produce request's batches after decompression. An uncompressed request has the same limit.
- * The limit is needed because decompression blocks the broker's event loop, for up to a millisecond per MiB.
+ * Largest total size of a produce request's batches after decompression. It equals the size limit of an uncompressed
+ * request. The limit is needed because decompression blocks the broker's event loop, for up to a millisecond per MiB.
  */
 export const producedExpandedBytesMax: number = frameBytesMax;
 /** Largest write group: the bytes that become durable together. */
@@ -100,8 +96,8 @@ export const writeGroupBytesMax: number = 16 * MIB;
 export const segmentBytesMax: number = 64 * MIB;
 
 /**
- * Unacknowledged batches per producer and partition. A broker remembers the same number of batches to detect
- * duplicates.
+ * Maximum number of unacknowledged batches per producer and partition. To detect duplicates, a broker remembers this
+ * many of each producer's latest batches per partition.
  */
 export const producerWindowBatches: number = 5;
 /** Smallest producer id of a mover. Movers are producers inside brokers that move records between partitions. */
@@ -126,7 +122,7 @@ export const groupBeatMs: number = 1_000;
 export const groupSessionMs: number = 6_000;
 export const groupSessionMsMin: number = 1_000;
 export const groupSessionMsMax: number = 5 * 60_000;
-/** How long a member has to release a revoked partition. Members may ask for more time, up to the maximum. */
+/** Default time that a member has to release a revoked partition. Members may request up to `groupReleaseMsMax`. */
 export const groupReleaseMs: number = 60_000;
 export const groupReleaseMsMax: number = 60 * 60_000;
 /** Maximum number of partitions in one commit, or in one request for offsets. */

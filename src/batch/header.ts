@@ -13,7 +13,7 @@
  * 40 u64 baseTimestamp    set by the producer, ms
  * 48 u64 producerId       0: none
  * 56 u64 baseSequence
- * 64 u64 lastSequence     base + count - 1; movers may leave gaps
+ * 64 u64 lastSequence     baseSequence + recordCount - 1; can be higher if a mover wrote the batch
  * 72 u32 recordCount      the records have consecutive offsets
  * 76 u32 term             set by the leader
  * 80 u16 producerEpoch
@@ -21,6 +21,8 @@
  * 84 u16 format           1
  * 86 u16                  0
  * ```
+ *
+ * A *replica* is one broker's copy of a partition. Its `salt` is a random number (see `BatchLocation`).
  *
  * Offsets, sequences, timestamps and ids are safe integers; a field at or above 2^53 makes the header malformed.
  */
@@ -43,7 +45,10 @@ export const Attribute = {
   CLASS_MASK: 0x3,
 } as const;
 
-/** Who wrote a batch. A class may write only certain record types. Replay ignores records that break this rule. */
+/**
+ * The kind of writer of a batch. Each kind may write only certain record types. Replay ignores records of the other
+ * types.
+ */
 export const BatchClass = { CLIENT: 0, WORKER: 1, OWNER: 2 } as const;
 export type BatchClass = (typeof BatchClass)[keyof typeof BatchClass];
 
@@ -208,7 +213,7 @@ function sealHeader(bytes: Uint8Array, at: number): void {
 
 /** Where a batch is stored in a replica (one broker's copy of a partition). `localCheck` covers these fields. */
 export interface BatchLocation {
-  /** Random, one per replica. */
+  /** A random number that is chosen once for each replica. */
   readonly salt: number;
   /** The base offset in the segment file's name. */
   readonly segmentBase: number;

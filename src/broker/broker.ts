@@ -59,7 +59,9 @@ import { Scrub } from './scrub.js';
 import { TopicRights } from './topic-rights.js';
 import { TopicService } from './topic-service.js';
 
-/** Storage that a replicated broker uses while it is the leader. `Broker` doesn't own it, and never closes it. */
+/**
+ * Storage that a replicated broker uses while it is the leader. `Broker` doesn't own this storage, and never closes it.
+ */
 export interface SharedStore {
   readonly store: LogStore;
   readonly logs: SharedLogs;
@@ -85,8 +87,8 @@ interface Parts {
 /** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
 /**
- * A new leader waits at most this long for all partitions to open. Then it starts serving the partitions that are
- * ready.
+ * With replicas, a new leader waits at most this long for all partitions to open. Then it starts serving the partitions
+ * that are ready.
  */
 const sharedOpeningMs = 3_000;
 
@@ -108,7 +110,7 @@ export class Broker {
   #isServing = false;
   #isStopped = false;
 
-  /** Registers the handlers in `services`. Only replicated brokers call this directly; otherwise use `start`. */
+  /** Registers the handlers in `services`. For a broker without replicas, use `start` instead of this constructor. */
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
@@ -178,8 +180,8 @@ export class Broker {
   }
 
   /**
-   * Returns a partition's log, for code in this process. Returns the same object each time. Throws NOT_FOUND if there
-   * is no such partition.
+   * Returns a partition's log, for code in this process. Repeated calls for one partition return the same object.
+   * Throws NOT_FOUND if there is no such partition.
    */
   taskLog(topicId: number, partition: number): TaskLog {
     const key = partitionKey(topicId, partition);
@@ -347,7 +349,8 @@ export class Broker {
       mirrorTerm: this.#mirrorTerm,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
-      // As the disk fills, refuse artifacts before records, so that topics and runs with small payloads keep working.
+      // As the disk fills, refuse artifacts earlier than records. Then topics keep working, and so do runs whose
+      // payloads are small enough to need no artifact.
       room: {
         bytes: () => space.leftBytes - 2 * space.minFreeBytes,
         inodes: () => space.spareInodes,

@@ -1,9 +1,9 @@
 /**
  * Limits the bytes per second of each client, modelled on Kafka's client quotas (KIP-13). If a client exceeds its
  * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. Delays don't slow down
- * a client that sends without waiting for answers, so requests are refused with BUSY once the required delay exceeds
- * `throttleMsMax`. The size of a read is known only when it is answered, so reads have extra rules: see
- * `fetch-quota.ts`.
+ * a client that sends without waiting for answers. Therefore, once a client would need a delay longer than
+ * `throttleMsMax`, its requests are refused with BUSY. The size of a fetch is known only when it is answered, so
+ * fetches have extra rules: see `fetch-quota.ts`.
  *
  * A client is identified by the id in its hello, the first message on a connection. So all connections of a client
  * share one quota. A client may use one second's worth of bytes in a single burst. Callers pass in the current time.
@@ -50,7 +50,7 @@ export class ClientQuota {
     return this.#accounts.size;
   }
 
-  /** Counts `bytes`. Returns by how many milliseconds to delay the answer. */
+  /** Adds `bytes` to the client's usage. Returns by how many milliseconds to delay the answer. */
   take(clientId: string, bytes: number, nowMs: number): number {
     const account = this.#account(clientId, nowMs);
     if (account === undefined) return 0;
@@ -69,7 +69,7 @@ export class ClientQuota {
     return account === undefined ? 0 : Math.ceil(debtOf(account));
   }
 
-  /** Counts `bytes`. A negative number gives back bytes that were counted before but not used. */
+  /** Adds `bytes` to the client's usage. A negative number refunds bytes that were charged before but not used. */
   charge(clientId: string, bytes: number, nowMs: number): void {
     const account = this.#account(clientId, nowMs);
     if (account !== undefined) account.owed = Math.max(0, account.owed + bytes);
@@ -139,7 +139,7 @@ function pay(account: Account, nowMs: number): void {
   account.atMs = nowMs;
 }
 
-/** Milliseconds until the client owes no more than one second's worth of bytes. */
+/** Milliseconds until the client is within its limit, that is, until `owed` is at most one second's worth of bytes. */
 function debtOf({ owed, rate }: Account): number {
   return Math.max(0, ((owed - rate) / rate) * 1_000);
 }

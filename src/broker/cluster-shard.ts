@@ -18,8 +18,8 @@ import { IdRanges } from './id-ranges.js';
 import { isBrokersName } from './topic-name.js';
 
 /**
- * The topic whose only partition holds the cluster's metadata. The ids of all other topics are stored in this topic.
- * Its own id is fixed, so that the broker can open it before it has read any metadata.
+ * The topic whose only partition holds the cluster's metadata, including the ids of all other topics. The id of
+ * `__cluster` itself is fixed, so that the broker can open this topic before it has read any metadata.
  */
 export const clusterTopic: TopicInfo = {
   topicId: 0,
@@ -83,8 +83,9 @@ export class ClusterShard implements Shard<ClusterVerdict> {
   readonly producerIds: IdRanges = new IdRanges();
   /** Offset of the latest valid snapshot, or 0. The log before it is not needed. */
   base = 0;
-  /** Approximate sizes of the snapshot at `base` (`snapshotBytes`) and of the records after it (`bytes`). */
+  /** Approximate size of the snapshot at `base`. */
   snapshotBytes = 0;
+  /** Approximate size of the records after that snapshot. */
   bytes = 0;
   /** Offset of the last record that was replayed. */
   #last: number | undefined;
@@ -168,7 +169,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     return verdict;
   }
 
-  /** Returns a record with the whole state. It is valid only as the next record of the log. */
+  /** Returns a snapshot record with the whole state. Replay ignores it if any other record is appended before it. */
   snapshot(): NewRecord {
     const value = taskd.ClusterSnapshot.encode({
       after: this.#last ?? 0,
@@ -201,7 +202,10 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     }
   }
 
-  /** Restores the state only if the log begins with this snapshot. Otherwise replay has already built that state. */
+  /**
+   * Replays a snapshot. Loads its content only if it is the first record of the log. Otherwise, replaying the earlier
+   * records has already produced the same state.
+   */
   #snapshotRead(value: Uint8Array, offset: number): ClusterVerdict {
     const { after, topics, topicIds, producerIds } = taskd.ClusterSnapshot.decode(value);
     if (this.#last === undefined) {

@@ -28,7 +28,7 @@ import { Purgatory, type PurgatoryLimits, type Waiting } from './purgatory.js';
 type FetchCall = ServerCall<taskd.IFetchResponse>;
 
 export const fetchPartitionsMax = 1_024;
-/** Limit on the bytes in one answer. A single batch may be larger. */
+/** Limit on the bytes in one answer. An answer exceeds it only if its first batch alone is larger. */
 export const fetchBytesMax: number = 8 * 1024 * 1024;
 /** Limit on the bytes of an answer if the fetch sets none. */
 const fetchBytesDefault: number = 1024 * 1024;
@@ -38,19 +38,22 @@ export const fetchWaitMaxMs = 30_000;
  * fetch waits, and a lookup when the fetch is answered.
  */
 const waitingLimits: PurgatoryLimits = { waitingMax: 100_000, keysMax: 262_144, peerKeysMax: 32_768 };
-/** Limit on the fetches that open or read files at the same time. */
+/** Limit on concurrent *cold* reads: fetches that have to open or read files. */
 const coldReadsMax = 8;
 /**
- * Refuse a peer's fetches while more than this many bytes are queued for sending to it. Regions of files need little
- * memory, but each keeps the file of its segment open.
+ * Refuse a peer's fetches while more than this many bytes are queued for sending to it. Queued file regions need little
+ * memory, but they must be limited too, because each one keeps a segment file open.
  */
 const peerQueuedBytesMax = 256 * 1024 * 1024;
 /**
- * Maximum size of an answer to a `checked` fetch. Such answers stay in memory until they are sent. A single batch may
- * be larger.
+ * Like `fetchBytesMax`, for a `checked` fetch. The limit is lower because such an answer stays in memory until it is
+ * sent.
  */
 const checkedBytesMax: number = 1024 * 1024;
-/** Total memory for answers to `checked` fetches. An answer counts from the start of its disk read until it is sent. */
+/**
+ * Total memory for `checked` answers that are read from disk. An answer counts from the start of its read until it is
+ * sent.
+ */
 const ownedBytesMax: number = 64 * 1024 * 1024;
 /** Like `ownedBytesMax`, per peer. At this limit, the peer's `checked` fetches get BUSY if they need a disk read. */
 const peerOwnedBytesMax: number = 1024 * 1024;
@@ -362,8 +365,8 @@ function problemOf(partition: Partition, offset: number): TaskdError | undefined
 }
 
 /**
- * Replaces the data with an error if the partition stopped during the disk read. Its high watermark is then unknown,
- * and a client would mistake the end of the data for the end of the log.
+ * Replaces the data with an error if the partition stopped during the disk read. A stopped partition has no known high
+ * watermark. If the data were sent without one, a client would mistake the end of the data for the end of the log.
  */
 function failedIfStopped(found: Found, offset: number): Found {
   const { state } = found;

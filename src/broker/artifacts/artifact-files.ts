@@ -1,8 +1,10 @@
 /**
- * Stores each artifact in the file `files/<number / 4096>/<hex digest>.<number>`. A file and its directory entry are
- * synced before the artifact log refers to the file. A file is deleted only after the log has recorded its removal. So
- * at worst, a crash leaves *orphans*: files that the log doesn't refer to. At each start, the broker begins a new
- * folder and removes the orphans from the older folders.
+ * Stores each artifact in the file `files/<number / 4096>/<hex digest>.<number>`. Each new file gets the next number.
+ *
+ * A file and its directory entry are synced before the artifact log refers to the file. A file is deleted only after
+ * the log has recorded its removal. So at worst, a crash leaves *orphans*: files that the log doesn't refer to. After
+ * each start, the broker puts new files into a new subfolder of `files`, and removes the orphans from the older
+ * subfolders.
  */
 
 import { digestOf, type Hasher, hexOf, newHasher } from '../../base/digest.js';
@@ -48,9 +50,9 @@ export class ArtifactFiles {
   readonly #folder: string;
   readonly #root: string;
   #nextNumber = 1;
-  /** Numbers of new files that may still be added to an `ArtifactTable`, in ascending order. */
+  /** Numbers of the new files for which `settle` has not been called yet, in ascending order. */
   readonly #unsettled = new Set<number>();
-  /** The folders that existed at the start. */
+  /** Numbers of the subfolders that existed when `open` was called. */
   #oldFolders: number[] = [];
   /** The newest folder. `created` resolves once it exists on disk. */
   #newest: { readonly number: number; readonly created: Promise<void> } | undefined;
@@ -61,19 +63,23 @@ export class ArtifactFiles {
     this.#root = `${folder}/files`;
   }
 
-  /** The lowest file number that may still be added to an `ArtifactTable`. */
+  /** Every file with a number below this one has already been added to an `ArtifactTable`, or never will be. */
   get settledBefore(): number {
     const [lowest = this.#nextNumber] = this.#unsettled;
     return lowest;
   }
 
-  /** `numberMax` is the highest file number in the log. `term` is the leader's term, if there are replicas. */
+  /**
+   * Creates the root folders, and chooses the number of the next file. `numberMax` is the highest file number in the
+   * log. `term` is the leader's term, if there are replicas.
+   */
   async open(numberMax: number, term: number | undefined): Promise<void> {
     for (const folder of [this.#folder, this.#root]) await makeSubfolder(this.#files, folder);
     await syncParents(this.#files, this.#root);
     const names = (await this.#files.list(this.#root)).map(({ name }) => name);
     this.#oldFolders = names.filter((name) => folderPattern.test(name)).map(Number);
-    // Ignore folders of later terms. A deposed leader may hold copies in them, but must not use their numbers.
+    // Ignore the folders of later terms. If this leader has already been replaced, those folders can hold files copied
+    // from the new leader. This leader must not take file numbers from the new leader's range.
     const end = term === undefined ? Number.POSITIVE_INFINITY : folderNumber((term + 1) * termNumbers);
     const least = folderNumber(Math.max(numberMax, (term ?? 0) * termNumbers));
     const last = this.#oldFolders.reduce((most, each) => (each < end ? Math.max(most, each) : most), least);

@@ -6,10 +6,13 @@
  * tells a client that the artifact exists. A renewal extends the lease by an extra quarter of `leaseMs`, so that most
  * later renewals need no write.
  *
+ * Each app has a *table* in memory, with one row per artifact. The artifact log records the changes to the tables.
+ *
  * Steps of an upload: check the digest, write and sync the file, add the artifact to its table, write the log record,
- * reply. Steps of a deletion: remove the artifact from its table, write the log record, delete the file. With replicas,
- * the file is copied to a majority of the brokers before the artifact is added to its table: see
+ * reply. With replicas, the file is copied to a majority of the brokers before the artifact is added to its table: see
  * mirror/artifact-mirror.ts.
+ *
+ * Steps of a deletion: remove the artifact from its table, write the log record, delete the file.
  */
 
 import { folderListBytesMax } from '../../base/artifact-limits.js';
@@ -117,7 +120,10 @@ export class ArtifactStore {
     return [table, row];
   }
 
-  /** Returns the indexes of the digests that the app doesn't have, and renews the leases of the others. */
+  /**
+   * Returns the indexes of the digests for which the app has no artifact. Renews the leases of the artifacts that it
+   * has.
+   */
   async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
     const missing = this.#renewAll(app, digests, keepMs);
     await this.log.written();
@@ -152,7 +158,10 @@ export class ArtifactStore {
     await this.log.written();
   }
 
-  /** Stores a part of an artifact. Returns how many bytes are stored, or undefined if the artifact is complete. */
+  /**
+   * Stores a part of an artifact. Returns how many bytes of the artifact are stored so far, or undefined once the
+   * artifact is complete.
+   */
   async putPart(app: string, part: Part, keepMs: number): Promise<number | undefined> {
     const { digest, size } = part;
     const key = `${app} ${formatDigest(digest)}`;
@@ -170,7 +179,8 @@ export class ArtifactStore {
     });
     if (stored !== undefined) return stored;
     if (this.mirror !== undefined && adding !== undefined) {
-      // If replication is slow, return `size`. The client then polls by sending an empty last part.
+      // If replication is slow, answer that all bytes are stored but that the artifact is not complete yet. The client
+      // then polls by sending an empty last part.
       if (!(await this.mirror.awaitBriefly(adding))) return size;
       // Renew the lease, because another client may have completed the upload with a shorter lease.
       if (this.#renewAll(app, digest, keepMs).length > 0) return 0;
@@ -180,13 +190,15 @@ export class ArtifactStore {
   }
 
   /**
-   * Marks an artifact as a *holder*: it refers to other artifacts, and keeps them from being collected. Rejects with
-   * NOT_FOUND if the artifact is missing, or if it is a folder and one of its files is missing.
+   * Marks an artifact as a *holder*: an artifact that refers to other artifacts, and keeps them from being collected. A
+   * holder is either a folder listing, or a text that contains `sha256:…` digests. Rejects with NOT_FOUND if the
+   * artifact is missing, or if it is a folder listing and one of its files is missing.
    */
   async addHolder(app: string, digest: Uint8Array, kind: HolderKind, keepMs: number): Promise<void> {
     const [table, first] = this.need(app, digest);
     const digests = await this.namedBy(table, table.file(first), kind);
-    // Check again, because the collector may have run meanwhile. The changes below are synchronous.
+    // Look the artifact up again, because the collector may have deleted it during the read. The changes below are
+    // synchronous, so the collector can't run between them.
     const [, row] = this.need(app, digest);
     if (digests === undefined) throw noSuchArtifact(app, digest);
     const [missing] = this.#renewAll(app, digests, 0);
@@ -236,8 +248,8 @@ export class ArtifactStore {
   }
 
   /**
-   * Deletes an artifact whose file is missing or damaged, so that the next upload replaces it. Returns false if the
-   * file is no longer in the table, which means that it was deleted on purpose.
+   * Deletes an artifact whose file is missing or damaged, so that the next upload replaces it. Does nothing and returns
+   * false if the file is no longer in the table. In that case, the file is missing because it was deleted on purpose.
    */
   async removeDamaged(table: ArtifactTable, file: ArtifactFile): Promise<boolean> {
     const row = table.rowOf(file);

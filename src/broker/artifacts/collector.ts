@@ -3,12 +3,12 @@
  * refers to other artifacts, such as a folder. Each *round* handles one app:
  *
  * 1. Choose the candidates: artifacts whose leases have expired.
- * 2. Ask which candidates the app's jobs, runs and history refer to, and renew their leases. If there is no answer,
- *    delete nothing.
- * 3. Read every holder that has a lease, and renew the artifacts that it refers to. These may be holders too, so repeat
- *    until all holders with a lease have been read.
- * 4. Synchronously after step 3, delete the holders that still have no lease. Then delete the other candidates in
- *    batches, checking each lease again just before the deletion.
+ * 2. Ask the schedulers and the history which candidates the app's jobs and runs refer to. Renew the leases of those
+ *    candidates. If the query fails, delete nothing.
+ * 3. Read every holder except the candidates that are still expired. Renew the leases of the artifacts that these
+ *    holders refer to. A renewed artifact can be a holder too, so repeat until there is no further holder to read.
+ * 4. Synchronously after step 3, delete the candidates that are holders and are still expired. Then delete the other
+ *    candidates in batches, checking each lease again just before the deletion.
  *
  * Uploads continue during a round. The store renews an artifact's lease whenever it tells a client that the artifact
  * exists, or adds a holder that refers to it. So step 4 never deletes an artifact that a client relies on.
@@ -69,8 +69,8 @@ export class Collector {
   }
 
   /**
-   * Ends the lease of one artifact, and deletes the artifact unless it is referenced. For a folder, does the same with
-   * its files, except those for which a client has requested a longer lease.
+   * Deletes one artifact regardless of its lease, unless it is referenced. If this deletes a folder, does the same with
+   * the folder's files. But a file stays if a client has requested a lease that ends more than `2 * leaseMs` from now.
    */
   remove(app: string, digest: Uint8Array): Promise<Collected> {
     return this.#inTurn(async () => {
@@ -107,11 +107,11 @@ export class Collector {
     }
   }
 
-  /** Runs steps 2 to 4. A lease counts as expired if it ends at or before `nowMs`. */
+  /** Runs steps 2 to 4 (see the top of this file). A lease counts as expired if it ends at or before `nowMs`. */
   async #round(table: ArtifactTable, candidates: Uint8Array, nowMs: number, total: Collected): Promise<void> {
     const kept = new Set<number>();
-    // Also check the current time and `kept`. If the clock is set back during the round, a renewal may not extend the
-    // lease beyond `nowMs`.
+    // Comparing with `nowMs` is not enough: if the clock is set back during the round, even a renewed lease can end
+    // before `nowMs`. So also check the current time, and `kept`: the file numbers that this round has found in use.
     const isEnded = (row: number): boolean =>
       table.keepUntilMs[row]! <= nowMs &&
       table.keepUntilMs[row]! <= this.#clock.wallMs() &&

@@ -1,10 +1,11 @@
 /**
  * Manages this broker's delay levels and the movers between them. A *level* is an internal topic in which delayed
- * records wait (see base/delay-level.ts). A record moves from higher levels with long waits to lower ones with short
- * waits. Finally, the *last level* delivers it to its target topic. Each level is created when it is first needed.
+ * records wait (see base/delay-level.ts). Levels 0 to 12 are the *fixed-wait levels*: the higher the number, the longer
+ * the wait. A record moves from levels with long waits to levels with short waits. Finally it enters the *last level*,
+ * number 13, which delivers it to its target topic. Each level is created when it is first needed.
  *
- * Except in the last level, all records of a level wait equally long, so they leave the level in log order. Therefore
- * the level needs no index, and waiting records use no memory.
+ * All records of a fixed-wait level wait equally long, so they leave the level in log order. Therefore the level needs
+ * no index, and its waiting records use no memory.
  *
  * A delayed record has the same partition number in every level. So all levels have the same number of partitions. The
  * last level is always created first, and the others copy its partition count.
@@ -79,7 +80,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   #isStopped = false;
   /** Number of records that were sent to `dlq.delay`, for metrics. */
   deadLetters = 0;
-  /** Number of undeliverable records that were sent back to a higher level (see parked-record.ts), for metrics. */
+  /** Number of undeliverable records that were sent back to a fixed-wait level (see parked-record.ts), for metrics. */
   parked = 0;
 
   constructor(
@@ -173,8 +174,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     admitCancel(dueMs, nowMs);
     const last = this.#lastLevels[partition];
     const stored = this.#partitions.find(this.#levels[level]?.topicId ?? 0, partition);
-    // A record gets its id only after its partition exists both in its first level and in the last level. So if one of
-    // these partitions is missing, no record has this id.
+    // A record gets its id when it is first stored. By then, its partition exists both in the level that stores it and
+    // in the last level. So if one of these partitions is missing, no record has this id.
     if (last === undefined || stored === undefined) return false;
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
     return topicId !== undefined && last.cancel({ origin: originOf(level, offset), dueMs, topicId });
@@ -211,9 +212,10 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 
   hasPassed(partition: number, dueMs: number): boolean {
-    // Check from the highest level down, the direction in which records move. Parked records (see parked-record.ts)
-    // move up, so this loop could miss them. That is harmless. The result is only used to drop cancellations that are
-    // still waiting for their record to reach the last level. A parked record has already been there once.
+    // Check the fixed-wait levels from the longest wait to the shortest, the direction in which records move. Parked
+    // records (see parked-record.ts) move the other way, so this loop could miss them. That is harmless. The result is
+    // only used to drop Cancels that wait for their record's first arrival in the last level. A parked record has
+    // already arrived there once.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }
@@ -335,7 +337,10 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     return undefined;
   }
 
-  /** Adds headers that name the original target. Added headers that would exceed `headersMax` are left out. */
+  /**
+   * Converts a record for delivery to `dlq.delay`. Adds headers with its original target, its due time and the error.
+   * Any of these headers that would exceed `headersMax` are left out.
+   */
   #deadLetter(record: Pending, timestampDelta: number, deadLettersId: number): ForwardedRecord {
     const { topicId, partition } = record.target;
     if (topicId === deadLettersId) return delivered(record, timestampDelta);
@@ -355,7 +360,10 @@ export class DelayLevels implements MoverHost, LastLevelHost {
   }
 }
 
-/** A partition whose disk failed or whose log is damaged accepts no records until an operator has repaired it. */
+/**
+ * True if the partition accepts records. After a disk failure or damage to its log, a partition accepts none until an
+ * operator has repaired it.
+ */
 function takesRecords({ isActive, problem }: Partition): boolean {
   return isActive && problem === undefined;
 }

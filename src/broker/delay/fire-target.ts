@@ -8,9 +8,7 @@ export interface Pending {
   readonly target: FireTarget;
   readonly timestampMs: number;
   readonly bytes: number;
-  /**
-   * Undefined if the memory limit for records was reached. The record is then read from the log for delivery.
-   */
+  /** The record's content. Undefined if it didn't fit in memory. It is then read from the log again for delivery. */
   record: StoredRecord | undefined;
   /** True once the record was cancelled, or listed in a committed Fire (see `OpenFire`). */
   isOver: boolean;
@@ -31,8 +29,10 @@ export interface OpenFire {
   /** True once the Fire's records are committed in the target partition. */
   isProduced: boolean;
   /**
-   * True while the Fire's records are being read from the log or sent to the target. If the target's topic was deleted,
-   * a new Fire redirects the records to `dlq.delay`. The flag is also true while that new Fire is being appended.
+   * True while one of these is in progress:
+   * - reading the Fire's records from the log
+   * - sending them to the target
+   * - appending another Fire that redirects them to `dlq.delay`, because the target's topic was deleted
    */
   isBusy: boolean;
 }
@@ -48,7 +48,9 @@ const fireBytesMax = 1024 * 1024;
 export class FireTarget {
   readonly topicId: number;
   readonly partition: number;
+  /** Number of records for this target that are neither cancelled nor listed in a committed Fire. */
   pending = 0;
+  /** True from the start of a Fire's append until that Fire is read back from the log, or the append is refused. */
   isAppended = false;
   /** Committed Fires that are not done, in the order of their offsets. */
   open: OpenFire[] = [];
@@ -76,8 +78,8 @@ export class FireTarget {
   }
 
   /**
-   * The offset for the next `FireDone` to confirm: all Fires up to this offset are delivered. Undefined if the log
-   * already confirms this offset.
+   * The offset that the next `FireDone` should confirm: all of this target's Fires up to this offset are delivered.
+   * Undefined if the log already confirms this offset.
    */
   get doneUpTo(): number | undefined {
     let upTo = this.loggedUpTo;

@@ -1,7 +1,8 @@
 /**
- * Delayed records wait in levels. This is the last level of one delay partition. It delivers due records to target
- * partitions. Its log also holds *Fires*, which list the due records before each delivery, and *Cancels*, which each
- * withdraw one record. A record's *origin* identifies it in all levels. Pure: the only inputs are the log and the time.
+ * The state of one partition of the last delay level. Delayed records first wait in the *fixed-wait levels* (see
+ * base/delay-level.ts). The last level then delivers them to their target partitions when they are due. Its log also
+ * holds *Fires*, which list the due records before each delivery, and *Cancels*, which each withdraw one record. A
+ * record's *origin* is a number that identifies it in all levels. Pure: the only inputs are the log and the time.
  *
  * ```
  *  arrived ──▶ pending ──due──▶ ready ──Fire appended──▶ named ──Fire read back──▶ open ──produced──▶ done
@@ -10,15 +11,15 @@
  *     └── Cancel read back earlier: dropped
  * ```
  *
- * If memory is short, ready records whose target is unavailable are *parked*: `divert` sends them to a higher level.
+ * If memory is short, `divert` *parks* ready records whose target is unavailable: they go back to a fixed-wait level.
  *
  * Only reading the log back (`arrived`, `fired`, `fireDone`, `cancelled`) changes the durable state. The states *ready*
  * and *named* (listed in a Fire) exist only in memory. A Fire takes effect when it is read back, because only then is
  * it known to be committed. Its records are then no longer pending, and can't be cancelled any more.
  *
  * A trim of the log must keep pending records, Fires that are not done, and Cancels whose record may still arrive. If a
- * Cancel precedes its record in the log, a trim must remove both or neither. Removing only the Cancel would deliver the
- * record after a restart.
+ * Cancel precedes its record in the log, a trim must remove both or neither. If only the Cancel were removed, the
+ * record would be delivered after a restart.
  */
 import { lastDelayLevel } from '../../base/delay-level.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
@@ -34,8 +35,8 @@ export interface NewFire extends Fire {
 }
 
 /**
- * A Cancel is *live* while its record has not arrived from a higher level. If a record has several Cancels, only the
- * one with the latest due time is kept.
+ * A Cancel is *live* while its record has not arrived in the last level. If a record has several Cancels, only the one
+ * with the latest due time is kept.
  */
 interface LiveCancel {
   readonly offset: number;
@@ -63,13 +64,13 @@ export class LastLevelCore {
   /** Origins of Cancels that have outlived `cancelKeepMs`. Each is dropped once its record can no longer arrive. */
   #expiredCancels: number[] = [];
   /**
-   * Records that were cancelled or fired before their due time, as measured by the log's timestamps. Keyed by origin,
-   * and used to refuse later Cancels of these records. A record appears to fire early only if the clock was set back.
+   * Records that were cancelled or fired, but are not due yet according to the log's timestamps. Keyed by origin, and
+   * used to refuse later Cancels of these records. A fired record is listed here only if the clock was set back.
    */
   readonly #early = new Map<number, { readonly dueMs: number; readonly low: number }>();
   /** Offsets of a Cancel (`from`) and of the later record that it cancelled (`to`). A trim must not separate them. */
   #spans: { readonly from: number; readonly to: number }[] = [];
-  /** Targets that may have a Fire to append, to produce or to mark as done. */
+  /** Targets to check for work: a Fire to append, to produce or to mark as done. */
   readonly #busy = new Set<FireTarget>();
   readonly #wheel: TimingWheel;
   readonly #cancelWheel: TimingWheel;
@@ -136,12 +137,12 @@ export class LastLevelCore {
   // Input: records read back from the log
 
   /**
-   * Notes a delayed record. If there is a live Cancel for it, drops both. The Cancel is no longer needed, because no
-   * second record with this origin will arrive: clients can't set origins, and the broker deduplicates repeated moves
-   * between levels. Only parked records arrive more than once (see parked-record.ts).
+   * Notes a delayed record. If there is a live Cancel for it, drops both. The Cancel is no longer needed, because the
+   * record can't arrive again: clients can't set origins, and repeated moves between levels are deduplicated. A parked
+   * record does arrive again (see parked-record.ts), but a dropped record is never parked.
    *
-   * A trim may remove a record and keep the later Cancel that dropped it. When the log is read again, this Cancel waits
-   * for a record that never arrives, and is dropped after some time.
+   * A trim can remove a record but keep the later Cancel that dropped it. After a restart, that Cancel waits for a
+   * record that never arrives. `dropCancels` eventually removes it.
    */
   arrived({ offset, record, timestampMs, bytes }: Delayed): void {
     const origin = record.origin === 0 ? originOf(lastDelayLevel, offset) : record.origin;
@@ -166,9 +167,9 @@ export class LastLevelCore {
   }
 
   /**
-   * Notes a Fire. From now on, Cancels of its records must be refused. Normally a late Cancel is recognised by its
-   * timestamp. But if the clock was set back, the Fire and later Cancels may have timestamps before a record's due
-   * time. `#early` remembers such a record until the log's timestamps reach its due time.
+   * Notes a Fire. From now on, Cancels of its records must be refused. Normally such a Cancel is refused because its
+   * timestamp is not before the record's due time. But if the clock was set back, that test can fail. So `#early`
+   * remembers a fired record until the log's timestamps reach its due time.
    */
   fired(offset: number, fire: Fire, appendTimestampMs: number): void {
     this.#forgetEarly(appendTimestampMs);
@@ -235,9 +236,9 @@ export class LastLevelCore {
       return true;
     }
     if (!carried && (appendTimestampMs >= dueMs || this.#early.has(origin))) return false;
-    // Ignore a Cancel with an impossibly late due time. It would only occupy memory until then.
+    // No record can be due this far ahead. Ignore the Cancel, which would only occupy memory until that time.
     if (dueMs > appendTimestampMs + aheadMsMax) return false;
-    // The due time comes from the client and may be too early. Such a Cancel must not replace a correct one.
+    // The client supplies the due time. A Cancel with too early a due time must not replace a correct Cancel.
     const known = this.#cancels.get(origin);
     if (known !== undefined && known.dueMs > dueMs) return false;
     // Delete the earlier Cancel first, because the map must stay in log order.
@@ -364,8 +365,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Drops Cancels whose record can't arrive any more. `hasPassed` returns true if no higher level has a record that is
-   * due by the given time.
+   * Drops Cancels whose record can't arrive any more. `hasPassed` returns true if no fixed-wait level has a record that
+   * is due by the given time.
    */
   dropCancels(hasPassed: (dueMs: number) => boolean): void {
     if (this.#expiredCancels.length === 0) return;

@@ -2,7 +2,7 @@
  * Drives one partition of the last delay level, which delivers delayed records when they are due (see
  * `base/delay-level.ts`). Passes the records of the log to `LastLevelCore`, and carries out the core's decisions.
  *
- * The other levels, in which records wait before they arrive here, are called the *higher* levels.
+ * Before records arrive here, they wait in the other levels, which are called the *fixed-wait levels*.
  *
  * A delayed record's *target* is the partition to which it must be delivered. Besides the delayed records, the log
  * holds three kinds of bookkeeping records:
@@ -55,8 +55,8 @@ export type Rewrite = (record: Pending, timestampDelta: number) => ForwardedReco
 export type Destination =
   | { readonly kind: 'serving'; readonly partition: Partition; readonly rewrite: Rewrite; readonly isLevel?: true }
   /**
-   * The topic was deleted, so its records go to the dead-letter topic. The field `instead` holds the id of the
-   * dead-letter topic, or undefined if it doesn't exist yet.
+   * The target's topic was deleted, so the records go to the dead-letter topic. The field `instead` holds the id of the
+   * dead-letter topic, or undefined if that topic is not available yet.
    */
   | { readonly kind: 'gone'; readonly instead: number | undefined }
   /** The partition accepts no records at the moment. The field `why` holds the reason. */
@@ -71,18 +71,18 @@ export interface LastLevelHost {
   /** See `DelayLevelsOptions.heldMax`. */
   readonly heldMax: number | undefined;
   /**
-   * Number of undeliverable records moved back to a higher level (*parked*, see parked-record.ts). `LastLevel`
-   * increases it.
+   * Number of undeliverable records that were *parked*: moved back to a fixed-wait level (see parked-record.ts).
+   * `LastLevel` increments this counter.
    */
   parked: number;
   target(topicId: number, partition: number): Destination;
   /**
-   * Returns the topic id of a higher level in which to *park* due records that can't be delivered yet (see
-   * parked-record.ts). Returns undefined if that level's partition is not accepting records. If the level's topic
-   * doesn't exist, starts to create it.
+   * Returns the topic id of the fixed-wait level `level`, so that undeliverable records can be parked there. Returns
+   * undefined if the given partition of that level is not accepting records. If the level's topic doesn't exist, starts
+   * to create it.
    */
   parking(level: number, partition: number): number | undefined;
-  /** True once all records of this partition that are due by `dueMs` have left the higher levels. */
+  /** True once all records of this partition that are due by `dueMs` have left the fixed-wait levels. */
   hasPassed(partition: number, dueMs: number): boolean;
 }
 
@@ -92,15 +92,15 @@ interface CancelWaiter {
 }
 
 /**
- * Part of the producer id that this level uses to deliver records (see `moverProducerId`). The movers of the other
- * levels use 1 and 2. These numbers are part of the format on disk.
+ * The cursor number of the last level. It is encoded in the producer id with which this level delivers records (see
+ * `moverProducerId`). The fixed-wait levels use the numbers 1 and 2. Don't change it: producer ids are stored on disk.
  */
 const fireCursor = 3;
 const doneEveryMs = 1_000;
 const retryMs = 100;
 /** Check the time at least this often, because the clock may be changed. */
 const lookMs = 1_000;
-/** Bytes of the log that are read back in one turn. */
+/** Stop reading the log for this turn after this many bytes. */
 const turnBytes = 4 * 1024 * 1024;
 /**
  * Maximum number of Cancels copied in one batch. A Cancel must stay in the log while its delayed record may still
@@ -116,7 +116,7 @@ export class LastLevel implements CommitListener {
   readonly #producerId: number;
   readonly #trimmer: LogTrimmer;
   readonly #pump: Pump;
-  /** Start of the log. The first batch may also contain trimmed records, below this offset. */
+  /** Start of the log at startup. The first batch can also contain records below this offset, which are ignored. */
   readonly #from: number;
   /** End of the log at startup. Nothing is delivered until the log has been read up to this offset. */
   readonly #startEnd: number;
@@ -254,7 +254,7 @@ export class LastLevel implements CommitListener {
 
   /**
    * Appends Fires for the due records. If a target accepts no records, the records for it wait in memory. When memory
-   * is short, the waiting records are moved back to a higher level (see parked-record.ts).
+   * is short, the waiting records are moved back to a fixed-wait level (see parked-record.ts).
    */
   #fire(): void {
     const stuck: FireTarget[] = [];

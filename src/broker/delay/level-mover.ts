@@ -6,13 +6,15 @@
  *   waiting time here is over. This happens if a record arrived late after an outage, or was stored in the wrong level.
  * - The `due` cursor moves all other records, in log order, when they have waited their full time.
  *
- * | if a record is due         | cursor  | it is moved      | to the level for the remaining time |
+ * The record's remaining time determines the destination level (see `delayLevelFor`):
+ *
+ * | if a record is due         | cursor  | it is moved      | its remaining time is               |
  * |----------------------------|---------|------------------|-------------------------------------|
  * | before append time + 4^k s | express | immediately      | due time − append time              |
  * | later                      | due     | after its 4^k s  | due time − (append time + 4^k s)    |
  *
- * A record that couldn't be delivered may be sent back here, or *parked* (see parked-record.ts). Although it is already
- * due, it waits the level's full time. So it is always moved by the `due` cursor.
+ * The last level can *park* a record that it couldn't deliver, by sending it back here (see parked-record.ts). A parked
+ * record waits this level's full time, although it is already due. So it is always moved by the `due` cursor.
  *
  * The mover saves the positions of both cursors by appending a `Moved` record to its own partition. After a restart,
  * the cursors resume from the last committed `Moved`, so they may repeat some moves. A repeated record goes to the same
@@ -56,9 +58,7 @@ export interface MoverHost {
 const cursorNumbers = { express: 1, due: 2 } as const;
 /** Minimum time between two `Moved` records. */
 const movedEveryMs = 1_000;
-/**
- * When a record's waiting time here is over, wait up to this much longer, so that several records are moved together.
- */
+/** After a record has waited its full time, delay its move by up to this long, to move several records together. */
 const dueTogetherMs = 100;
 /** Move a record at least this long before it is due, even if that shortens the `dueTogetherMs` wait. */
 const moveMs = 500;
@@ -90,6 +90,7 @@ export class LevelMover implements CommitListener {
   /** The last `Moved` in the log, committed or not. */
   #written: Moved = { express: 0, due: 0 };
   #writtenMs = Number.NEGATIVE_INFINITY;
+  /** True if a cursor has read past a delayed record that the last `Moved` record doesn't cover. */
   #hasPassedData = false;
   /** The batch that the `due` cursor waits for. Its records will have waited their full time at `expiryMs`. */
   #head: { readonly offset: number; readonly expiryMs: number; readonly wakeMs: number } | undefined;
@@ -227,7 +228,8 @@ export class LevelMover implements CommitListener {
         count++;
         const dueMs = delayed.record.deliverAtMs;
         if (dueMs < expiryMs && delayed.record.type !== parkedType) return;
-        // If the producer's clock was also ahead, the record's due time is `aheadMs` later than intended. Correct it.
+        // If the record's own timestamp is far in the future too, the producer used the same wrong time. The due time
+        // is then `aheadMs` later than intended, so correct it.
         const isLate = isAhead(batch.header.appendTimestamp) && isAhead(delayed.timestampMs);
         const moved = isLate ? { ...delayed, record: { ...delayed.record, deliverAtMs: dueMs - aheadMs } } : delayed;
         if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), moved);

@@ -4,9 +4,9 @@
  * States: reading (the log is being replayed, and every request fails with NOT_READY) → active → closed. If the log
  * can't be read any further, the coordinator ends in the state "lost".
  *
- * Every decision is first written as a record, and takes effect when the record is read back. Before that, no member
- * gets a partition and no commit is answered. Offset commits are queued, and the queue is flushed before any other
- * record is written. After a batch is replayed:
+ * Every decision is first written as a record, and takes effect when the record is read back. So a member gets a
+ * partition, or the answer to a commit, only after that read. Offset commits are queued, and the queue is flushed
+ * before any other record is written. After a batch is replayed:
  * 1. End the streams of removed members. (Each member keeps a stream open to the coordinator.)
  * 2. Send the new assignments on the members' streams.
  * 3. Tell the callers of `write` whether their records were applied (the *verdicts*).
@@ -81,7 +81,7 @@ export class GroupCoordinator {
   readonly #topics: GroupTopics;
   readonly #log: GroupLog;
   readonly #sessions = new Map<Member, MemberSession>();
-  /** Joins and offset resets being written, counted per group. Both can create the group; a join can add a member. */
+  /** Per group: how many joins and offset resets are being written. Both can create a group; joins add members. */
   readonly #joining = new Map<string, number>();
   readonly #planner: TargetPlanner;
   readonly #removing = new Set<string>();
@@ -161,7 +161,7 @@ export class GroupCoordinator {
     return this.#log.write(records);
   }
 
-  /** Returns an error if creating `group` would exceed the limit `most`. Groups still being created count too. */
+  /** Returns an error if creating `group` would make more than `most` groups, counting those still being created. */
   limitError(group: string, most: number): TaskdError | undefined {
     const count = this.shard.groups.size + this.#joining.size + this.commits.newGroups;
     return count >= most ? tooManyGroups(group) : undefined;
@@ -222,7 +222,7 @@ export class GroupCoordinator {
     await this.write([memberOut({ group, memberId, reason: Reason.MEMBER_OUT_REASON_LEFT })]);
   }
 
-  /** Resolves once the move is recorded. The partition's current owner may still have to release it. */
+  /** Moves a partition to a member. Resolves once the move is recorded, without waiting for the owner's release. */
   async move({ group: name, memberId, topic: topicName, partition }: taskd.MovePartitionRequest): Promise<void> {
     if (this.refusal !== undefined) throw this.refusal;
     const group = this.shard.groups.get(name);
@@ -243,8 +243,8 @@ export class GroupCoordinator {
   // ---- time
 
   /**
-   * Must be called several times a second. `wasLate`: this call comes much later than planned, because this process was
-   * paused.
+   * Removes overdue members. Must be called several times a second. `wasLate` is true if this call comes much later
+   * than planned, because this process was paused.
    */
   tick(nowMs: number, wasLate: boolean): void {
     if (this.#state !== 'active') return;
@@ -333,8 +333,8 @@ export class GroupCoordinator {
     const session = this.#sessionOf(member, nowMs);
     const held = new Set(request.memberEpoch === 0 ? [] : partitionKeysOf(request.owned));
     if (session.isReleaseOverdue(nowMs) && [...member.revoking.keys()].some((key) => held.has(key))) {
-      // The member did not release its revoked partitions in time. We then stopped confirming its heartbeats, so it is
-      // rejoining. Removing it now is safe, because a rejoining member starts no work until it gets an assignment.
+      // The member did not release its revoked partitions in time, so we stopped confirming its heartbeats. That made
+      // it rejoin. Removing it now is safe, because a rejoining member starts no work until it gets an assignment.
       stream.end(unknownMember(request.group, request.memberId));
       this.#removeMember(session, Reason.MEMBER_OUT_REASON_RELEASE_TIMEOUT);
       return;
@@ -403,7 +403,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Resets `idleSinceMs` to now with an empty commit. Used if the clock was ahead when the last member left. */
+  /** Writes an empty commit to reset `idleSinceMs`, which is in the future because the clock was once ahead. */
   #idleSinceNow({ name }: Group): void {
     this.#logFailure(this.write([offsetsCommitted({ group: name, offsets: [] })]));
   }
@@ -472,7 +472,7 @@ export class GroupCoordinator {
     this.#state = 'lost';
   }
 
-  /** For writes that no caller awaits: logs any failure. If the write is still needed, a later tick tries again. */
+  /** For writes that no caller awaits: calls `done` and logs any failure. Retries are left to later checks. */
   #logFailure(write: Promise<readonly GroupVerdict[]>, done: (isWritten: boolean) => void = () => {}): void {
     write.then(
       () => done(true),

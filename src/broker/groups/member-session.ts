@@ -6,7 +6,7 @@
  * States:
  * - waiting: known from the log, but has no stream here
  * - connected: has a stream; returns to waiting if the stream closes
- * - out pending: the record that removes the member is being written
+ * - removal pending: the record that removes the member is being written
  * - gone: removed
  *
  * A member may join again while it is being removed. Both the join and the removal write a record. Their order in the
@@ -44,8 +44,9 @@ export class MemberSession {
   readonly #revokedMs = new Map<number, number>();
   #releaseDueMs = Number.POSITIVE_INFINITY;
   /**
-   * When the member's lease was last extended. Here, a lease is the member's right to start new work for one session
-   * timeout; it has nothing to do with the leases of runs. The member learns of extensions from messages on its stream.
+   * When the member's lease was last extended. Here, a lease is the member's right to start new work. It lasts for one
+   * session timeout after each extension, and has nothing to do with the leases of runs. The member learns of
+   * extensions from messages on its stream.
    */
   #grantedMs: number;
   #isDisconnected = false;
@@ -100,7 +101,10 @@ export class MemberSession {
     if (!this.#isDisconnected) this.#dueMs = nowMs + this.member.sessionTimeoutMs;
   }
 
-  /** Notes a heartbeat and extends the member's lease. Sends at most one confirmation per half heartbeat interval. */
+  /**
+   * Notes a heartbeat and extends the member's lease. Confirms the heartbeat on the member's stream, but at most once
+   * per half heartbeat interval.
+   */
   heard(number: number, nowMs: number): void {
     // Don't extend the lease of a member that is about to be removed.
     if (number <= this.#heard || this.isRemovalPending || this.#isDisconnected || this.isReleaseOverdue(nowMs)) return;
@@ -121,7 +125,10 @@ export class MemberSession {
     for (const key of this.load.keys()) if (!keys.has(key)) this.load.delete(key);
   }
 
-  /** Must be called when the member's partitions have changed. Each revoked partition gets the full release timeout. */
+  /**
+   * Must be called when the member's partitions have changed. The release timeout runs separately for each partition,
+   * from the time of its revocation.
+   */
   changed(nowMs: number): void {
     const { revoking, releaseTimeoutMs } = this.member;
     for (const key of this.#revokedMs.keys()) if (!revoking.has(key)) this.#revokedMs.delete(key);
@@ -144,8 +151,8 @@ export class MemberSession {
   }
 
   /**
-   * Returns the reason to remove the member now, if there is one. A member that has missed its release timeout may
-   * still start new work until its lease expires. So it is removed only after the lease has expired too.
+   * Returns the reason to remove the member now, if there is one. A member that has missed its release timeout could
+   * still be starting new work until its lease expires. So it is removed only after the lease has expired too.
    */
   overdue(nowMs: number): taskd.MemberOutReason | undefined {
     if (nowMs >= this.#dueMs) {

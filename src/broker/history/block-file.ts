@@ -1,5 +1,6 @@
 /**
  * A block is an immutable file that holds a few thousand ended runs. Runs are removed by replacing the whole file.
+ * The block's metadata is called its *head*, although it is stored near the end of the file.
  *
  * ```
  * entries     the values of the records in taskd.history, one after another
@@ -21,7 +22,9 @@ const tailBytes = 12;
 const headBytesUsual = 16 * 1024;
 const namePattern = /^(\d{16})-(\d{16})-(\d+)\.runs$/;
 
-/** Each shard's latest run in the history. `cause` is the offset of the record that ended the run. */
+/**
+ * Each shard's latest run in the history. `cause` is the offset, in the shard's log, of the record that ended the run.
+ */
 export type Ends = readonly (readonly [shard: number, cause: number, run: number])[];
 
 export interface BlockHead extends BlockRange {
@@ -36,7 +39,7 @@ export interface BlockHead extends BlockRange {
   readonly storedMs: number;
   /** The size of the entries of each app. */
   readonly apps: readonly (readonly [name: string, bytes: number])[];
-  /** Number of runs that failed or timed out. */
+  /** Number of dead letters: runs that failed or timed out. */
   readonly dead: number;
   /** For each run in this block that is a replay, the id of the original dead run. */
   readonly replays: readonly string[];
@@ -68,7 +71,10 @@ export function encodeBlock(entries: Uint8Array, index: BlockIndex, fields: Head
   return { head, parts: [entries, indexed, json, tail] };
 }
 
-/** A block holds the unexpired runs of taskd.history from offset `base` up to but excluding `end`. */
+/**
+ * A block's range of offsets in taskd.history: from `base` up to but excluding `end`. `count` is the number of runs in
+ * the block. Retention may have removed other runs of that range.
+ */
 export interface BlockRange {
   readonly base: number;
   readonly end: number;
@@ -76,8 +82,8 @@ export interface BlockRange {
 }
 
 /**
- * Returns a block's file name. A rewritten block spans more offsets or has fewer runs, so its name never collides with
- * the old file's.
+ * Returns a block's file name. When retention rewrites a block, the new block spans more offsets or has fewer runs. So
+ * the new name always differs from the old one.
  */
 export function blockName({ base, end, count }: BlockRange): string {
   return `${String(base).padStart(16, '0')}-${String(end).padStart(16, '0')}-${count}.runs`;

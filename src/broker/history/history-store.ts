@@ -43,8 +43,9 @@ export const historyDefaults: HistoryOptions = {
 const indexBytesMax = 64 * 1024 * 1024;
 /** Stop reading the topic when more than this many full blocks are waiting to be written. */
 const fullBlocksMax = 4;
-/** Maximum number of batches that wait for `indexPending`, and how long they may wait. */
+/** Call `indexPending` when this many batches are pending. */
 const pendingMax = 4;
+/** Call `indexPending` at the latest when a batch has been pending for this long. */
 const pendingMsMax = 100;
 const retryMs = 5_000;
 const retentionRoundMs = 600_000;
@@ -70,7 +71,7 @@ export class HistoryStore {
   #open = new BlockBuilder(0);
   /** A written block whose memory the next block can reuse. */
   #spare: BlockBuilder | undefined;
-  /** Blocks that a search may still be reading. Their memory must not be reused. */
+  /** Blocks that were passed to a search. Their memory must not be reused, because the search could still read it. */
   readonly #searched = new WeakSet<BlockBuilder>();
   readonly #ends = new Map<number, { cause: number; run: number }>();
   readonly #entry = new Entry();
@@ -128,9 +129,9 @@ export class HistoryStore {
   }
 
   /**
-   * Adds the pending batches to the open block. Batches tend to arrive while a scheduler in this process is busy. So
-   * indexing is deferred until the scheduler is idle or a query needs the runs. `pendingMax` and `pendingMsMax` limit
-   * the delay.
+   * Adds the pending batches to the open block. This work is not done when a batch arrives, because a scheduler in this
+   * process is usually busy at that moment. It is deferred until the scheduler is idle or a query needs the runs.
+   * `pendingMax` and `pendingMsMax` limit the delay.
    */
   indexPending(): void {
     this.#pendingTimer?.cancel();
@@ -201,7 +202,7 @@ export class HistoryStore {
     return (this.#full[0]?.builder ?? this.#open).base;
   }
 
-  /** Offset ranges that no local block covers. Another broker may have the missing blocks. */
+  /** Offset ranges that no local block covers. Another broker may have these blocks. Always empty without replicas. */
   get #gaps(): Gap[] {
     const heads = this.#files.map(({ head }) => head);
     return this.#mirror === undefined ? [] : gapsIn(heads, this.#writtenEnd);
@@ -227,7 +228,8 @@ export class HistoryStore {
     let end = 0;
     for (const range of ranges) {
       const path = `${this.#folder}/${blockName(range)}`;
-      // If another file covers this range, retention has replaced this file, but a crash prevented its deletion.
+      // A file is not in `kept` if another file covers its range. Without replicas, this means that retention has
+      // replaced the file, but a crash prevented its deletion.
       if (kept.has(range)) this.#files.push(...(await this.#openFile(path)));
       else if (this.#mirror === undefined) await files.remove(path);
       end = Math.max(end, range.end);
@@ -302,7 +304,8 @@ export class HistoryStore {
     this.indexPending();
     const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#open.end;
     if (isTrimmed && this.#mirror !== undefined) return void this.#skipTo(logStart, this.#mirror);
-    // Log no error for a new store: it simply starts at the topic's first offset.
+    // Runs are missing, unless the store is new and the topic was merely trimmed. A new store simply starts at the
+    // topic's first offset.
     if (!isTrimmed || this.#open.end > 0) {
       this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
     }

@@ -1,12 +1,12 @@
 /**
  * Removes expired runs from the history, and the oldest runs of apps that exceed their size limit. A file is rewritten
- * only if at least half of it can be removed, so some runs stay longer.
+ * only if at least half of its bytes belong to such runs, so some of these runs stay longer.
  *
  * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
  * many tiny files, the surviving runs of adjacent files are merged into one file.
  *
- * Replaying a dead letter creates a new run, and only that run shows that the dead letter was replayed. The new run is
- * therefore kept as long as an older file may still hold the dead letter.
+ * To *replay* a dead letter means to create a new run from it. Only that new run shows that the dead letter was
+ * replayed. The new run is therefore kept as long as an older file could still hold the dead letter.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -15,7 +15,7 @@ import { BlockBuilder, isDead } from './block-builder.js';
 import { BlockFile, blockName } from './block-file.js';
 import { Entry } from './entry.js';
 
-/** Each shard lists at most this many dead letters. Older ones can't be replayed. */
+/** A shard keeps at most this many dead letters. Older ones can't be replayed. */
 const shardDeadMax = 100_000;
 /** Adjacent files are merged only if the result holds at most this many runs. */
 const joinedMax = 1_024;
@@ -50,8 +50,10 @@ export class HistoryRetention {
   readonly #folder: string;
   readonly #limits: RetentionLimits;
   /**
-   * Files that hold only dead letters. Replaying a dead letter makes it removable, so such a file is checked again only
-   * after a new replay, or once newer files hold the maximum number of dead letters.
+   * Files that `apply` skips, because they hold only dead letters that can still be replayed. Such a file can shrink in
+   * only two cases, and is then checked again:
+   * - A dead letter has been replayed since the last check.
+   * - Newer files hold the maximum number of dead letters.
    */
   #complete = new WeakSet<BlockFile>();
   /** Ids of the replayed dead letters at the last check. */
@@ -72,7 +74,8 @@ export class HistoryRetention {
     for (const { head } of blocks) for (const id of head.replays) replayed.add(id);
     if ([...replayed].some((id) => !this.#replayed.has(id))) this.#complete = new WeakSet();
     this.#replayed = replayed;
-    // Oldest first, so that a dead letter is removed before its replay, even if this loop is interrupted.
+    // Go from oldest to newest. Then, even if this loop is interrupted, a dead letter is always removed before the run
+    // that replayed it.
     for (const group of this.#groups(blocks, replayed).reverse()) {
       const [first] = group;
       const keepsOnlyDead = group.every((each) => each.keepsOnlyDead());
@@ -105,7 +108,8 @@ export class HistoryRetention {
         if (isOld || newer >= this.#limits.bytesMax) excess.add(app);
         else keptBytes += bytes;
       }
-      // If the limit `deadMax` is reached within a file, that file keeps all its dead letters.
+      // Only the newest `deadMax` dead letters can be replayed. The file in which this count is reached keeps all its
+      // dead letters.
       const mayReplay = dead < deadMax;
       dead += head.dead;
       if (block === blocks.at(-1) || keptBytes > head.entryBytes / 2) {

@@ -14,7 +14,7 @@ import { Entry } from './entry.js';
 import { groupRuns, hasBits, textOf } from './run-text.js';
 
 const searchMsMax = 50;
-/** After this time, let the broker handle other requests. */
+/** A search yields to the event loop after this long, so that the broker can handle other requests. */
 const turnMs = 5;
 /** Maximum number of block indexes to prefetch. */
 const aheadMax = 16;
@@ -40,7 +40,10 @@ export interface HistoryQuery {
   readonly untilMs: number;
   /** Lowercase search text; see `textOf`. If empty, any text matches. */
   readonly text: Buffer;
-  /** Bits that must be set in the signature of a matching run. See run-text.ts. */
+  /**
+   * The bits of `text` in a *signature*: a Bloom filter of the text of a group of runs (see run-text.ts). A group is
+   * skipped if its signature lacks any of these bits.
+   */
   readonly bits: readonly number[];
   /** If set, only the run with this id matches. */
   readonly id: { readonly shard: number; readonly run: number } | undefined;
@@ -56,9 +59,9 @@ interface Page {
 }
 
 /**
- * `blocks` must be sorted newest first. If a block can't be read, `failed` is called, and its result decides what
- * happens:
- * - true (the block was replaced): the page ends, and the next page starts with the replacement
+ * Returns one page of the runs that match `query`. `blocks` must be sorted newest first. If a block can't be read,
+ * `failed` is called, and its result decides what happens:
+ * - true (retention has replaced the block's file): the page ends, and the next page starts with the new file
  * - false (the block is damaged): the block is skipped
  */
 export async function searchBlocks(
@@ -127,7 +130,10 @@ class Search {
     }
   }
 
-  /** Ends the page once `searchMsMax` has elapsed. Until then, yields to the event loop every `turnMs`. */
+  /**
+   * Ends the page once `searchMsMax` has elapsed. The next page then has the runs below the offset `next`. Until then,
+   * yields to the event loop every `turnMs`.
+   */
   async pause(next: number): Promise<void> {
     if (this.next !== undefined) return;
     const nowMs = this.#clock.monotonicMs();

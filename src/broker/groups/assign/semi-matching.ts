@@ -72,8 +72,8 @@ class Matching {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
       // Members to skip, because no cost-reducing path starts from them. Suppose that the search from a member with n
-      // partitions finds no path. Then a search from any visited member with at most n partitions would fail too, so
-      // those members are marked.
+      // partitions finds no path. Then there is no path either from any member that this search visited and that has at
+      // most n partitions. `#search` marks those members here.
       const isDone = new Uint8Array(members.length);
       // Follow at most one path per member in each round, beginning with the member that has most partitions.
       // Otherwise, a member could give away too many partitions and then need some back.
@@ -129,8 +129,8 @@ class Matching {
   }
 
   /**
-   * Removes and returns one partition of the member. The first choice is a partition that the previous assignment
-   * didn't give to this member. The second choice is one that the member isn't consuming yet.
+   * Removes one of the member's partitions from `list`, and returns it. Prefers a partition that the previous
+   * assignment didn't give to this member. Failing that, prefers one that the member isn't consuming yet.
    */
   #take(list: number[], member: number): number {
     const { former, holder } = this.#question;

@@ -22,12 +22,12 @@ import { Member } from './member.js';
 import { partitionKeysOf } from './topic-partitions.js';
 
 /**
- * When a process takes over an instance id, the previous process gets MEMBER_FENCED. To recognise such processes, the
- * group remembers up to this many former member ids for each instance id.
+ * When a process takes over an instance id, requests of the previous process fail with MEMBER_FENCED. To recognise
+ * replaced processes, the group remembers up to this many former member ids for each instance id.
  */
 const formerMax = 8;
 
-/** A partition that has an owner or a target. */
+/** A partition's owner and target. A partition that has neither has no seat. */
 interface Seat {
   owner: Member | undefined;
   /** Epoch at which the owner got the partition. */
@@ -145,8 +145,8 @@ export class Group {
 
   /**
    * Handles a member that joins again. A `fields.memberEpoch` of 0 means that the member has dropped all of its
-   * partitions. In that case, those that were being revoked become free immediately, and the others are assigned to the
-   * member again.
+   * partitions. In that case, the partitions that were being revoked become free immediately, and the member gets its
+   * other partitions again at the new epoch.
    */
   rejoin(member: Member, fields: taskd.MemberJoined, epoch: number): void {
     member.joinEpoch = epoch;
@@ -368,7 +368,10 @@ export class Group {
     }
   }
 
-  /** Moves a partition one step nearer to its target. */
+  /**
+   * Takes the next step in a partition's move to its target: assigns the partition if it is free, revokes it if its
+   * owner is not the target, or cancels the revocation if the owner is the target again.
+   */
   #settle(key: number, epoch: number): void {
     const seat = this.#seats.get(key);
     if (seat === undefined) return;
