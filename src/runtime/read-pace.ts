@@ -20,8 +20,8 @@
  * raises it by a thousandth. So the limit settles where about 1 % of the syncs are late. It never falls below a
  * minimum, so reads always make progress.
  *
- * Delays can also come from busy CPUs or file system locks. To include such delays, the duration of a sync is measured
- * until its result is back in the event loop.
+ * A sync can be delayed not only by the disk, but also by busy CPUs or file system locks. To include these delays, the
+ * measured duration of a sync ends only when its result is back in the event loop.
  */
 
 import { DecayingHistogram } from '../base/decaying-histogram.js';
@@ -39,14 +39,13 @@ const bytesPerSecondMax = 2 * 1024 * 1024 * 1024;
 const restMs = 1_000;
 /** A read waits at most this long for running syncs to end. Otherwise, constant syncs could block reads forever. */
 export const yieldMsMax = 2;
-/**
- * Reads are allowed for `besideMs`, and then stopped for `clearMs`. A sync counts as undisturbed if it begins at least
- * `settleMs` after the last read.
- */
+/** Time from the end of one *clear* period to the start of the next. */
 const besideMs = 900;
+/** Length of a *clear* period. */
 export const clearMs = 100;
+/** A sync counts as undisturbed if it begins at least this long after the last read has ended. */
 const settleMs = 20;
-/** Burst allowance: unused time under the rate limit carries over to later reads, up to this many milliseconds. */
+/** Allows short bursts: after a pause, reads can make up for at most this much unused time at the rate limit. */
 const catchUpMs = 4;
 /** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;
@@ -57,6 +56,7 @@ const fall = 0.9;
 const rise = 1.001;
 
 export class ReadPace {
+  /** Durations of recent undisturbed syncs. The baseline is their 99th percentile. */
   readonly #clearMs = new DecayingHistogram(clearSyncsMax);
   #syncs = 0;
   #lastSyncMs = Number.NEGATIVE_INFINITY;
@@ -66,8 +66,9 @@ export class ReadPace {
   #lastFallMs = Number.NEGATIVE_INFINITY;
   /** Earliest start time of the next read under the rate limit. */
   #dueMs = Number.NEGATIVE_INFINITY;
-  /** End of the latest *clear* period, and start of the next one. */
+  /** End of the latest *clear* period. */
   #clearUntilMs = Number.NEGATIVE_INFINITY;
+  /** When the next *clear* period is due. */
   #nextClearMs = Number.NEGATIVE_INFINITY;
 
   /** Number of running reads. */

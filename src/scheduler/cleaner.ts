@@ -10,7 +10,9 @@
  * 4. Write a ShardHead record. After replaying it, each scheduler reads the copies instead of the originals.
  * 5. At the next check, trim the log to the base.
  *
- * After a crash at any step, the records written so far are either complete or ignored. The next owner does step 5.
+ * A crash is safe at any step: pieces have no effect without their Checkpoint record, and Carry records have none
+ * without their ShardHead. If only step 5 is missing, the next owner does it.
+ *
  * Replay ignores the records of an owner that has lost the shard. A late trim by such an owner is harmless, because it
  * trims only to a base whose ShardHead has already taken effect.
  *
@@ -37,8 +39,9 @@ export interface CleanerPace {
   readonly checkMs: number;
   /** Minimum time between the rounds of a shard. */
   readonly roundMs: number;
-  /** A round is due when a new checkpoint would save replaying this many records or bytes at startup. */
+  /** A round is due when a new checkpoint would save replaying this many records at startup. See `startFactor`. */
   readonly records: number;
+  /** Like `records`, but in bytes of the log. Reaching either limit makes a round due. */
   readonly bytes: number;
   /** Minimum net number of bytes that a trim must free. See `Cut.gain`. */
   readonly gainBytes: number;
@@ -58,17 +61,23 @@ export const cleanerPace: CleanerPace = {
   pieceBytes: 64 * 1024,
 };
 
-/** A checkpoint is due once it would make startup faster by this factor. */
+/**
+ * A new checkpoint must make startup faster by this factor. The saving required by `CleanerPace.records` or
+ * `CleanerPace.bytes` comes on top of that.
+ */
 const startFactor = 3;
 /** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
 const appendPieces = 16;
 /** While the shard is busy, a round that is due is postponed at most this many times. */
 const postponedMax = 2;
-/** A shard that wrote this many records since the last check counts as busy, even if no write is in flight. */
+/**
+ * A shard counts as busy while a write is in flight, or if its owner has made at least this many decisions since the
+ * last check.
+ */
 const burstRecords = 10_000;
 /** Maximum number of times that the backoff between failed rounds doubles. */
 const backoffStepsMax = 7;
-/** The largest message that the Protobuf reader can decode. */
+/** Maximum size of a checkpoint. The Protobuf reader can't decode a larger message. */
 const checkpointBytesMax = 512 * MIB - 1;
 /**
  * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Only refused runs and
@@ -84,7 +93,7 @@ interface Progress {
   postponed: number;
   /** `ShardDriver.decisionsTotal` at the last check. */
   decisions: number;
-  /** True if a trim may be worthwhile once there is another checkpoint. */
+  /** True if another round is due because its checkpoint will probably make a trim worthwhile. */
   isOwed: boolean;
   /** Failures since the last complete round or trim. */
   failures: number;
@@ -158,7 +167,8 @@ export class Cleaner {
     const { epoch, checkpoints } = driver.core;
     const known = this.#progress.get(driver);
     if (known?.epoch === epoch) return known;
-    // A trim needs two checkpoints. The previous owner may have written only the first.
+    // A trim needs two checkpoints, and the previous owner may have written only the first. So if the log is large and
+    // has a checkpoint, make another round due.
     const { checkpoint, keptBytes } = checkpoints.space;
     const isOwed = checkpoint !== undefined && keptBytes >= this.#pace.gainBytes + startFactor * checkpoint.bytes;
     const progress = {
@@ -179,9 +189,11 @@ export class Cleaner {
     const isBusy = driver.isWriting || driver.decisionsTotal - progress.decisions >= burstRecords;
     progress.decisions = driver.decisionsTotal;
     if (this.#runtime.clock.monotonicMs() < progress.roundAtMs || !this.#hasHistory(driver)) return false;
-    // Wait until the last round's records are replayed. A checkpoint can't store Carry records without their ShardHead.
+    // Wait until the last round's records are replayed. A checkpoint omits Carry records whose ShardHead hasn't been
+    // replayed yet, so it must not be taken between them and that ShardHead.
     if (driver.core.nextOffset < progress.writtenTo) return false;
-    // Wait until all shards have caught up, because their jobs may still need results from this shard's log.
+    // Jobs in other shards can use results in this shard's log as inputs, and those results must be kept. To know them
+    // all, wait until every undamaged shard is up to date.
     if (!this.#drivers.every((each) => each.isCurrent || each.isDamaged)) return false;
     const { checkpoints, nextOffset } = driver.core;
     const { asOf = 0, weight = 0, bytes = 0, logBytes = 0 } = checkpoints.space.checkpoint ?? {};
@@ -206,7 +218,8 @@ export class Cleaner {
     const about = { epoch, asOf, bytes: state.length, weight: checkpoints.weight, logBytes: space.bytes };
     const needed = checkpoints.needed(this.#drivers.flatMap(({ core }) => core.checkpoints.inputsFrom(driver.shard)));
     const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
-    // Raise the threshold by the size of two checkpoints, so that obsolete checkpoints alone never trigger a round.
+    // The gain that a later trim must offer to make another round due (`isOwed`). It includes the size of two
+    // checkpoints, so that obsolete checkpoints alone never trigger a round.
     const gainMin = gainBytes + 2 * state.length;
     const isWorthwhile = cut.gain >= gainBytes;
     const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;

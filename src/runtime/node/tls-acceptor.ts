@@ -46,7 +46,10 @@ export class TlsAcceptor {
    */
   readonly #settle = new Map<string, () => void>();
   readonly #loggedMs = new Map<string, number>();
-  /** TLS context for the cluster's certificate. Set only if the operator supplied a certificate too. */
+  /**
+   * TLS context for the certificate that the cluster's authority has signed. Set only if the operator has supplied
+   * another certificate. Otherwise the cluster's certificate is the server's default, and needs no separate context.
+   */
   #cluster: tls.SecureContext | undefined;
 
   /**
@@ -140,7 +143,7 @@ export class TlsAcceptor {
       start = start.length === 0 ? chunk : Buffer.concat([start, chunk]);
       const isTls = start[0] === handshakeByte;
       if (isTls && start.length < helloStartBytes) return;
-      clearTimeout(timeout); // The TLS server and the RPC server have limits of their own.
+      clearTimeout(timeout); // From here on, the TLS server or the RPC server enforces its own deadline.
       socket.off('readable', read).off('end', left);
       if (isTls && start.readUIntBE(helloStartBytes - 3, 3) > preHelloBytesMax) {
         this.#warn(failedHandshake, host, `its hello is longer than ${preHelloBytesMax} bytes (preHelloBytesMax)`);
@@ -170,7 +173,8 @@ export class TlsAcceptor {
     this.#isPausing = socket !== undefined;
     if (socket === undefined) return;
     if (!socket.destroyed) this.#server.emit('connection', socket);
-    // Node.js runs the handshake after this callback returns, so start the pause only after `setImmediate`.
+    // Node.js runs the handshake only after this callback has returned. `setImmediate` delays the start of the pause,
+    // so that the handshake doesn't use up the pause.
     setImmediate(() => setTimeout(this.#startHandshake, handshakePauseMs));
   };
 

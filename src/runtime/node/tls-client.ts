@@ -6,9 +6,9 @@
  * server sends, picks the one whose key has that hash, and closes. All later connections are checked against this
  * certificate. `kubeadm join` works in the same way.
  *
- * By host name, as browsers do: a server may present a certificate supplied by the operator. Once the client has
- * verified one server this way, that server sends the key hash of the cluster's authority. The client then uses that
- * authority to verify the other servers.
+ * By host name, as browsers do: this is for servers whose certificate was supplied by the operator. Once the client has
+ * verified one server by its host name, that server sends the key hash of the cluster's authority. The client then
+ * verifies the other servers by the cluster's authority, as described above.
  */
 import { createHash, type X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';

@@ -24,8 +24,8 @@ export interface Carrier {
  * - open: data flows in both directions, in order.
  * - half-closed: this side has called `end`, or has received the peer's FIN. The other direction still works. Once
  *   both have happened, the connection is closed.
- * - reset: one side has called `reset`, or its process has died. All bytes in transit are lost, and the connection is
- *   closed.
+ * - reset: one side has called `reset`, or the kernel of a dead process has sent an RST (see `abandon`). All bytes in
+ *   transit are lost, and the connection is closed.
  *
  * The simulation deliberately exposes two kinds of buffer misuse:
  * - `write` sometimes copies its bytes only after returning. Code that reuses the buffer too early sends garbage.
@@ -63,7 +63,10 @@ export class SimConnection implements Connection, ResourceHolder {
   #finSent = false;
   #finReceived = false;
   #finTold = false;
-  /** True if an RST arrived after the peer's FIN. As with real sockets, the error appears only on the next write. */
+  /**
+   * True if an RST arrived after the peer's FIN was reported with the `end` event. As with real sockets, the error
+   * appears only on the next write.
+   */
   #isResetUnseen = false;
   #isOver = false;
   #error: Error | undefined;
@@ -171,7 +174,8 @@ export class SimConnection implements Connection, ResourceHolder {
   /** Call this when the process has died. Its kernel closes the connection, except after a power loss. */
   abandon(powerLoss: boolean): void {
     if (this.#isOver) return;
-    // A kernel sends RST when it closes a socket with unread bytes, and FIN otherwise.
+    // A kernel sends RST when it closes a socket with unread bytes. If there are none, the simulation chooses between
+    // RST and FIN at random. It never sends a second FIN, but an RST instead.
     const isRude = this.#receivedBytes > 0 || this.#random.below(2) === 0;
     if (!powerLoss) this.#carrier.carry(this, isRude || this.#finSent ? 'rst' : 'fin');
     this.#isOver = true;

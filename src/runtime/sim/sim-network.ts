@@ -5,8 +5,8 @@ import { type Carrier, type Segment, SimConnection } from './sim-connection.js';
 import type { SimListener } from './sim-net.js';
 
 /**
- * TCP segments usually take about `typicalMs` to arrive. With probability `slowChance`, they take up to `slowMs`, which
- * simulates a retransmission.
+ * The latency of the network. A TCP segment usually takes about `typicalMs` to arrive. With probability `slowChance`,
+ * it takes up to `slowMs` instead, which simulates a retransmission.
  */
 export interface NetworkSpeed {
   readonly typicalMs: number;
@@ -16,10 +16,11 @@ export interface NetworkSpeed {
 
 /**
  * TCP retransmits lost segments at growing intervals. To simulate this, a connection stays silent for a random time
- * after its link is unblocked. The upper bound of that time is the length of the outage, clamped between `retransmitMs`
- * and `retransmitMsMax`.
+ * after its link is unblocked. That time is at most as long as the block has held the connection's segments. This upper
+ * bound is never less than `retransmitMs`.
  */
 const retransmitMs = 200;
+/** Maximum time that a connection stays silent after its link is unblocked. */
 const retransmitMsMax = 60_000;
 /** An unanswered SYN is sent again after this time. The interval then doubles with each retry. */
 const synAgainMs = 1_000;
@@ -41,15 +42,18 @@ export class SimNetwork implements Carrier {
   readonly #speed: NetworkSpeed;
   readonly #listeners = new Map<string, SimListener>();
   readonly #connections = new Set<SimConnection>();
-  /** Keys are `from>to`. Values are the virtual times at which the blocks end. */
+  /** For each blocked link, the virtual time at which the block ends. Keys are `from>to`, with process names. */
   readonly #blocked = new Map<string, number>();
-  /** Keys are `from>to`. */
+  /** The extra latency of each slowed link. The keys are as in `#blocked`. */
   readonly #slow = new Map<string, Slow>();
   /** Names of processes whose host has no power. Such a host sends nothing, not even an RST. */
   readonly #dark = new Set<string>();
-  /** Keys are addresses. Values are the names of the last processes that listened there. */
+  /** For each address, the name of the process that last listened there. */
   readonly #lastListener = new Map<string, string>();
-  /** Endpoints on powered-off hosts whose peers are still sending. Each replies with an RST once power is restored. */
+  /**
+   * Connection ends at which a segment arrived while their host had no power. Each sends an RST to its peer once the
+   * power is back.
+   */
   readonly #orphans = new Set<SimConnection>();
   #nextPort = 40_000;
 

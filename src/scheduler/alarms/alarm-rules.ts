@@ -29,7 +29,7 @@ export interface AlarmRule {
   readonly limits: Readonly<Partial<Record<AlarmKind, number>>>;
   /** If set, the limit for `slow` is this fraction of the run's timeout. Runs without a timeout are never slow. */
   readonly slowShare?: number;
-  /** An empty list suppresses the alarm. */
+  /** Names of the receivers that get the messages. If the list is empty, no alarm is raised. */
   readonly receivers: readonly string[];
 }
 
@@ -43,15 +43,17 @@ export interface AlarmSettings {
 export interface AlarmMessage {
   /** Letters, digits, `-` and `_`. The id stays the same across retries. */
   readonly id: string;
-  /** For `test` messages and direct alarms (see direct-alarm.ts), `alarms` is empty. */
+  /** The kind of the alarms. If it is `test` or a `DirectAlarmKind`, the list `alarms` is empty. */
   readonly kind: AlarmKind | DirectAlarmKind | 'test';
   /** For a direct alarm: the node id of the scheduler that sends it. */
   readonly server?: string;
+  /** True if the message says that the alarms have ended, false if it says that they have begun. */
   readonly isOver: boolean;
-  /** When the first alarm began. If `isOver` is set, this is when the first alarm ended. */
+  /** When the message's first alarm began, or when it ended if `isOver` is set. */
   readonly atMs: number;
+  /** Number of alarms that the message covers. */
   readonly count: number;
-  /** Details of the earliest alarms only. `count` says how many alarms the message covers. */
+  /** Details of the earliest alarms. The list can be shorter than `count`. */
   readonly alarms: readonly AlarmChange[];
 }
 
@@ -75,7 +77,10 @@ const foundMax = 10_000;
 export class AlarmRules {
   readonly #rules: readonly AlarmRule[];
   readonly #found = new Map<string, AlarmRule | undefined>();
-  /** The lowest limit of `slow` in all rules, or undefined if there is none. */
+  /**
+   * The lowest limit of `slow` in all rules, or undefined if no rule covers `slow`. A rule with `slowShare` counts as
+   * 0, because its limit depends on the run.
+   */
   readonly slowMsMin: number | undefined;
 
   constructor(rules: readonly AlarmRule[]) {

@@ -8,6 +8,7 @@ import type { AlarmChange, AlarmKind } from './alarm-rules.js';
 /** Maximum length of `Outbox.waiting`. Further changes are merged into the last entry. */
 const waitingMax = 1_000;
 
+/** An *active* alarm: one that has begun and hasn't ended. */
 export interface LastingAlarm {
   readonly alarm: taskd.Alarm;
   /** When the alarm's latest record was written. */
@@ -28,7 +29,10 @@ export interface WaitingChange {
   readonly changeOffset?: number;
 }
 
-/** One receiver's unsent changes for one alarm kind, oldest first. They are sent as a single message. */
+/**
+ * One receiver's unsent changes for one alarm kind, oldest first. Beginnings and ends have separate outboxes. One
+ * message covers all changes of an outbox that are ready to be sent (see `AlarmTable.sendable`).
+ */
 export interface Outbox {
   readonly receiver: string;
   readonly kind: AlarmKind;
@@ -65,7 +69,7 @@ export class AlarmTable implements Shard<void> {
     this.#lost = lost;
   }
 
-  /** The alarms of a shard that have begun and aren't over, by key. */
+  /** The active alarms of a shard, by key. */
   lastingIn(shard: number): ReadonlyMap<string, LastingAlarm> {
     return this.#lasting.get(shard) ?? new Map();
   }
@@ -98,7 +102,8 @@ export class AlarmTable implements Shard<void> {
     const opposite = this.#opposite(outbox).waiting;
     const earliest = new Map(opposite.toReversed().map((each) => [idOf(each), each]));
     const firstMerged = opposite.find(isMerged);
-    // Hold back the last entry of a full outbox, because it could change while the message is in flight.
+    // Hold back the last entry of a full outbox, because further changes could be merged into it while the message is
+    // in flight.
     const waiting = outbox.waiting.slice(0, waitingMax - 1);
     const end = waiting.findIndex(
       (each) => isBefore(firstMerged, each) || isBefore(isMerged(each) ? opposite[0] : earliest.get(idOf(each)), each),
@@ -211,8 +216,11 @@ export class AlarmTable implements Shard<void> {
 }
 
 /**
- * Merges two entries of an outbox. If the outbox holds alarm beginnings, the result keeps the older entry's details. If
- * it holds alarm ends, the result keeps the newer entry's details. So an end is never sent before its beginning.
+ * Merges two entries of an outbox. If the outbox holds alarm beginnings, the result keeps the older entry's change. If
+ * it holds alarm ends, the result keeps the newer entry's change.
+ *
+ * `sendable` orders a merged entry by the offset of the kept change. Merging therefore moves beginnings only earlier
+ * and ends only later, so an end is never sent before its beginning.
  */
 function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
   const { change, offset, changeOffset = offset } = isOver ? newer : older;

@@ -7,15 +7,18 @@ import type { AlarmTable } from './alarm-table.js';
 type Change = taskd.AlarmRecord.$Properties;
 type NewAlarm = taskd.Alarm.$Properties;
 
-/** Maximum number of dead runs per shard that get an individual alarm. The rest are only counted. */
+/**
+ * Maximum number of active `dead` alarms per shard. Further dead runs get no alarm of their own. Only their number is
+ * reported, by rule and app.
+ */
 const deadMax = 500;
 /** Once a shard has this many active alarms, new alarms are raised only for dead runs. */
 const lastingMax = 1_000;
 /** To prevent flapping, a queue alarm (see `isAboutQueue`) ends only after its condition has been false this long. */
 const calmMs = 30_000;
 /**
- * Maximum number of jobs examined per check. Tens of thousands of jobs can miss their scheduled time during an outage,
- * and examining them all at once would take 0.2 s.
+ * Maximum number of jobs that one check examines for `skipped` alarms. Tens of thousands of jobs can miss their
+ * scheduled time during an outage, and examining them all at once would take 0.2 s.
  */
 const jobsMax = 5_000;
 /** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
@@ -34,11 +37,11 @@ export interface ShardView {
   readonly nextOffset: number;
   readonly nameOf: (appId: number) => string;
   /**
-   * For an app that is split over several shards, only the home shard checks queue length and age, across all of them.
-   * - `elsewhere`: for the apps whose home is this shard, their queues in other shards.
-   * - `guests`: the ids of the apps that use this shard but have their home in another one.
+   * For split apps whose home shard is this one: their queues in other shards. Only an app's home shard checks the
+   * length and age of its queues, and includes the queues of all shards.
    */
   readonly elsewhere?: readonly QueueFact[];
+  /** The ids of the split apps that have runs in this shard, but whose home shard is another one. */
   readonly guests?: ReadonlySet<number>;
 }
 
@@ -57,8 +60,8 @@ export class AlarmWatch {
   /** When a queue was first found to have no worker, by alarm key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
   /**
-   * Ready runs can have future due times after the clock was set back. Maps each affected app to the monotonic time at
-   * which this was first seen.
+   * After the clock was set back, an app's oldest ready run can have a due time in the future. Its age is then measured
+   * from the monotonic time at which this was first seen. This map holds that time, by app id.
    */
   #aheadSinceMs = new Map<number, number>();
   /** When the condition of an active alarm became false, by alarm key. Monotonic clock. */
@@ -231,8 +234,8 @@ export class AlarmWatch {
       const sinceMs = this.#unservedMs.get(alarm.key!) ?? monoMs;
       unserved.set(alarm.key!, sinceMs);
       const isDue = monoMs - sinceMs >= limit && (wallMs - oldestDueMs >= limit || oldestDueMs > wallMs);
-      // Combine the queues of one processor into one alarm. For example, runs with artifact arguments have their own
-      // queue.
+      // A processor can have several queues, for example a separate one for runs whose arguments are artifacts. Raise
+      // one alarm for all of them.
       const other = found.get(alarm.key!);
       const first = other?.isDue === true ? other : { alarm, isDue };
       found.set(alarm.key!, {

@@ -22,11 +22,14 @@ const { Outcome, RecordType, RunState } = taskd;
 /** Maximum number of records per call of `decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
 /**
- * A higher limit for job fires. When many jobs are due at once, this gets their fires on disk before the process
- * becomes busy with the runs of other shards.
+ * Replaces `decisionsMax` for the fires of jobs. It is higher so that, when many jobs are due at once, their fires are
+ * on disk before the process becomes busy with the runs of other shards.
  */
 const firesMax = 4 * decisionsMax;
-/** Delay before rechecking a lease that can't be ended yet because a decision or report is pending. */
+/**
+ * Delay before rechecking a lease that can't be ended yet, because a decision or report is pending or the log is
+ * unreachable.
+ */
 const checkAgainMs = 250;
 
 /**
@@ -176,8 +179,8 @@ export class Decider implements JobDecisions, RunDecisions {
     for (const [run, token] of this.#owner.toReturn) {
       if (this.#isFull) return;
       const row = runs.find(run);
-      // Wait until the pending decision has been read back, because that decision may be the LeaseBegun record for this
-      // lease.
+      // Keep the entry until the pending decision has been read back. That decision might be a LeaseBegun, which
+      // doesn't end the lease, so the lease would still have to be returned.
       if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
       this.#owner.toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
@@ -224,7 +227,7 @@ export class Decider implements JobDecisions, RunDecisions {
     } else {
       runs.setMark(row, Mark.HUNG);
       const holder = runs.holder.get(row);
-      // The worker may still start this attempt, so we must wait for the lease to expire. Fence the session (stop
+      // The worker might still start this attempt, so we must wait for the lease to expire. Fence the session (stop
       // answering its pings), so that none of its leases are renewed. The worker can reconnect and reclaim every lease
       // except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
@@ -252,7 +255,7 @@ export class Decider implements JobDecisions, RunDecisions {
     detached.unplanned.clear();
   }
 
-  /** Reports a detached attempt that was cancelled or has timed out. */
+  /** Adds the RunReport that ends a detached attempt which was cancelled or has timed out. */
   #endDetached(row: number): void {
     const { runs, specs } = this.#state;
     if (this.#isFull) {
@@ -268,7 +271,7 @@ export class Decider implements JobDecisions, RunDecisions {
     this.addRecord(RecordType.RUN_REPORT, this.#writer.workerReport(report));
   }
 
-  /** Checks the leases of a session for expiry. Index 0 stands for the leases that no session holds. */
+  /** Ends the expired leases of the session with this index. Index 0 stands for the leases that no session holds. */
   #expire(index: number): void {
     const owner = this.#owner;
     let againMs: number | undefined;
@@ -312,7 +315,7 @@ export class Decider implements JobDecisions, RunDecisions {
     return againMs;
   }
 
-  // Client requests.
+  // Refusing invalid runs.
 
   #refuse(): void {
     const { runs, bad } = this.#state;
@@ -404,7 +407,8 @@ export class Decider implements JobDecisions, RunDecisions {
   #isLimited(app: App): boolean {
     const { nowMs } = this.#state.logClock;
     const limit = app.limitReached(nowMs);
-    // `waitMs` is undefined if the rate is used up only by pending leases, because those aren't in the window yet.
+    // Pending leases aren't in the rate window yet. If they alone use up the rate, the window is empty, and `waitMs` is
+    // undefined.
     const waitMs = limit === 'rate' ? app.window.waitMs(nowMs) : undefined;
     if (waitMs !== undefined) this.#rateDueMs = Math.min(this.#rateDueMs, this.#monoMs + Math.ceil(waitMs));
     return limit !== undefined || app.allowance <= 0;

@@ -15,7 +15,7 @@ import { jobPolicyOf } from './job-schedule.js';
 import type { Job } from './job-table.js';
 import { type EdgesOf, inputsBehind } from './rounds.js';
 
-/** A job, and the shard and app that it is in. */
+/** An upstream job, with its shard and the name of its app. */
 export interface Upstream {
   readonly shard: number;
   readonly app: string;
@@ -60,7 +60,8 @@ export class Dependencies {
       if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
       const used = usedBy(job, reference);
       const latest = known.has(referenceName(reference)) ? undefined : inputOf(reference, upstream);
-      // Never move backwards: our copy of the upstream shard may lag behind the copy used for the job's last fire.
+      // Keep `used` unless `latest` is newer. `latest` can be older, because our copy of the upstream shard can lag
+      // behind the copy that was used for the job's last fire.
       const input = latest !== undefined && latest.cause > (used?.cause ?? -1) ? latest : used;
       if (input !== undefined) inputs.push(input);
     }
@@ -93,7 +94,10 @@ export class Dependencies {
       .join('; ');
   }
 
-  /** For each upstream job: its unused success, or a text that says why there is none. */
+  /**
+   * Returns one entry per upstream job: the success that the next fire can consume, or else a text that says what the
+   * fire waits for.
+   */
   #look(job: Job, logMs: number, behind: ReadonlySet<Job>): (taskd.Input | string)[] {
     const { after, afterWithinMs } = job.policy;
     const app = this.#directory.nameOf(job.appId);
@@ -105,8 +109,8 @@ export class Dependencies {
       if (!isShared(upstream, app)) return notShared(reference, app);
       const { success, newestRun } = upstream.job;
       const isUsed = !hasUnused(job, reference, upstream.job);
-      // A newer run makes a success stale. Otherwise a job could combine yesterday's result of one job with today's
-      // result of another.
+      // If there are several upstream jobs, a success is stale once its job has created another run. Without this rule,
+      // the downstream job could combine yesterday's result of one job with today's result of another.
       const isStale = !isUsed && after.length > 1 && newestRun > success!.cause;
       const isOld = !isUsed && afterWithinMs > 0 && success!.endedMs < logMs - afterWithinMs;
       const isBehind = !isUsed && behind.has(upstream.job);

@@ -14,7 +14,10 @@ export type Effect =
   | { readonly kind: 'cancel'; readonly sessionId: number; readonly token: number }
   /** Permission to start a single-attempt run. Its LeaseBegun is on disk, so the worker may call the processor. */
   | { readonly kind: 'begun'; readonly sessionId: number; readonly token: number }
-  /** The report for the lease with this token is on disk, at `offset` or before it. */
+  /**
+   * Tell the worker that it can forget its report for the lease with this token. Either the report is on disk, at
+   * `offset` or before it, or it can't change the run any more.
+   */
   | { readonly kind: 'acknowledged'; readonly sessionId: number; readonly token: number; readonly offset: number }
   /** Answer to a session ping. */
   | { readonly kind: 'pong'; readonly sessionId: number; readonly sentMs: number; readonly epoch: number }
@@ -61,8 +64,8 @@ export interface DispatchEffect {
   /** 0: no limit. */
   readonly timeoutMs: number;
   /**
-   * The worker sends this number back when it announces the start of the attempt (see starts.ts).
-   * The number is 0 if the worker doesn't announce starts.
+   * Identifies this dispatch within its session. The worker sends the number back when it announces the start of the
+   * attempt (see starts.ts). 0 if the worker doesn't announce starts.
    */
   readonly number: number;
   /** True if the worker must ask for permission (BeginLeases) before it calls the processor. */
@@ -72,9 +75,9 @@ export interface DispatchEffect {
   /** The run's parent, key and inputs. The driver adds each input's result from the log before sending the dispatch. */
   readonly links: taskd.RunLinks.$Properties | null;
   /**
-   * Undefined if the core no longer has the arguments. The driver then reads the record at the offset `argumentsAt`,
-   * and extracts the arguments with `argumentsOf`. During that read, later dispatches to the same session may overtake
-   * this one.
+   * The run's arguments, or undefined if they are no longer in memory. The driver then reads the record at the offset
+   * `argumentsAt`, and extracts the arguments with `argumentsOf`. During that read, later dispatches to the same
+   * session can overtake this one.
    */
   readonly arguments: Uint8Array | undefined;
   readonly argumentsAt: number;

@@ -19,8 +19,9 @@ class Gate {
   readonly name: string;
   readonly waiting: RunList = new RunList();
   readonly window: RateWindow = new RateWindow();
-  /** Number of runs with a permit, and how many of them are leased. */
+  /** Number of runs that hold a permit. */
   permits = 0;
+  /** Number of permit holders that are leased. */
   leased = 0;
   /** Handle of the timer that fires when the rate allows the next lease, or 0. */
   timer = 0;
@@ -33,10 +34,11 @@ class Gate {
 export class Gates {
   readonly #state: ShardState;
   readonly #byName = new Map<string, Gate>();
-  /** A position in `#byName`, for `#sweep`. */
+  /** Where the next `#sweep` continues in `#byName`. */
   #cursor: Iterator<Gate> = this.#byName.values();
-  /** Only the owner has timers. A timer's payload is its key in `#byPayload`. */
+  /** The gates' timers. Undefined unless this process owns the shard. */
   #wheel: TimingWheel | undefined;
+  /** The gates that have a timer, by the timer's payload: the number that `#wheel` passes back when it fires. */
   readonly #byPayload = new Map<number, Gate>();
   #payloads = 0;
 
@@ -227,7 +229,8 @@ export class Gates {
 
 /**
  * Counts a replayed lease against the limits of the run and of its app. Rates use the append time, not the time of the
- * decision. Otherwise, leases granted during a log outage would all start at once when the outage ends.
+ * decision, because an attempt can start only once its lease is on disk. With the time of the decision, the owner could
+ * keep granting leases during a log outage, and they would all start at once when the outage ends.
  */
 export function countLease({ runs, queues, gates }: ShardState, row: number, appendMs: number): void {
   const { limits, window } = queues.at(runs.queue.get(row)).app;

@@ -22,15 +22,18 @@ export class HandledTimes {
 
   /**
    * Records that the job's schedule applies from `atMs` on, for example because the job was just created. The next fire
-   * starts a new period instead of extending this one. The reason is that `atMs` comes from the broker's clock, and the
-   * scheduler's clock may be years ahead.
+   * doesn't extend the period of `atMs`, but starts a new one. `atMs` comes from the broker's clock, and the fire from
+   * the scheduler's clock, which could be years ahead. A single period would mark all those years as handled.
    */
   planned(atMs: number): void {
     this.#begin(atMs);
     this.#current = -1;
   }
 
-  /** Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after it were missed. */
+  /**
+   * Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after it were missed. The next fire
+   * then starts a new period.
+   */
   fired(fireMs: number, hasMissed: boolean): void {
     if (this.#current < 0) this.#begin(fireMs);
     const bounds = this.#bounds;

@@ -118,7 +118,8 @@ export class JobMachine {
     job.problem = '';
     job.inputs = message.inputs.length === 0 ? noInputs : (message.inputs as taskd.Input[]);
     if (job.policy.after.length > 0) this.#state.jobs.woken.add(job);
-    // Request a new plan, because the job's last run or a calendar may have changed since the owner made this one.
+    // Ask the owner to compute the next fire again. Since it wrote this JobPlanned, a run of the job may have started
+    // or ended, or a calendar may have changed.
     const { afterEndMs, calendars } = job.policy;
     if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
     this.#plan(job, message.nextFireMs ?? undefined, appendMs);
@@ -201,8 +202,9 @@ export class JobMachine {
   }
 
   /**
-   * Returns the job if the record matches its version and planned fire. A fire triggered by upstream jobs has no
-   * planned time, so only the version is checked, and the record's inputs are marked as consumed.
+   * Returns the record's job if the record has the job's current version and the time of its planned fire. A fire
+   * triggered by upstream jobs has no planned time. For such a fire, checks only the version, and marks the record's
+   * inputs as consumed.
    */
   #firing({ job: generation, version, fireMs, inputs }: taskd.RunScheduled | taskd.FireSkipped): Job | undefined {
     const job = this.#state.jobs.byGeneration(generation);

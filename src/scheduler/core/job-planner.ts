@@ -20,7 +20,7 @@ export type Planner = (
 
 /** A fire counts as missed if it is late by more than this. */
 export const misfireMs = 60_000;
-/** `Fire.merged` counts missed fires only up to this number, which means "this many or more". */
+/** Maximum value of `Fire.merged`. Counting stops there, so this value means "this many or more". */
 export const mergedMax = 1_000;
 /** Maximum number of cached cron plans. */
 const plansMax = 10_000;
@@ -35,7 +35,7 @@ export type Plan =
  * - `fireMs`: the scheduled time.
  * - `nextFireMs`: the next scheduled time, or undefined if there is none.
  * - `merged`: the number of missed fires that were merged into this one.
- * - `skip`: why neither this fire nor the merged ones create a run; undefined if it does create one.
+ * - `skip`: why this fire is skipped, along with the merged ones. Undefined if the schedule calls for a run.
  */
 export interface Fire {
   readonly fireMs: number;
@@ -55,7 +55,7 @@ const olderScheduler =
 export class JobPlanner {
   readonly #planner: Planner;
   readonly #plans: Map<string, ReturnType<Planner>> = new Map<string, ReturnType<Planner>>();
-  /** Caches the last lookup, because jobs that fire together often share the same `put` object. */
+  /** The last result of `#plan`. Cached because jobs that fire together often share the same `put` object. */
   #last: { readonly put: taskd.JobPut; readonly dialect: taskd.CronDialect; readonly plan: Schedule } | undefined;
   readonly #state: ShardState;
 
@@ -65,8 +65,8 @@ export class JobPlanner {
   }
 
   /**
-   * Accepts or refuses a proposal. `hasDialects`: true if every scheduler of the cluster knows cron dialects. Otherwise
-   * cron expressions are read by the rules of the first release, which all schedulers know.
+   * Accepts or refuses a proposal. `hasDialects` is true if every scheduler of the cluster supports cron dialects. If
+   * it is false, cron expressions are read by the rules of taskd's first release, which all schedulers support.
    */
   judge(job: Job, proposal: Proposal, wallMs: number, hasDialects: boolean): Plan {
     const plan = this.#fromNow(job, proposal, wallMs, hasDialects);
@@ -101,7 +101,8 @@ export class JobPlanner {
     if (policy.afterEndMs > 0) return { fireMs, nextFireMs: undefined, merged: 0, skip: undefined };
     const lastMs = handled.lastBefore(wallMs);
     if (lastMs !== undefined && fireMs <= lastMs && fireMs < wallMs - misfireMs) {
-      // The fire was planned while the clock was behind, and the clock has since been corrected.
+      // The fire was planned while the clock was behind, and the clock has since been corrected. Later fires have
+      // already been handled, so skip this one and continue after them.
       return { fireMs, nextFireMs: handled.next(plan, lastMs), merged: 0, skip: SkipReason.SKIP_CLOCK };
     }
     const nowMs = wallMs - policy.jitterMs;
@@ -172,9 +173,10 @@ export class JobPlanner {
   }
 
   /**
-   * Plans a new version of the job. A job from taskd's first release may have a cron expression that the current rules
-   * reject. As long as its expression and zone are unchanged, the job then keeps the old rules. Applications resubmit
-   * their job definitions at startup, and those calls must still succeed after an upgrade.
+   * Plans the first fire of a new job version. A job that was created by taskd's first release can have a cron
+   * expression that the current rules reject. Such a job keeps the old rules as long as its expression and zone are
+   * unchanged. This is needed because applications resubmit their job definitions at startup, and those calls must
+   * still succeed after an upgrade.
    */
   #firstOf(job: Job, put: taskd.JobPut, afterMs: number): Plan {
     const plan = this.#first(job, put, afterMs, put.dialect);
@@ -195,7 +197,8 @@ export class JobPlanner {
       const policy = jobPolicyOf(put);
       if (policy.afterEndMs > 0)
         return { accepted: true, nextFireMs: this.#afterEnd(job, policy, plan, afterMs), dialect };
-      // A new version of the job must not repeat a fire after the clock was set back.
+      // For an existing job, leave out the times that are already handled. Otherwise a new version could repeat a fire
+      // after the clock was set back.
       const nextFireMs = job.isInForce ? job.handled.next(plan, afterMs) : plan.next(afterMs);
       return { accepted: true, nextFireMs, dialect };
     } catch (error) {
@@ -204,7 +207,10 @@ export class JobPlanner {
     }
   }
 
-  /** Returns the next fire of a job with `afterEndMs`; undefined while it has an active run. */
+  /**
+   * Returns the next fire of a job that fires `afterEndMs` after its last run has ended. Returns undefined while the
+   * job has an active run (see `Job.occupancy`).
+   */
   #afterEnd(
     { occupancy, idleSinceMs }: Job,
     { afterEndMs }: taskd.JobPolicy,

@@ -34,7 +34,10 @@ export class Job {
   generation: number;
   /** Offset of the JobPut in force, or -1. */
   version: number;
-  /** The JobPut in force, without app, name, arguments and expected version. Other jobs may share it. */
+  /**
+   * The JobPut in force, without app, name, arguments and expected version. Jobs with equal settings can share this
+   * object.
+   */
   put: taskd.JobPut | undefined;
   /** The arguments as a Latin-1 string, which takes 200 bytes less memory than a byte array. */
   #arguments = '';
@@ -47,7 +50,10 @@ export class Job {
   /** The dialect of the job's cron expression. */
   dialect: taskd.CronDialect = taskd.CronDialect.CRON_DIALECT_FORMAT_1;
   paused = false;
-  /** True if a JobPause has paused the job. A JobPut then doesn't resume the job. */
+  /**
+   * True if the job was paused by a JobPause, as opposed to the field `paused` of a JobPut. A later JobPut doesn't
+   * resume such a job.
+   */
   isHeld = false;
   nextFireMs: number | undefined;
   readonly handled: HandledTimes = new HandledTimes();
@@ -55,8 +61,9 @@ export class Job {
   timer: number;
   fires = 0;
   skipped = 0;
-  /** `skips`: the latest skipped fires, oldest first. `skippedByReason`: the totals, indexed by SkipReason. */
+  /** The latest skipped fires, oldest first. */
   skips: readonly taskd.Skip.$Properties[] = none;
+  /** Total number of skipped fires, indexed by SkipReason. */
   skippedByReason: readonly number[] = none;
   /** The latest run that has succeeded. `cause` is the offset of the record that ended it. */
   success: { readonly run: number; readonly cause: number; readonly endedMs: number } | undefined;
@@ -68,7 +75,10 @@ export class Job {
   inputs: readonly taskd.Input[] = none;
   /** The ids of unfinished backfills, by the time of their fire. */
   backfills: Map<number, number> | undefined;
-  /** Counts the calls of `JobTable.replan`. A FirePlanned includes this count, so replay can tell if it is outdated. */
+  /**
+   * Number of times that `JobTable.replan` has requested a new plan for this job. A FirePlanned includes this count, so
+   * replay can tell whether another request came after the owner had made the plan.
+   */
   events = 0;
   /** Planned time of the latest fire, if that fire was skipped or had missed fires merged into it. Otherwise 0. */
   missedMs: number;
@@ -184,11 +194,11 @@ export class JobTable {
   readonly unplanned: Set<Job> = new Set<Job>();
   /** Maps the name of an upstream job to the jobs that list it in `after`. */
   readonly #downstream: Map<string, Set<Job>> = new Map<string, Set<Job>>();
-  /** Jobs that have succeeded since the driver last cleared this set. */
+  /** Jobs whose downstream jobs must be woken, usually because a run has succeeded. The driver clears this set. */
   readonly succeeded: Set<Job> = new Set<Job>();
-  /** Jobs with `after` that may be able to fire. */
+  /** Jobs with `after` for which the owner must check whether they can fire now. To *wake* a job is to add it here. */
   readonly woken: Set<Job> = new Set<Job>();
-  /** Jobs whose fire is delayed because they have too many runs (see `overlaps`). They stay here until `freed()`. */
+  /** Jobs whose fire is delayed because they have too many runs (see `overlaps`). The method `freed` removes them. */
   readonly blocked: Set<Job> = new Set<Job>();
   /** Jobs that `freed` has removed from `blocked`. The owner must try their fires again. */
   readonly unblocked: Set<Job> = new Set<Job>();
@@ -249,7 +259,7 @@ export class JobTable {
     return this.#downstream.has(name);
   }
 
-  /** Call this when the job may have room for another run. */
+  /** Call this when a run no longer counts against the job's limits. A blocked job then tries its fire again. */
   freed(job: Job): void {
     if (this.blocked.size === 0 || !this.blocked.delete(job)) return;
     (job.policy.after.length > 0 ? this.woken : this.unblocked).add(job);

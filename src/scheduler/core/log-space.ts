@@ -36,9 +36,11 @@ export class LogSpace {
   base = 0;
   checkpoint: taskd.Checkpoint | undefined;
   /**
-   * Sample *points* from `base` on. Each point is the offset of a batch, and the value of `bytes` before that batch.
+   * The offsets of the sample *points*. A point is a batch at which the log's size was noted. The points cover the log
+   * from `base` on.
    */
   #pointOffsets: number[] = [0];
+  /** For each point, the value of `bytes` before its batch. */
   #pointBytes: number[] = [0];
   #carries: Carries = new Carries();
   /** The latest series of Carry records, which takes effect only when its ShardHead is replayed. */
@@ -87,8 +89,8 @@ export class LogSpace {
   }
 
   /**
-   * Returns where to read the record at `offset`: at `offset` itself, or at the offset of the Carry that would hold its
-   * copy. Returns -1 if there is no such Carry.
+   * Returns the offset at which the record with the original offset `offset` can be read. From `base` on, that is
+   * `offset` itself. Below `base`, it is the offset of the only Carry that can hold a copy, or -1 if none can.
    */
   placeOf(offset: number): number {
     if (offset >= this.base) return offset;
@@ -116,7 +118,10 @@ export class LogSpace {
     return best;
   }
 
-  /** An owner takes no checkpoint in the middle of a series of Carry records, so `#next` needn't be saved. */
+  /**
+   * Returns the state for a checkpoint. Omits `#next`, because an owner takes no checkpoint between a series of Carry
+   * records and its ShardHead.
+   */
   saved(): taskd.SavedLog.$Properties {
     const { offsets, firsts, records, bytes } = this.#carries;
     return {

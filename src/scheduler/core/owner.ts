@@ -35,9 +35,9 @@ import { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { RunState } = taskd;
 
-/** How long a claim waits for replay to reach `Claim.acknowledgedOffset`. Long enough to read any stored record. */
+/** How long a claim waits for replay to reach `Claim.acknowledgedOffset`. If the offset exists, this is enough. */
 const behindMsMax = 5_000;
-/** Limit, per session, on the pings that are waiting for a check of the log. */
+/** The queue of pings that wait for a check of the log holds about this many times the number of sessions. */
 const pingsMax = 16;
 /** The time that workers need to reconnect after a takeover or an outage. */
 const reconnectMs = 3_000;
@@ -67,7 +67,7 @@ export class Owner implements Observer {
   /** When this process acquired the shard, or last recovered from `isCutOff`. No lease expires in the next 10 s. */
   activeSinceMs = 0;
   #logReadMs = 0;
-  /** The time of the latest input. */
+  /** The monotonic time that the driver last passed to the core. */
   monoMs = 0;
   /** Leases whose attempts never started: run id → token. `Decider` ends them with LeaseReturned. */
   readonly toReturn: Map<number, number> = new Map<number, number>();
@@ -209,7 +209,7 @@ export class Owner implements Observer {
     else this.sessions.freeCredit(session, queue!, false, this.monoMs);
   }
 
-  /** Frees the credit of a lease. `hasEnded`: its attempt has ended. */
+  /** Frees the credit of a lease. `hasEnded` is true if the lease's attempt has ended. */
   #freeCredit(row: number, session: Session, hasEnded: boolean): void {
     const { runs, queues } = this.#state;
     this.sessions.freeCredit(session, queues.at(runs.queue.get(row)), hasEnded, this.monoMs);
@@ -225,7 +225,7 @@ export class Owner implements Observer {
     if (isOffQueue) queues.at(runs.queue.get(row)).push(runs, row);
   }
 
-  /** Dispatches a run once its lease is on disk. Gives the lease up if the worker has no usable session. */
+  /** Dispatches a run once its lease is on disk. If the worker has no usable session, queues a LeaseReturned. */
   #leased(row: number, picked: Session): void {
     const { runs } = this.#state;
     if (picked.isCurrent && picked.stall === undefined) {
@@ -347,7 +347,7 @@ export class Owner implements Observer {
     const token = report.token ?? -1;
     const row = runs.find(report.run ?? 0);
     if (!this.#isInApp(row, session)) return false;
-    // The record of this lease hasn't been replayed here yet: another owner may have written it.
+    // The lease hasn't been replayed here yet, and might come from another owner. Write the report: replay checks it.
     if (token >= this.#state.nextOffset) return true;
     const isCurrent = row !== 0 && runs.lease.get(row) === token;
     if (isCurrent && runs.isLeased(row) && !this.#state.detached.has(row)) {
@@ -425,7 +425,7 @@ export class Owner implements Observer {
     return run;
   }
 
-  /** Ends the leases that a blocked worker hasn't started, once all of its start announcements have arrived. */
+  /** Ends the leases that a blocked worker hasn't started. Does nothing until all its start announcements arrive. */
   #returnUnstarted(session: Session, { starts, unstarted }: Stall): void {
     const { runs } = this.#state;
     if (session.startsTotal < starts) return;
@@ -444,7 +444,7 @@ export class Owner implements Observer {
   /** Moves the lease to this session. The move never shortens the lease. */
   #assign(row: number, session: Session): void {
     const { runs, workers } = this.#state;
-    // The worker may start the run now, so the lease can't be returned any more.
+    // The worker is now allowed to start the run, so cancel any planned LeaseReturned.
     if (this.toReturn.size > 0) this.toReturn.delete(runs.id.get(row));
     const holder = runs.holder.get(row);
     if (holder === session.index) return;

@@ -1,6 +1,6 @@
 /**
- * A run with `parts`, `broadcast` or `map` is a *parent*. The parent isn't sent to a worker. It is split into *parts*,
- * which are separate runs. The parent's `PartGroup` records the outcome of each part.
+ * A run with `parts`, `broadcast` or `map` is a *parent*. The parent doesn't do the work itself. It is split into
+ * *parts*, which are separate runs. The parent's `PartGroup` records the outcome of each part.
  *
  * ```
  * parent is due ─RunSplit─▶ RunPart for each part ─┐
@@ -8,7 +8,9 @@
  *                                                                                      SUCCEEDED, DEAD, CANCELLED
  * ```
  *
- * If a dead parent is replayed, the new run takes over the group, and only the failed parts run again.
+ * A *summary* is an optional last step, in which a worker processes the parent with the outcomes of its parts.
+ *
+ * If a client retries a dead parent (RunReplay), the new run takes over the group, and only the failed parts run again.
  */
 
 import { taskd } from '../../wire/generated/messages.js';
@@ -20,9 +22,9 @@ export interface Part {
   readonly index: number;
   /** The id of the part's latest run, or -1 while the part waits for its RunPart record. */
   run: number;
-  /** The final state of this run, or 0. */
+  /** The final state of the part's latest run, or 0 if it hasn't ended. */
   state: number;
-  /** Offset of the record that ended this run, or -1. */
+  /** Offset of the record that ended the part's latest run, or -1. */
   cause: number;
   /** For an item of a map: the offset of the record with its arguments. Otherwise -1. */
   readonly argumentsAt: number;
@@ -37,11 +39,11 @@ export class PartGroup {
   readonly processor: string;
   /** For a broadcast, the worker of each part. Otherwise empty. */
   readonly workers: readonly string[];
-  /** By index. An item of a map is missing until it is submitted. */
+  /** The parts, by index. For a map, an entry is missing until its item has been submitted. */
   readonly parts: (Part | undefined)[] = [];
   /** The parts that wait for their RunPart record. */
   readonly unborn: Set<Part> = new Set<Part>();
-  /** Counts of the parts whose runs were created, succeeded or failed, respectively. */
+  /** Number of parts that have a run, including runs that have ended. */
   created = 0;
   succeeded = 0;
   failed = 0;
@@ -98,9 +100,9 @@ export class RunRelations {
   /** The group of each parent that has been split. */
   readonly groups: Map<number, PartGroup> = new Map<number, PartGroup>();
   readonly parts: Map<number, Part> = new Map<number, Part>();
-  /** Parents for which the owner may have to write a record. */
+  /** Parents that the owner must check, to see if they need a RunSplit, RunPart or RunJoined. See splitter.ts. */
   readonly undecided: Set<number> = new Set<number>();
-  /** Unfinished parts of broadcasts. */
+  /** Unfinished parts of broadcasts. Each is pinned to one worker. */
   readonly pinned: Set<number> = new Set<number>();
   /** For each run of a job with `after`: the upstream runs that triggered it. */
   readonly inputs: Map<number, readonly taskd.Input[]> = new Map<number, readonly taskd.Input[]>();

@@ -18,9 +18,9 @@ const insertStepsMax = 1_024;
 const noCalendars: App['calendars'] = new Map();
 
 /**
- * A run is a *suspect* after two of its workers have disappeared. The run itself may be crashing them, so it gets a
- * worker to itself. A worker that was stopped deliberately counts as half a loss: the cause is usually a deployment,
- * but some programs also stop their worker after an uncaught error.
+ * True if the run is a *suspect*: it has lost its worker at least twice. The run itself might be crashing the workers,
+ * so it gets a worker to itself. A worker that was stopped deliberately counts as half a loss. It counts less because
+ * the cause is usually a deployment. It still counts because some programs stop their worker after an uncaught error.
  */
 export function isSuspect(runs: RunTable, row: number): boolean {
   return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
@@ -31,12 +31,16 @@ export class App {
   readonly id: number;
   /** Number of runs by state. Dead letters that were replayed or dropped are not included. */
   readonly counts: Float64Array = new Float64Array(statesMax + 1);
-  /** The dead letters in the order of their failures, and their ids. */
+  /** The dead letters, in the order of their failures. */
   readonly dead: RunList = new RunList();
+  /** The ids of the runs in `dead`. */
   readonly deadIds: SortedSet<number> = new SortedSet<number>();
   /** Queues with at least one ready run. Runs in `ReadyQueue.suspects` don't count. */
   readonly busy: ReadyQueue[] = [];
-  /** Scratch list for `Decider.decide`: those queues in the `busy` list whose workers may still have room. */
+  /**
+   * The queues in `busy` for which the current `Decider.decide` can still try to find a worker. A queue is removed when
+   * it is empty, or when none of its workers has room.
+   */
   open: ReadyQueue[] = [];
   submittedTotal = 0;
   succeededTotal = 0;
@@ -45,8 +49,8 @@ export class App {
   cancelledTotal = 0;
   replayedTotal = 0;
   /**
-   * Number of times that `Decider` looked for this app's next run. Every 16th time, it looks for the oldest run,
-   * whatever its priority.
+   * Number of runs that `Decider` has picked for a lease, not counting suspects. Every 16th pick takes the oldest run
+   * instead of the run with the highest priority.
    */
   picks = 0;
   /** Queues whose `suspects` list is not empty. */
@@ -59,8 +63,9 @@ export class App {
    */
   isolatedMs: number | undefined;
   /**
-   * The virtual time of weighted fair queuing: the `Session.key` at which the app's latest lease was granted. See
-   * `SessionTable.useCredit`.
+   * The app's virtual time in weighted fair queuing, which divides the leases among workers. It is the value of
+   * `Session.key` from which the app's latest lease was counted. A session with a lower key is raised to this value
+   * when it gets a lease. See `SessionTable.useCredit`.
    */
   pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
@@ -90,7 +95,7 @@ export class App {
     this.deadIds.delete(runs.id.get(row));
   }
 
-  /** Returns the limit that forbids another lease now, or undefined. `nowMs` is by the `LogClock`. */
+  /** Returns the limit that forbids another lease now, or undefined. `nowMs` is the `LogClock` time. */
   limitReached(nowMs: number): 'concurrency' | 'rate' | undefined {
     if (this.limits === undefined) return undefined;
     const { concurrency, rate } = this.limits;
@@ -100,10 +105,11 @@ export class App {
   }
 }
 
-/** The ready runs with one key and one priority. */
+/** Tracks the runs of a `ReadyQueue` that have the same key and the same priority. */
 interface KeyLine {
-  /** Number of these runs that are in the priority's main list. The others wait in `behind`. */
+  /** Number of these runs that are in their priority's keyed list (see `ReadyQueue`). */
   listed: number;
+  /** The other runs, which wait for a place in the keyed list. */
   readonly behind: RunList;
 }
 
@@ -111,9 +117,10 @@ interface KeyLine {
  * The ready runs of one combination of app, processor and route. Separate queues keep runs without a suitable worker
  * from blocking other runs. Suspects (see `isSuspect`) are in a separate list.
  *
- * Each priority has two FIFO lists, which are served alternately: one for runs without a key, and one for runs with a
- * key. Each key may have at most `policy.share` runs in the list. When one of them leaves, the key's next run is
- * appended. So keys are served round-robin, and a key with many runs doesn't delay the others.
+ * Each priority has two FIFO lists, which are served alternately: one for runs without a key, and the *keyed list* for
+ * the runs of all keys. A key can have at most `policy.share` runs in the keyed list (default: 1). Its other runs wait
+ * in `KeyLine.behind`. When a run leaves the keyed list, the next waiting run with the same key is appended to that
+ * list. So keys are served round-robin, and a key with many runs doesn't delay the others.
  */
 export class ReadyQueue {
   readonly index: number;
@@ -126,11 +133,11 @@ export class ReadyQueue {
   readonly needsArtifacts: boolean;
   /** Undefined if any worker with the processor may get the runs. */
   readonly route: Route | undefined;
-  /** The index of a list is twice its priority, plus 1 for runs with a key. */
+  /** The FIFO lists of all priorities. A list's index is twice its priority, plus 1 for the keyed list. */
   readonly #lists: RunList[] = Array.from({ length: 2 * (priorityMax + 1) }, () => new RunList());
   /** Bit `n` is set if list `n` has runs. */
   #mask = 0;
-  /** By priority and key. */
+  /** The `KeyLine` of each combination of priority and key that has runs. */
   #lines: Map<string, KeyLine> | undefined;
   #wasKeyed = false;
   #size = 0;

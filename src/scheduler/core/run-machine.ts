@@ -178,7 +178,10 @@ export class RunMachine {
     return true;
   }
 
-  /** RunCancel. If the run is already being stopped because of its timeout, it now counts as cancelled instead. */
+  /**
+   * RunCancel: cancels a waiting run at once, and makes a running one CANCELLING. If the attempt is already being
+   * stopped because of its timeout, it now counts as cancelled instead of timed out.
+   */
   cancelled(run: number, offset: number, appendMs: number): boolean {
     const { runs } = this.#state;
     const row = runs.find(run);
@@ -214,7 +217,10 @@ export class RunMachine {
     return true;
   }
 
-  /** Call this on an upgrade from `replayRulesFirst`. Under newer rules, a run in RETRY_WAIT doesn't block its job. */
+  /**
+   * Call this on an upgrade from `replayRulesFirst`. Under those rules, a run in RETRY_WAIT keeps its job's turn (see
+   * job-turns.ts). Under newer rules it doesn't, so this method makes such runs release the turn.
+   */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
     for (const job of jobs.all()) {
@@ -236,13 +242,16 @@ export class RunMachine {
     else observer.cancelling(row);
   }
 
-  /** Only runs with a timeout may detach. Otherwise the lease might never end. */
+  /**
+   * True if the run's lease is allowed to become detached (see detached-leases.ts). The run must have a timeout,
+   * because a detached lease without one might never end.
+   */
   #mayDetach(row: number): boolean {
     const { runs, specs, rules } = this.#state;
     return rules >= replayRulesDetached && specs.at(runs.spec.get(row)).timeoutMs > 0;
   }
 
-  /** Returns false if the report is a repeat. */
+  /** Detaches the lease from its worker. Returns false if it is detached already, because of an earlier report. */
   #detach(row: number): boolean {
     if (this.#state.detached.has(row)) return false;
     this.#releaseHolder(row);
