@@ -5,8 +5,8 @@
  * numbers. Each destination gets only some of the records, so some numbers are skipped: a batch with sequences 10 to 20
  * might hold just two records.
  *
- * To detect a duplicate, it is enough to store one number per mover: L, the last sequence that this partition has from
- * the mover. In the table, "first" and "last" are the first and last sequence of a new batch.
+ * To detect a duplicate, it is enough to store one number per mover: L, the highest sequence that this partition has
+ * received from the mover. Below, "first" and "last" are the first and last sequence of an incoming batch.
  *
  * | a batch from first to last | verdict                                                                       |
  * |----------------------------|-------------------------------------------------------------------------------|

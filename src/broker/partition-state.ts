@@ -53,8 +53,8 @@ export class PartitionState {
   }
 
   /**
-   * The offset after the last data record, even if that record isn't committed yet. Only control records follow, and
-   * readers don't need those.
+   * The offset after the last data record, even if that record isn't committed yet. From this offset on, the log has
+   * only control records, which readers don't need.
    */
   get recordsEnd(): number {
     return this.#recordsEnd;

@@ -8,11 +8,11 @@
  *  any state ──stop, or another broker leads──▶ stopped
  * ```
  *
- * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. The end offset is
- *   valid once the no-op is committed. On a replicated broker, Raft has already done both.
+ * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. On a replicated
+ *   broker, Raft has already done these two steps. The high watermark is valid once the no-op is committed.
  * - *full*: the disk has no space for the no-op. Records committed before the broker started can be read. Appends are
  *   refused with STORAGE_FULL until there is space.
- * - *active*: appends and reads.
+ * - *active*: appends and reads are served.
  * - *failed*: committed records can be read. Every append fails with an error that describes the problem. If the log
  *   was already damaged when it was opened, its undamaged records can be read, and reads of a gap fail with DATA_LOSS.
  *   Internal topics are the exception: their damaged logs are not served at all. A process that replayed such a log
@@ -74,7 +74,7 @@ export class Partition {
   readonly #leader: LeaderLog;
   readonly #state: PartitionState;
   readonly #commitWaiters = new CommitWaiters();
-  /** Waiters that need only the write to finish, not the sync. */
+  /** Waiters that are answered once their batches are written to the file, without waiting for the sync. */
   readonly #writeWaiters = new CommitWaiters();
   readonly #listeners = new Set<CommitListener>();
   /**
@@ -156,8 +156,8 @@ export class Partition {
   }
 
   /**
-   * True once the no-op written at startup is committed. Stays true after a failure, because committed records are
-   * still served.
+   * True from the commit of the opening no-op until the partition is stopped. A failure doesn't reset it, because
+   * committed records are still served.
    */
   get isActive(): boolean {
     return this.#isActive && !this.#isStopped;
@@ -190,8 +190,8 @@ export class Partition {
   }
 
   /**
-   * Loads the state of the producers, raises the term durably and commits a no-op. Resolves when committed records can
-   * be read, or when the partition has failed. In the second case, `problem` is set.
+   * Loads the state of the producers. An unreplicated broker then raises the term durably and commits a no-op. Resolves
+   * when committed records can be read, or when the partition has failed (see `problem`).
    */
   async activate(): Promise<void> {
     if (this.#problem !== undefined) return;
@@ -238,8 +238,8 @@ export class Partition {
    * Calls the waiter once everything below its `endOffset` is committed. If the topic has a flush interval, this method
    * starts a sync without waiting for the interval.
    *
-   * If the disk is full, a waiter with `failsWhenFull` fails with OUTCOME_UNKNOWN and `Retry.AFTER`. This may happen
-   * before the method returns. The waiter's batches are still kept, and are committed once there is space.
+   * If the disk is full, a waiter with `failsWhenFull` fails with OUTCOME_UNKNOWN and `Retry.AFTER`, possibly before
+   * this method returns. The waiter's batches are still kept, and are committed once there is space.
    */
   whenCommitted(waiter: CommitWaiter): void {
     if (this.#failsOnFullDisk(waiter)) return;
@@ -334,7 +334,10 @@ export class Partition {
     this.#listeners.delete(listener);
   }
 
-  /** Throws DRAINING, STORAGE_FAILED or NOT_READY if the end offset of this partition is not known. */
+  /**
+   * Throws if the partition is stopped (DRAINING, or NOT_LEADER on a replicated broker), failed before it became active
+   * (STORAGE_FAILED), or is still being opened (NOT_READY).
+   */
   assertServing(): void {
     if (this.#isStopped) throw stopped(this.#leader.hasFollowers);
     if (this.isReadable && this.#problem === undefined) return;

@@ -8,7 +8,10 @@ import type { TopicInfo } from './cluster-shard.js';
 import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
 
-/** Limit on the partitions that are opened or created concurrently. Each needs a few syncs. */
+/**
+ * Maximum number of partitions that are opened, created or saved concurrently, because each needs a few syncs. Not used
+ * on a replicated broker.
+ */
 const openingMax = 16;
 
 /**
@@ -29,13 +32,16 @@ const snapshotBytesMax = 64 * 1024 * 1024;
  */
 const sharedSavingFactor = 8;
 
-/** The logs of a replicated broker, while it is the leader. See replicas/replica-set.ts. */
+/** Gives access to the logs of a replicated broker while that broker is the leader. See replicas/replica-set.ts. */
 export interface SharedLogs {
   /** The number of brokers. Each has a replica of every partition. */
   readonly count: number;
   /** Time since any broker last accepted a heartbeat from the previous leader. */
   readonly formerSilentMs: number;
-  /** Creates the partition if necessary. Resolves when this broker leads it, and all its records are committed. */
+  /**
+   * Creates the partition if necessary. Resolves when this broker leads the partition and all records in its log are
+   * committed.
+   */
   lead(topicId: number, partition: number): Promise<LeaderLog>;
   /** Removes the replicas of a deleted topic, on all brokers. Resolves when this broker has removed its own. */
   remove(topicId: number): Promise<void>;
@@ -90,8 +96,8 @@ export class Partitions {
   }
 
   /**
-   * Stops all partitions and saves their snapshots. Batches that were already appended are still acknowledged once they
-   * are on disk.
+   * Stops all partitions. Unless the broker is replicated, also saves a snapshot of each partition that has more than
+   * `worthSavingBytes` unsaved. Batches that were already appended are still acknowledged once they are on disk.
    */
   async stop(): Promise<void> {
     const all = [...this.#byKey.values()];
@@ -108,8 +114,8 @@ export class Partitions {
 
   /**
    * Opens the partitions of a topic, and creates partitions that are not on disk yet. Applies the topic's
-   * configuration. A failed partition stays registered, with the cause in its `problem` field. Rejects if a log can't
-   * be opened or created.
+   * configuration. Rejects if a log can't be opened or created. If a log opens but its partition then fails, `find`
+   * still returns the partition, with the cause in its `problem` field.
    */
   async openTopic(topic: TopicInfo): Promise<void> {
     const { topicId, partitions, internal } = topic;
@@ -122,7 +128,7 @@ export class Partitions {
         this.find(topicId, partition)?.configure(config);
       }
     };
-    // A partition that waits for its replicas must not hold up the others.
+    // On a replicated broker, open all partitions at once, so that one that waits for its replicas delays no other.
     const length = this.#shared === undefined ? Math.min(openingMax, partitions) : partitions;
     await Promise.all(Array.from({ length }, worker));
   }

@@ -4,14 +4,14 @@
  * For each producer, the table keeps the epoch and the last five batches, with their sequences and offsets. A producer
  * may have at most five unacknowledged batches, so a retry of any of them is recognised.
  *
- * The state has two layers. The *committed* map covers only durable batches. The *overlay* on top of it adds the
- * batches that are appended but not yet durable. A new batch is checked against the combined state. Truncating the log
- * removes batches from the overlay, never from the committed map.
+ * The state has two layers. The *committed* map covers only committed batches. The *overlay* on top of it adds the
+ * batches that are appended but not yet committed. A new batch is checked against the combined state. Truncating the
+ * log removes batches from the overlay, never from the committed map.
  *
  * | batch, compared with the state of its producer | verdict                                      |
  * |------------------------------------------------|----------------------------------------------|
  * | no producer id                                 | append                                       |
- * | unknown producer, sequence 0                   | append; BUSY when the partition has too many |
+ * | unknown producer, sequence 0                   | append; BUSY if the table is full            |
  * | unknown producer, sequence > 0                 | UNKNOWN_PRODUCER                             |
  * | older epoch                                    | PRODUCER_FENCED                              |
  * | higher epoch, sequence 0                       | append                                       |
@@ -29,9 +29,10 @@
  * Idle time is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch.
  * This cap keeps a clock jump from expiring all producers at once.
  *
- * Refused batches don't advance the log time, so a full table could stay full forever. To prevent this, a full table
- * still accepts a new producer if the oldest one has been idle for a day, measured at the time of the new append. The
- * oldest producer is evicted when the new batch is committed or replayed.
+ * The table is *full* when it has the maximum number of producers. A refused batch doesn't advance the log time, so if
+ * all batches came from new producers, no producer would ever expire. Therefore a full table still accepts a new
+ * producer if, at the time of its batch, the least recently used producer has been idle for a day. That idle producer
+ * is evicted when the new batch is committed or replayed.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';
@@ -95,7 +96,7 @@ interface SeenBatch extends AppendedBatch {
 const append: SequenceCheck = { kind: 'append' };
 
 export class ProducerTable {
-  /** Movers never expire and do not count as producers. */
+  /** The state of the movers. They never expire, and don't count towards the limit on producers. */
   readonly movers: MoverTable = new MoverTable();
   /** State after all committed batches. The least recently committed producer comes first. */
   readonly #committed = new Map<number, KnownProducer>();
@@ -162,7 +163,7 @@ export class ProducerTable {
     this.#overlayBatch(seen);
   }
 
-  /** Notes that everything below `end` is durable. */
+  /** Notes that everything below `end` is committed. */
   committed(end: number): void {
     let done = 0;
     for (; done < this.#pending.length; done++) {

@@ -47,18 +47,19 @@ export interface DaemonConfig {
   readonly isProtected: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
-  /** The cluster to join, if its servers run on other machines. */
+  /** The cluster to join, from the connection string in `--join`. Used if its servers run on other machines. */
   readonly join?: ClusterEntry;
   /** Absolute path. */
   readonly dataFolder: string;
   /** The Kafka cluster that holds the logs. Default: a broker holds them. */
   readonly kafka?: KafkaUrl;
-  /** On Kafka: absolute path of the folder with the cluster's private keys. */
+  /** Absolute path of the folder with the cluster's private keys. Only used with `kafka`. */
   readonly keysFolder?: string;
-  /** False for a scheduler-only process without --data, which must not use `dataFolder`. */
+  /** False if the process must not use `dataFolder`: it runs only a scheduler, and has neither --data nor --log. */
   readonly hasFolder: boolean;
   /**
-   * All name servers of the cluster. A name server need not list its own address, and runs alone if the list is empty.
+   * All name servers of the cluster. A name server need not list its own address. If the list is empty, this process's
+   * name server has no peers.
    */
   readonly nameServers: readonly Address[];
   /** The addresses of all brokers, if they are replicated. */
@@ -69,11 +70,14 @@ export interface DaemonConfig {
   /** Where the process runs, so that clients can choose servers nearby. May be empty. */
   readonly zone: string;
   /**
-   * For clusters with two name servers. A name server that can't reach its peer either keeps the peer's instances
-   * (`freeze`) or removes them after a while (`expire`).
+   * For clusters with two name servers. A name server that can't reach its peer either keeps the instances that
+   * registered with the peer (`freeze`) or removes them after a while (`expire`).
    */
   readonly onPeerLoss: 'freeze' | 'expire';
-  /** Absolute path of the static instances file. These instances are listed without having to register. */
+  /**
+   * Absolute path of the static instances file. Name servers list the instances in this file, so those instances don't
+   * need to register.
+   */
   readonly staticInstancesFile: string | undefined;
   /** Absolute path of the file in which a broker or scheduler stores the last known servers. */
   readonly discoveryCacheFile?: string;
@@ -245,8 +249,8 @@ export function readConfig(
   for (const name of Object.keys(settings) as SettingName[]) {
     const setting = settings[name];
     if (!setting.commands.includes(command)) {
-      // Ignore variables that don't apply to this command, because they may be meant for other servers in the same
-      // environment. TASKD_JOIN is the exception and is reported as an error.
+      // Ignore environment variables that don't apply to this command, because they may be meant for other servers in
+      // the same environment. The exception is TASKD_JOIN: with `taskd standalone`, it is an error.
       const isVariable = name === 'join' && Boolean(environment[setting.env]?.trim());
       const given = flags[name] !== undefined ? flagOf(name) : isVariable ? setting.env : undefined;
       if (given !== undefined && clusterOnlySettings.has(name)) {
@@ -297,7 +301,8 @@ export function readConfig(
   }
   const values =
     checked.data ?? partial.parse(Object.fromEntries(Object.entries(raw).filter(([name]) => !invalid.has(name))));
-  // Skip checks that depend on an invalid setting. They would see its default and report false errors.
+  // An invalid setting is replaced by its default. The checks below use `areValid` to skip such settings, because the
+  // default could cause false errors.
   const areValid = (...names: SettingName[]): boolean => !names.some((name) => invalid.has(name));
   const hasLog = raw.log !== undefined;
   const roles = allRoleNames.filter((role) =>

@@ -42,8 +42,9 @@ import {
 import { noPatience, type Patience } from './patience.js';
 import { TokenClient, type TokenManager } from './token-manager.js';
 
-/** Time limits for one request. They are short because a person is waiting. */
+/** Time limit for connecting. It is short because a person is waiting. */
 const dialMs = 2_000;
+/** Time limit for the answer to one request. */
 const answerMs = 3_000;
 /** Maximum number of name servers that `nodes` asks, including those that it discovers. */
 const addressesMax = 32;
@@ -76,7 +77,7 @@ export interface OverrideChange {
   readonly weight?: number;
 }
 
-/** The answer of the server at `address`, or why there is none. */
+/** The connections of the server at `address`. `answer` is an error if the request to that server failed. */
 export interface ServerConnections {
   readonly address: string;
   readonly answer: taskd.ListConnectionsResponse | TaskdError;
@@ -113,8 +114,8 @@ export interface NameServers {
 }
 
 /**
- * Sends the requests over the network, to the first name server that answers. Prefers a name server that can reach most
- * of its peers.
+ * Implements `NameServers` over the network. Uses the first name server that answers, but prefers one that can reach
+ * most of its peers.
  */
 export class NameServerClient implements NameServers {
   readonly tokens: TokenManager;
@@ -127,7 +128,7 @@ export class NameServerClient implements NameServers {
   #registry: Registry | undefined;
 
   /**
-   * The `patience` function retries requests while a server is starting. It may update `cluster` before each try,
+   * The `patience` function retries requests while a server is starting. It can change `cluster` before each try,
    * because a new server may have just written its connection string. The default, `noPatience`, never retries.
    */
   constructor(cluster: ClusterEntry, patience: Patience = noPatience) {
@@ -192,7 +193,8 @@ export class NameServerClient implements NameServers {
     for (const service of [nameServerService, brokerService, schedulerService, artifactsService]) {
       all.push(...(await this.instances(ownScope, service)).items);
     }
-    // Ask the given addresses first, because this machine may not reach the registered ones.
+    // Also ask the addresses that the user gave, because this machine may not reach the registered ones. If a server
+    // answers at two addresses, the result keeps the first.
     const addresses = [...this.#servers, ...all.flatMap((instance) => instance.addresses.slice(0, 1))];
     const answers = await Promise.all(
       Array.from(new Map(addresses.map((each) => [formatAddress(each), each])), async ([address, each]) => ({
@@ -254,7 +256,10 @@ export class NameServerClient implements NameServers {
     }
   }
 
-  /** Returns the addresses that the name servers have registered for themselves. */
+  /**
+   * Returns the addresses that the name servers have registered for themselves. With replicated brokers, also returns
+   * the addresses of name servers that are down.
+   */
   async #advertised(): Promise<readonly Address[]> {
     const { items } = await this.instances(ownScope, nameServerService);
     if (items.length === 0) {

@@ -4,7 +4,7 @@ import { withoutTokens } from '../base/secrets.js';
 import { jsonText } from './json.js';
 
 export interface Sink {
-  /** Commands pass bytes to print stored data unchanged. */
+  /** Writes to standard output. Pass bytes instead of a string to print stored data unchanged. */
   out(text: string | Uint8Array): void;
   err(text: string): void;
   /** Backpressure: if the reader of `out` is behind, returns a promise that resolves when the reader has caught up. */
@@ -48,7 +48,7 @@ export class Output {
     else this.#sink.out(items.map((item) => `${printable(item, ' ')}\n`).join(''));
   }
 
-  /** Commands with unbounded output await this, so that a slow reader doesn't fill the memory. */
+  /** See `Sink.room`. Commands with unbounded output await this, so that unread output doesn't pile up in memory. */
   room(): Promise<unknown> | undefined {
     return this.#sink.room?.();
   }
@@ -100,7 +100,7 @@ export class Output {
     if (!this.isJson) this.note(message);
   }
 
-  /** Prints a line of text that may contain stored data. */
+  /** Prints a line of text. Control characters are replaced, because the text can contain stored data. */
   text(text: string): void {
     this.#sink.out(`${printable(text, ' ')}\n`);
   }
@@ -174,8 +174,8 @@ const colorCode: RegExp = new RegExp(`${String.fromCharCode(27)}\\[[0-9;]*m`, 'g
 
 /**
  * Replaces the characters that could change the state of a terminal. These are control characters (including the ESC
- * that starts an escape sequence) and characters that change the direction of text. Color codes are removed. Line breaks,
- * including the carriage returns of progress bars, become `lineBreak`. Tabs become `tab`.
+ * that starts an escape sequence) and characters that change the direction of text. Color codes are removed. Line
+ * breaks, including the carriage returns of progress bars, become `lineBreak`. Tabs become `tab`.
  */
 export function printable(text: string, lineBreak: string, tab = ' '): string {
   return text

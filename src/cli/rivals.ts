@@ -1,15 +1,16 @@
 /**
  * Finds rivals, which are servers that must not run at the same time as this one:
  *
- * - Another server with the same node id, as on cloned machines. Name servers would replace one of the two with the
- *   other. So clients would suddenly use, for example, a broker with an empty data folder.
+ * - Another server with the same node id, for example on a cloned machine. The registry has one entry per node id and
+ *   service, so each server's registration would overwrite the other's. Clients could then suddenly be sent to a
+ *   different server, such as a broker with an empty data folder.
  * - Another broker that isn't listed in `--brokers`. With two brokers, clients would send some records to one and some
  *   to the other, and consumers would not find all of them. The same goes for a second server with the role
  *   `artifacts`.
  *
- * The registry may be stale, so a listed server counts as a rival only if it answers. However, a silent broker with an
- * open port may just be paused. A new broker therefore waits up to `pausedMsMax` for the silent broker to leave the
- * registry.
+ * The registry may be stale, so a listed server counts as a rival only if it answers. However, if a listed broker
+ * doesn't answer but its port is open, its process may just be paused. A new broker then waits up to `pausedMsMax` for
+ * the name servers to remove that broker.
  *
  * If two schedulers with the same node id register within two minutes of each other, the one that started first keeps
  * running. For brokers and artifact servers, see `precedence.ts`.
@@ -26,17 +27,18 @@ import { plainAddress } from './broker-list.js';
 import { givesWay, isEntryOf, isOlder, type Stage, stageMetadata, stageOf } from './precedence.js';
 
 const dialMs = 2_000;
-/** Short, because a live name server answers within milliseconds. */
+/** Time limit for connecting to a name server. It is short, because a live one answers within milliseconds. */
 const nameServerDialMs = 1_000;
 const retryMs = 1_000;
 /** Maximum wait for a broker that may be paused. Name servers remove an unresponsive server within this time. */
 const pausedMsMax = 30_000;
 
 /**
- * Number and interval of a scheduler's checks for rivals after registration. A rival can appear late, because servers
+ * How many times a scheduler checks for rivals after it has registered. A rival can appear late, because servers
  * re-register after a pause or after the name servers restart.
  */
 const checks = 40;
+/** Interval between those checks. */
 const checkMs = 3_000;
 /** Interval for checking whether a rival has gone. */
 const goneMs = 15_000;
@@ -64,7 +66,7 @@ export class Rivals {
   async refuse(registry: Registry, service: string): Promise<void> {
     const { clock, logger } = this.#runtime;
     const endMs = clock.monotonicMs() + pausedMsMax;
-    // If both servers are still starting, refuse only the one that started later.
+    // If the other server is still starting too, it counts as a rival only if it started before this one.
     const isRival = (server: ServerInfo, listed: Instance): boolean =>
       stageOf(server, listed) !== 'starting' || isOlder(server, this.#self);
     for (let isLogged = false; ; isLogged = true) {
@@ -79,12 +81,12 @@ export class Rivals {
     }
   }
 
-  /** Like `refuse`, but never uses the cached list, and ignores rivals that started after this server. */
+  /** Rejects with CONFLICT if a rival that started before this server answers. Never uses the cached server list. */
   async assertNoOlderRival(registry: Registry, service: string): Promise<void> {
     await this.#refuse(registry, service, false, (other) => isOlder(other, this.#self));
   }
 
-  /** Returns the metadata with which a broker or an artifact server publishes its stage. */
+  /** Returns the registry metadata that publishes the stage of a broker or an artifact server (see `precedence.ts`). */
   metadata(stage: Stage): Record<string, string> {
     return stageMetadata(this.#self, stage);
   }
@@ -167,8 +169,8 @@ export class Rivals {
   }
 
   /**
-   * Rejects with CONFLICT if a name server in `others` has the same node id as this server. Call this before sending
-   * them any peer frames. Otherwise the duplicate id would make the older name server stop.
+   * Rejects with CONFLICT if a name server in `others` has the same node id as this server. Call this before this
+   * process's name server contacts its peers. Otherwise the duplicate id would make the older name server stop.
    */
   async refuseNameServers(others: readonly Address[]): Promise<void> {
     const servers = await Promise.all(others.map((address) => this.#answering(address, nameServerDialMs)));

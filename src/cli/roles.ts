@@ -1,11 +1,12 @@
 /**
- * Runs all roles of one process, with one server for their connections. The simulator can run this code unchanged,
+ * Runs all roles of one process. They share one RPC server and its port. The simulator can run this code unchanged,
  * because the code accesses the operating system only through the interfaces in `runtime/`.
  *
  * To start:
  * 1. Bind the port, before anything on disk changes.
  * 2. Start the broker and the name server, then accept connections.
- *    A replicated broker starts only after that, because it must reach the other brokers.
+ *    A replicated broker is the exception. It starts after connections are accepted, because the brokers need each
+ *    other to start.
  * 3. Check that no other server has the same node id.
  * 4. Wait until the scheduler has started, and register with the name servers.
  *
@@ -70,7 +71,10 @@ export interface RolesOptions {
   readonly listen: Address;
   /** The address that other processes connect to. Default: the address in `listen`. */
   readonly advertise?: Address | undefined;
-  /** Certificates and tokens of the cluster. Without them, the server by default listens on loopback addresses only. */
+  /**
+   * Certificates and tokens of the cluster. Without them, the server refuses to listen on any address but loopback,
+   * unless `isProtected` is false.
+   */
   readonly protection?: Protection | undefined;
   /** If false, the server accepts other hosts even without `protection`. */
   readonly isProtected?: boolean;
@@ -81,9 +85,9 @@ export interface RolesOptions {
   readonly brokers?: readonly Address[] | undefined;
   readonly shards: number;
   readonly nodeId: string | undefined;
-  /** Default: none. */
+  /** Where the process runs, so that clients can choose servers nearby. Default: none. */
   readonly zone?: string;
-  /** For name servers. Default: freeze. */
+  /** For clusters with two name servers: see `DaemonConfig.onPeerLoss`. Default: freeze. */
   readonly onPeerLoss?: 'freeze' | 'expire';
   /** For name servers. Default: none. */
   readonly staticInstances?: readonly InstanceClaim[];
@@ -132,8 +136,8 @@ const services: Readonly<Record<Role, string>> = {
 };
 
 /**
- * Time limit for releasing shards. The release needs a broker, which may be down. Another scheduler can take over the
- * shards even if they were not released.
+ * Time limit for releasing shards at shutdown. Releasing needs a broker, which may be down. Giving up is safe, because
+ * another scheduler can take over shards that were not released.
  */
 const releaseMsMax = 2_000;
 const probeMsMax = 2_000;
@@ -206,12 +210,13 @@ class RolesProcess implements RunningRoles {
     const own = formatAddress(this.address);
     this.#schedulers = new Schedulers({
       clock: runtime.clock,
-      // Ask only this cluster's schedulers. One from another cluster would report that no artifact is in use.
+      // Ask only this cluster's schedulers, identified by their Kafka cluster id (undefined without Kafka). A scheduler
+      // of another cluster would report that no artifact is in use.
       schedulers: async () =>
         ((await this.#registry?.known(schedulerService)) ?? []).flatMap(({ metadata, addresses }) =>
           metadata[kafkaKey] === options.kafka?.id ? addresses : [],
         ),
-      // This process may not be able to reach its own advertised address.
+      // Call this process at its listen address, because its advertised address might be unreachable from here.
       callerTo: (to) => this.#connections.to(formatAddress(to) === own ? this.#listen : to, 'bulk'),
     });
   }
@@ -306,8 +311,8 @@ class RolesProcess implements RunningRoles {
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
-    // Without TLS, refuse an unregistered server that has taken over another server's address. Brokers skip this check:
-    // they verify their peers themselves, and must reach them before they are registered.
+    // Without TLS, refuse to use a server that appears at another server's address and isn't registered. A process with
+    // a broker skips this check. Brokers verify each other themselves, and must connect before they register.
     if (!this.#has('broker')) this.#connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
     metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     const membership = new Membership(runtime, registry, this.#rivals);
@@ -366,7 +371,7 @@ class RolesProcess implements RunningRoles {
     await this.#within(releaseMsMax, this.#logs?.close() ?? Promise.resolve());
     await this.#replicated?.leave();
     await this.#connections.close();
-    // `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those open calls.
+    // The name server's `leave()` ends the clients' registry watches. Otherwise `drain()` would wait for those calls.
     await this.#nameServer?.leave();
     const drained = this.#server.drain();
     this.#broker?.endLongPolls();
@@ -433,7 +438,7 @@ class RolesProcess implements RunningRoles {
 
   /**
    * Returns the name servers with which this process registers. If the process runs a name server, its own address
-   * comes first. The other name servers follow as fallbacks, but only if the process also runs a broker or scheduler.
+   * comes first. The other name servers follow as fallbacks, but only if the process also has another role.
    */
   get nameServers(): readonly Address[] {
     const { roles, nameServers } = this.#options;

@@ -1,7 +1,7 @@
 /**
  * Reads YAML files that contain a list of jobs or static instances. JSON files work too, because JSON is valid YAML.
  * Values are parsed from their source text, like command-line flags, without YAML's type conversion. For example, 1.10
- * stays "1.10" and 007 stays "007".
+ * stays "1.10" and 007 stays "007". The exception is the reader `anything`, which keeps numbers and booleans as such.
  */
 import { InvalidArgumentError } from 'commander';
 import { LosslessNumber } from 'lossless-json';
@@ -26,7 +26,7 @@ class Typed {
 export type SettingReader = (value: unknown, note: (message: string) => void) => unknown;
 
 export interface ListEntry {
-  /** The parsed values by name. Settings that the file omits or sets to null are missing. */
+  /** The parsed values by name. Has no key for a setting that the file omits or sets to null. */
   readonly settings: Readonly<Record<string, unknown>>;
   /** File, line and name, for messages: `jobs.yaml:12, job a/second`. */
   readonly place: string;
@@ -34,7 +34,7 @@ export interface ListEntry {
   readonly notes: readonly string[];
 }
 
-/** Describes the entries of a file. */
+/** The schema of a file's entries: what an entry is called in messages, and which settings it can have. */
 export interface EntryKind {
   readonly noun: string;
   readonly readers: Readonly<Record<string, SettingReader>>;

@@ -1,13 +1,16 @@
 /**
- * The leader's side of artifact replication. An artifact is added to its table only after a majority of the brokers has
- * its file. Background repair *passes* (see mirror-term.ts) copy the file to the remaining brokers, and delete files
- * that no table lists. A pass sends a broker the list of required files, one *page* at a time.
+ * The leader's side of artifact replication. Each app has a *table* of its artifacts (see artifact-table.ts). An
+ * artifact is added to the table only after a majority of the brokers has its file. Background repair *passes* (see
+ * mirror-term.ts) copy the file to the remaining brokers, and delete files that no table lists. A pass sends a broker
+ * the list of required files, one *page* at a time.
  *
  * A pass never deletes a required file, even if the leader that runs it has been deposed:
  * - A page is built from the tables, not from the leader's folder. It is sent only after the tables' changes are
  *   committed.
- * - A broker deletes only files with *settled* numbers, which are below the file numbers of all uploads in progress.
- * - Each term has its own range of file numbers, above earlier terms. So later leaders never use a settled number.
+ * - Each file has a number. A broker deletes only files whose numbers are *settled*: lower than the file numbers of all
+ *   uploads in progress.
+ * - Each term uses higher file numbers than all earlier terms. So a later leader never gives a new file a settled
+ *   number.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { copyMirrorFiles, keepMirrorArtifacts } from '../../wire/methods.js';
@@ -29,7 +32,7 @@ const stepFiles = 16;
 const peerCallsMax = 128;
 const triesMax = 5;
 const retryMs = 1_000;
-/** If replicating a large upload takes longer than this, answer the client anyway. The client then polls. */
+/** Answer the client after this long, even if its large upload is still being replicated. The client then polls. */
 const answerMs = 10_000;
 
 export class ArtifactMirror {
@@ -83,7 +86,7 @@ export class ArtifactMirror {
     for (const repair of failed) repair.request(names.length);
   }
 
-  /** Waits at most `answerMs` for `spreading`. Resolves with false on timeout. */
+  /** Waits at most `answerMs` for an upload's replication (`spreading`). Resolves with false on timeout. */
   awaitBriefly(spreading: Promise<void>): Promise<boolean> {
     return this.#mirrorTerm.lifetime.waitAtMost(answerMs, spreading);
   }
@@ -114,7 +117,10 @@ export class ArtifactMirror {
     return bytes;
   }
 
-  /** Resolves when the follower has the files. Stops retrying once the upload has succeeded or failed. */
+  /**
+   * Resolves when the follower has the files. Stops retrying once `isDecided` returns true, which means that the upload
+   * as a whole has reached a majority or has failed.
+   */
   async #copyUpload(peer: MirrorPeer, names: string[], isDecided: () => boolean): Promise<void> {
     for (let tries = 1; ; tries++) {
       try {

@@ -1,6 +1,9 @@
 /**
  * The connection to another broker. It carries the messages of all partitions, in frames. It reconnects automatically
  * until `close` is called. Messages are dropped while the connection is down or congested; Raft sends them again.
+ *
+ * Each connection begins with the call `meet`, in which the two brokers exchange their identities. Frames travel in one
+ * direction only, to the other broker. That broker opens its own connection for the frames that it sends.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../rpc/connection.js';
@@ -14,25 +17,29 @@ import type { Outgoing } from './raft-wire.js';
 
 const dialMs = 1_000;
 const retryMs = 200;
-/** Send an empty frame if no frame was sent for this long. The leader's heartbeats are more frequent. */
+/**
+ * Send an empty frame as a keep-alive if no frame was sent for this long. This is longer than the interval of the
+ * leader's heartbeats.
+ */
 const beatMs = 300;
-/** A broker counts as down after this long without a frame. */
+/** The other broker counts as down if no frame has arrived from it for this long. */
 const silentMs = 1_000;
 /**
- * Reconnect after this long without a frame. After a network outage, an old TCP connection may take much longer to
- * resume than a new one takes to open.
+ * Reconnect if no frame has arrived for this long. After a network outage, an old TCP connection may take much longer
+ * to resume than a new one takes to open.
  */
 const redialMs = 3_000;
 const queuedBytesMax = 64 * 1024 * 1024;
-/** A frame is sent once it has this many payload bytes or messages. It may exceed the byte limit by one batch. */
+/** A frame is sent immediately once it has this many payload bytes. It can exceed the limit by one batch. */
 const framePayloadBytes = 4 * 1024 * 1024;
+/** A frame is sent immediately once it has this many messages. */
 const frameMessagesMax = 4_096;
 
 export interface LinkHost {
   identity(): taskd.BrokerIdentity.$Properties;
   /** The fields of a frame besides its messages. */
   header(link: Link): taskd.ReplicaFrame.$Properties;
-  /** The other broker has answered `meet`, or has refused it. */
+  /** Called after each attempt to connect, successful or not. `refusal` is set if the other broker refused it. */
   met(link: Link, refusal: TaskdError | undefined): void;
 }
 
@@ -41,20 +48,23 @@ export class Link {
   readonly address: Address;
   /** The other broker's answer to `meet`. Undefined while there is no connection. */
   answer: taskd.MeetResponse | undefined;
-  /**
-   * These three fields identify the incoming connection from the other broker: its `Peer.id`, the sender's process and
-   * its client id. Frames on any other connection are ignored.
-   */
+  /** The `Peer.id` of the incoming connection from the other broker. Frames on any other connection are ignored. */
   peerId: number | undefined;
+  /** The `BrokerIdentity.process` that the other broker sent on the incoming connection. It changes at each start. */
   process: number | undefined;
+  /** The client id of the incoming connection. */
   clientId: string | undefined;
   /**
-   * Values of `ReplicaFrame.followed_ms`. `followingMs` goes into the next frame to the other broker. `followedMs` is
-   * the latest value received from it.
+   * When the other broker, as leader, sent the latest heartbeat that this broker has accepted. The time is on the other
+   * broker's clock. It is sent back in `ReplicaFrame.followed_ms`.
    */
   followingMs = 0;
+  /**
+   * When this broker, as leader, sent the latest heartbeat that the other broker has accepted. The time is on this
+   * broker's clock. It arrives in `ReplicaFrame.followed_ms`.
+   */
   followedMs = 0;
-  /** See `ReplicaFrame.problem`. */
+  /** Why the other broker should not lead, according to its latest frame. Empty if it has no problem. */
   problem = '';
   /** How far the other broker's wall clock is ahead of the local clock. */
   clockAheadMs = 0;
@@ -68,8 +78,9 @@ export class Link {
   #isDialing = false;
   #heardMs: number = Number.NEGATIVE_INFINITY;
   #openedMs = 0;
-  /** When the last frame was sent, and `followingMs` at that time. */
+  /** When the last frame was sent. */
   #sentMs: number = Number.NEGATIVE_INFINITY;
+  /** The value of `followingMs` when the last frame was sent. */
   #sentFollowingMs = 0;
   #messages: taskd.ReplicaMessage.$Properties[] = [];
   #payload: Uint8Array[] = [];
@@ -121,7 +132,10 @@ export class Link {
     if (this.#payloadBytes >= framePayloadBytes || this.#messages.length >= frameMessagesMax) this.flush();
   }
 
-  /** Sends the messages. With `more`, sends a frame even if there are none. */
+  /**
+   * Sends the queued messages in one frame. If `more` is given, adds its fields to the frame, and sends the frame even
+   * if no messages are queued.
+   */
   flush(more?: taskd.ReplicaFrame.$Properties): void {
     if (more === undefined && this.#messages.length === 0) return;
     const frame = Object.assign(this.#host.header(this), more);
@@ -141,7 +155,10 @@ export class Link {
     if (isDue || this.followingMs !== this.#sentFollowingMs) this.flush({});
   }
 
-  /** Reconnects if no frames arrive. Call this periodically, once both brokers are expected to send frames. */
+  /**
+   * Reconnects if no frame has arrived for `redialMs`. Call this periodically, but not before both brokers are expected
+   * to send frames.
+   */
   check(): void {
     const sinceMs = Math.max(this.#heardMs, this.#openedMs);
     if (this.#connection !== undefined && this.#runtime.clock.monotonicMs() - sinceMs > redialMs) this.reconnect();

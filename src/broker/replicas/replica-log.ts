@@ -1,9 +1,9 @@
 /**
  * Performs Raft's writes on a partition's log, and reads entries for followers.
  *
- * The steps from all results of `raft.ready()` form one queue. Appends go to the log without waiting, so that they
- * share syncs. Any other write waits until all earlier appends are on disk, and blocks the queue until it has finished.
- * A reply is sent when all writes before it are on disk.
+ * Each write or reply that `raft.ready()` returns becomes a *step*, and all steps go through one queue. Appends go to
+ * the log without waiting, so that they share syncs. Any other write waits until all earlier appends are on disk, and
+ * blocks the queue until it has finished. A reply is sent when all writes before it are on disk.
  */
 import { readU64 } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
@@ -16,7 +16,7 @@ import { clusterTopic } from '../cluster-shard.js';
 import { type BatchEntry, entriesIn, type Members, maskOf } from './entries.js';
 import { withRoom } from './with-room.js';
 
-/** Size of the entries in one append, unless a single batch is larger. */
+/** Maximum total size of the entries in one append message to a follower. A single batch can exceed it. */
 export const appendBytes: number = 1024 * 1024;
 const retryMs = 50;
 /** Position of the append timestamp in a batch header. */
@@ -48,7 +48,10 @@ export interface ReplicaLogEvents {
 }
 
 export class ReplicaLog {
-  /** Replaced by an empty log if the leader has already deleted the batches that this replica needs next. */
+  /**
+   * The replica's log. It is replaced by an empty log if the leader has already deleted the batches that this replica
+   * needs next.
+   */
   log: PartitionLog;
   readonly #host: ReplicaLogHost;
   readonly #events: ReplicaLogEvents;
@@ -56,7 +59,7 @@ export class ReplicaLog {
   #replies: { readonly end: number; readonly messages: Reply }[] = [];
   /** A leader's entries that can't be read from the log yet. */
   #unsynced: BatchEntry[] = [];
-  /** Entries from disk, by their offset. Undefined while they are being read. */
+  /** Entries read from disk, by the offset passed to `read`. The value is undefined while the read is in progress. */
   #cold = new Map<number, BatchEntry[] | undefined>();
   #busy: Promise<void> | undefined;
   #wake: (() => void) | undefined;
@@ -90,7 +93,11 @@ export class ReplicaLog {
     this.#unsynced.push(entry);
   }
 
-  /** See `ReadEntries`. Calls `progressed` when it has read entries from disk. */
+  /**
+   * Returns some entries from `offset` on (see `ReadEntries`). If they are only on disk, returns none, and starts a
+   * disk read if `mayRead` allows it. When that read has finished, calls `progressed`, so that the caller can ask
+   * again.
+   */
   read(offset: number): readonly BatchEntry[] {
     const { log } = this;
     if (offset >= log.syncedEnd) return this.#unsynced.filter((entry) => entry.offset >= offset);
@@ -237,13 +244,17 @@ export class ReplicaLog {
     try {
       await this.log.truncateTo(end);
     } catch (error) {
-      // `end` is the end of a batch. The log can't find it only if a header before it is damaged.
+      // INVALID means that the log found no batch boundary at `end`. Raft only truncates at batch boundaries, so a
+      // batch header before `end` must be damaged.
       if (!isTaskdError(error, ErrorCode.INVALID)) throw error;
       throw new TaskdError(ErrorCode.DATA_LOSS, error.message, { cause: error });
     }
   }
 
-  /** Replaces the log by an empty one that starts at `offset`. Keeps the leader's snapshot, which is already stored. */
+  /**
+   * Replaces the log by an empty one that starts at `offset`. The leader's snapshot was already stored with the old
+   * log, and is copied to the new one.
+   */
   async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
     const { keeper } = this.log;
     const { term, raft, snapshotEnd } = keeper.state;

@@ -1,9 +1,10 @@
 /**
- * All replicas of this broker, and the frames between it and the other brokers.
+ * Manages all replicas of this broker, and sends and receives their messages in frames.
  *
- * The leading broker has a *lease*, which starts when it sends a heartbeat that a majority then accepts. It answers
- * clients only for `leaseMs` from that time. After a heartbeat, a follower refuses to vote for another broker for
- * longer than `leaseMs`. So a broker that was paused or cut off never reports an outdated end of a log.
+ * The *leading broker* is the leader of `__cluster`. It answers clients only while it has a *lease*. The lease lasts
+ * for `leaseMs` from the sending of a heartbeat that a majority has accepted. A follower that accepts a heartbeat
+ * refuses to vote for another broker for longer than `leaseMs`, so no new leader is elected during the lease. As a
+ * result, a broker that was paused or cut off never reports an outdated end of a log.
  */
 import type { Logger } from '../../base/logger.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
@@ -27,17 +28,17 @@ import { withRoom } from './with-room.js';
 
 const { ReplicaKind: Kind } = taskd;
 
-/** Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
+/** Length of the lease. Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
 /** If a tick is late by more than this, assume that the process was paused. */
 const lateMs = 200;
 /** How often the broker looks for its own problems. */
 const checkTicks = 10;
-/** How often the logs are maintained, and the topics are compared with the leader's. */
+/** How often the logs are maintained. At the same interval, a follower asks the leader about deleted topics. */
 const maintainTicks = 200;
 /** A broker with a problem campaigns only after this long without a leader, so that a healthy one wins if it can. */
 const problemWaitMs = 2_000;
-/** Disk reads of 1 MiB per tick for followers that are catching up. This limits them to 80 MiB/s in total. */
+/** Maximum disk reads per tick for followers that are catching up. Each reads 1 MiB, so the total is 80 MiB/s. */
 const readsPerTick = 4;
 const congestedBytes = 16 * 1024 * 1024;
 const openingMax = 16;
@@ -48,11 +49,11 @@ const openingMax = 16;
 const clockErrorMsMax = 30_000;
 
 export interface ReplicaSetEvents {
-  /** The leading broker has changed, or has committed the first record of its term. */
+  /** Called when the leading broker has changed, or when this broker has committed the first record of its term. */
   leaderChanged(): void;
-  /** A partition that is in use is about to lose its leadership. */
+  /** This broker is about to stop leading a partition that it is serving. */
   lost(): void;
-  /** Called about twice a second. */
+  /** Called after each check for problems, about twice a second. */
   checked(): void;
   /** True if the topic was deleted. Always false unless this is the leading broker. */
   wasDeleted(topicId: number): boolean;
@@ -79,7 +80,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly #startedMs: number;
   readonly #replicas = new Map<number, Replica>();
   readonly #creating = new Map<number, Promise<Replica>>();
-  /** Topics that this process has removed. A late message must not create them again. */
+  /** Topics that this process has removed, or is removing. A late message must not create them again. */
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
   readonly #changed = new Set<Replica>();
@@ -187,7 +188,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return replica.lead();
   }
 
-  /** Takes back all logs that `lead` has handed out, and rejects its pending calls. */
+  /** Deposes every `LeaderLog` that `lead` has returned, and rejects the pending calls of `lead`. */
   release(): void {
     this.#use++;
     for (const replica of this.#replicas.values()) replica.release();
@@ -237,8 +238,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     link.heard();
     link.problem = frame.problem;
     link.clockAheadMs = frame.wallMs - this.clock.wallMs();
-    // The follower has accepted a newer heartbeat. Count it as alive now, because its Raft reply may still be waiting
-    // for a disk sync.
+    // A higher `followedMs` means that the follower has accepted a newer heartbeat. Count the follower as alive now,
+    // because its Raft reply may still be waiting for a disk sync.
     if (frame.followedMs > link.followedMs) this.#control.raft?.heard(link.id);
     link.followedMs = Math.max(link.followedMs, frame.followedMs);
     if (this.leader === this.members.self) this.contact.reported(frame.formerSilentMs);
@@ -256,8 +257,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   }
 
   #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
-    // Ignore vote requests for `leaseMs` after startup, except for a handover (`flag`). Before its restart, this broker
-    // may have followed a leader whose lease is still valid.
+    // Ignore vote requests for `leaseMs` after startup. Before its restart, this broker may have followed a leader
+    // whose lease is still valid. Don't ignore a request with `flag` set: it means that the leader is handing over.
     const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
     this.#control.receive(link.id, fields, payload);
@@ -291,10 +292,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     });
   }
 
+  /** Lets each changed replica perform its pending Raft effects, then sends the queued messages. */
   #pump(): void {
     this.#willPump = !this.#isStopped && this.#timer !== undefined;
     if (!this.#willPump) return;
-    // A replica that changes meanwhile is added again, and this loop visits it again.
+    // If a replica changes during this loop, it is added to `#changed` again, and the loop visits it again.
     for (const replica of this.#changed) {
       this.#changed.delete(replica);
       replica.pump();
@@ -315,8 +317,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.leader = leader;
     this.#isEstablished = isEstablished;
     if (isNew && leader !== undefined) {
-      // Pump `__cluster` first. The followers must know the new leader before they get its vote requests for the other
-      // partitions.
+      // Send the messages of `__cluster` first. The followers must know the new leader before they get its vote
+      // requests for the other partitions.
       this.#control.pump();
       for (const replica of this.#replicas.values()) replica.wake(leader === this.members.self);
     }
@@ -391,7 +393,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     }
     this.#links.find(({ id }) => id === this.leader)?.flush({ topics: [...topics] });
     for (const topicId of topics) if (this.#events.wasDeleted(topicId)) this.#removeLater(topicId);
-    // On the leading broker, `Maintenance` does this.
+    // Only followers maintain the store here. On the leading broker, `Maintenance` does it.
     if (!this.#isEstablished) this.store.maintain().catch(() => {});
   }
 

@@ -7,15 +7,17 @@
  * election, sends the missing records, and hands over leadership.
  *
  * A replica *sleeps* while the leading broker leads its partition and has nothing to send. A sleeping replica gets no
- * ticks, and relies on the broker-level heartbeat instead of per-partition heartbeats. An awake replica follows Raft's
- * usual timeouts. Safety never depends on ticks.
+ * ticks. Its partition has no heartbeats of its own, and relies on those of `__cluster`. An awake replica follows
+ * Raft's usual timeouts. Safety never depends on ticks.
  *
  * ```
  *  whole ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ whole
  *    └────a write or sync fails──▶ failed, until the next start
  * ```
  *
- * A damaged replica doesn't campaign. An emptied one doesn't vote either (`HardState.isDamaged`).
+ * A *damaged* replica doesn't campaign, but it still votes. An *emptied* replica has replaced its damaged log by an
+ * empty one. It neither campaigns nor votes until it has caught up. Raft calls this emptied state
+ * `HardState.isDamaged`.
  */
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -55,7 +57,7 @@ export interface ReplicaHost extends DriverHost {
   send(to: number, message: Outgoing): void;
   /** Calls the replica's `pump` in this turn of the event loop. Then calls `tick` regularly, until it returns false. */
   wake(replica: Replica): void;
-  /** A `Leading` is about to be deposed. */
+  /** Called just before this replica stops leading a partition that the broker is serving. */
   lost(): void;
 }
 
@@ -64,7 +66,7 @@ export class Replica {
   readonly partition: number;
   readonly key: number;
   readonly #host: ReplicaHost;
-  /** On a leader: the last message of each follower. */
+  /** On a leader: the last message from each follower, by broker id. */
   readonly #followers = new Map<number, Pick<taskd.ReplicaMessage, 'logStart' | 'boot'>>();
   #log: PartitionLog;
   /** Undefined while the log is being read or replaced, and if it can't be read. */
@@ -105,7 +107,7 @@ export class Replica {
     return this.#leading !== undefined;
   }
 
-  /** Why this replica could not lead now. */
+  /** Why this replica is currently unfit to lead. Undefined if it has no problem. */
   get problem(): string | undefined {
     const { raft, log } = this;
     if (this.#failure !== undefined) return 'has failed';
@@ -115,12 +117,12 @@ export class Replica {
     return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? onFullDisk : undefined;
   }
 
-  /** See `RaftDriver.mayCampaign`. */
+  /** If false, this replica asks for no votes, but still votes. A damaged replica never asks for votes. */
   set mayCampaign(may: boolean) {
     if (this.#driver !== undefined) this.#driver.mayCampaign = may && this.#damage === undefined;
   }
 
-  /** Resolves when this replica leads and all its batches are committed. Rejects after `release`. */
+  /** Resolves when this replica leads and all its batches are committed. Rejects if `release` is called before that. */
   lead(): Promise<Leading> {
     this.release();
     return new Promise((resolve, reject) => {
@@ -154,8 +156,8 @@ export class Replica {
     const { raft } = driver;
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
-      // Stay awake if the follower has restarted (its `boot` has changed). An emptied follower votes again only after
-      // it gets an append with its new `boot`.
+      // `boot` is a random id that changes when the follower restarts or is repaired. Stay awake if it has changed,
+      // because an emptied follower votes again only after it gets an append with its new `boot`.
       const hasRestarted = this.#followers.get(from)?.boot !== fields.boot;
       this.#followers.set(from, fields);
       if (kind !== Kind.REPLICA_ACCEPTED || hasRestarted) this.#ticksLeft = leaderTicks;
@@ -168,14 +170,14 @@ export class Replica {
     else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;
       const isRefused = kind === Kind.REPLICA_VOTE && (raft.term !== term || raft.vote !== from);
-      // This replica has refused to vote for the leading broker, so it campaigns itself. It begins with a pre-vote,
-      // because the request may be old, and the leading broker may have won without this vote.
+      // If this replica has refused to vote for the leading broker, it campaigns itself. It begins with a pre-vote,
+      // because the refused request may be old, and the leading broker may have won without this replica's vote.
       if (isRefused && from === this.#host.leader && !this.#isControl && driver.mayCampaign) raft.challenge();
     }
     this.#host.wake(this);
   }
 
-  /** Returns false if the replica may sleep. */
+  /** Advances the replica's timers by one tick. Returns false if the replica can sleep, and so needs no more ticks. */
   tick(isLate: boolean): boolean {
     const { leader, peersUp, members } = this.#host;
     if (this.#isStopped || this.#failure !== undefined) return false;
@@ -232,7 +234,10 @@ export class Replica {
     waiting.resolve(this.#leading);
   }
 
-  /** Call this periodically. */
+  /**
+   * Marks the replica as damaged if its log has a gap. Also maintains the log, unless a `Partition` is using it. Call
+   * this periodically.
+   */
   maintain(): void {
     const [gap] = this.log.gaps;
     if (gap !== undefined) this.#damaged(`the records from offset ${gap.from} on can't be read`);
@@ -293,15 +298,16 @@ export class Replica {
     if (!this.#unreadable(error)) this.#fail(error);
   }
 
-  /** Returns true if the error means damage that another replica can repair. */
+  /** If the error is DATA_LOSS, calls `#damaged`. Returns true if the replica was marked as damaged. */
   #unreadable(error: unknown): boolean {
     return isTaskdError(error, ErrorCode.DATA_LOSS) && this.#damaged(error.message);
   }
 
   /**
-   * Marks the replica as damaged, and returns true. If it is the only voter, returns false instead, and the replica
-   * continues with its readable records. If the log can't be loaded, its stored voter list may be outdated, so the
-   * replica is always marked as damaged and waits for another leader.
+   * Marks the replica as damaged, and returns true. The exception is a replica that is the only voter: it continues
+   * with its readable records, and this method returns false. The exception doesn't apply if the log couldn't be
+   * loaded, because the stored voter list may then be outdated. Such a replica is marked as damaged, and waits for
+   * another leader.
    */
   #damaged(reason: string): boolean {
     const isOnlyVoter = this.log.keeper.state.raft!.voters === maskOf([this.#host.members.self]);

@@ -1,7 +1,8 @@
 /**
  * The role `broker` in a cluster of replicated brokers. README.md in this folder explains the parts.
  *
- * To start: bind the port, open the folder or join (joining.ts), open the replicas, connect to the others.
+ * To start: bind the port, open the data folder (a new broker first joins the cluster, see joining.ts), open the
+ * replicas, connect to the other brokers.
  * To stop: hand over any leadership, stop the services, stop the replicas, close the logs.
  */
 import type { MetricSet } from '../../base/counters.js';
@@ -31,12 +32,16 @@ const { BrokerFolder } = taskd;
 
 /** How often changed stamps are saved. A *stamp* is a counter that reveals an outdated folder: see brokers-file.ts. */
 const stampMs = 5_000;
-/** After losing its disk, a broker raises its stamp by this much. If the old disk reappears, it counts as outdated. */
+/**
+ * A broker that has lost its disk continues with its last known stamp plus this amount. If the old disk reappears, its
+ * stamp is then lower, so the disk counts as outdated.
+ */
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
 /**
- * A stopping leader pauses this long before and after its handover. Its scheduler's shards move during the first pause,
- * and its clients reconnect during the second. Otherwise that work would slow down the new leader's start.
+ * A stopping leader pauses this long before its handover, and again after it. During the first pause, the scheduler in
+ * this process hands its shards to other schedulers. During the second, this broker's clients reconnect. Without the
+ * pauses, that work would slow down the new leader's start.
  */
 const calmMs = 250;
 
@@ -118,14 +123,19 @@ export class ReplicatedBroker {
     return this.#set;
   }
 
-  /** True if the cluster has a leader, and this broker has all records. */
+  /**
+   * On the leader: true once it serves clients. On a follower: true if it knows the leader and has all committed
+   * records.
+   */
   get isReady(): boolean {
     const set = this.#set;
     if (set?.leader === undefined) return false;
     return set.isLeading ? this.#terms.isServing : set.isComplete;
   }
 
-  /** Rejects if this broker can't use the data folder. Changes nothing. */
+  /**
+   * Rejects if this broker can't use the data folder. Opens the log store if the folder has one, but never creates one.
+   */
   async checkFolder(): Promise<void> {
     const { files } = this.#runtime;
     const { dataFolder, brokers } = this.#options;
@@ -141,7 +151,10 @@ export class ReplicatedBroker {
     else if (await files.exists(dataFolder)) await assertNew(files, dataFolder);
   }
 
-  /** Resolves when this broker is a member and takes part in elections. Rejects with CONFLICT if it is refused. */
+  /**
+   * Resolves when this broker is a member and takes part in elections. Rejects with CONFLICT if the other brokers
+   * refuse it.
+   */
   async open(): Promise<void> {
     const runtime = this.#runtime;
     const { dataFolder, brokers, scrubBytesPerSecond = 0 } = this.#options;
@@ -171,7 +184,8 @@ export class ReplicatedBroker {
     };
     peers.attach(stamps, set);
     await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
-    // Ignore refusals if another member has accepted this broker. The refusing broker is then the faulty one.
+    // If one member has accepted this broker, ignore refusals from the others. In that case, the broker that refuses is
+    // the faulty one.
     const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
     const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
     if (refusal !== undefined) throw refusal;
@@ -252,7 +266,8 @@ export class ReplicatedBroker {
     let logAtMs = clock.monotonicMs() + waitingLogMs;
     peers.connect();
     await this.#until(() => {
-      // UNKNOWN_METHOD isn't final. That broker runs without --brokers, and may be about to restart with the flag.
+      // Keep waiting if a broker answers UNKNOWN_METHOD. It runs without --brokers, and may be about to restart with
+      // that flag.
       const refusal = peers.refusals.find(({ cause }) => (cause as TaskdError).code !== ErrorCode.UNKNOWN_METHOD);
       if (refusal !== undefined) throw refusal;
       const missing = peers.links.filter(({ answer }) => answer === undefined);
@@ -295,7 +310,8 @@ export class ReplicatedBroker {
     const stamps = this.#stamps!;
     this.#terms.check(this.#peers.links);
     const nowMs = this.#runtime.clock.monotonicMs();
-    // Save only while a peer is up. Otherwise an outdated folder could raise its stamp before any peer checks it.
+    // Save the stamps only while another broker is up. Otherwise a broker with an outdated folder could raise its stamp
+    // before any other broker has checked it.
     if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
     const { version } = set;
     if (version === this.#stampedVersion && !stamps.hasChanged) return;

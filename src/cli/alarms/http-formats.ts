@@ -22,7 +22,10 @@ const webhookBytesMax = 20_000;
 const slackLengthMax = 2_900;
 /** WeCom: the content of a text message is limited to 2,048 bytes. */
 const wecomBytesMax = 2_000;
-/** Feishu limits a request to 20 KB, and JSON escaping can double the size of the text. Also used for DingTalk. */
+/**
+ * Maximum size of the text for Feishu and DingTalk. Feishu limits a request to 20 KB, and JSON escaping can double the
+ * size of the text.
+ */
 const chatBytesMax = 8_000;
 
 export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs: number): HttpMessage {
@@ -47,8 +50,8 @@ export function httpMessage(receiver: HttpReceiver, message: AlarmMessage, nowMs
 }
 
 /**
- * Returns why the service has refused a message, or undefined if it was accepted. `text` is the start of the response
- * body.
+ * Returns why the receiver has refused a message, or undefined if it has accepted the message. `text` is the start of
+ * the response body.
  */
 export function refusalIn({ type }: HttpReceiver, status: number, text: string): string | undefined {
   const isAccepted = status >= 200 && status < 300;

@@ -1,12 +1,12 @@
 /**
- * The input of the checks: the load that the user expects, and the readings that machine.ts takes. A reading is
- * undefined if this system doesn't provide it.
+ * The input of the checks of `taskd doctor`: the load that the user expects, and the *readings* (kernel settings,
+ * limits and counters) that machine.ts collects. A reading is undefined if this system doesn't provide it.
  */
 
 export interface Load {
   /** Concurrent connections of clients, workers and other servers. */
   readonly connections: number;
-  /** 0 if the system chooses the port. */
+  /** The port on which taskd listens. 0 if the system chooses it. */
   readonly port: number;
   /** Absolute path. The folder need not exist. */
   readonly dataFolder: string;
@@ -15,6 +15,7 @@ export interface Load {
    * the shell.
    */
   readonly pid: number | undefined;
+  /** The memory that taskd needs for this load. */
   readonly memoryBytes: number;
   /** Longest acceptable median time of a disk sync. */
   readonly syncMsMax: number;
@@ -91,7 +92,7 @@ export interface DiskReading {
   readonly freeInodes: number;
   /** 0 if the file system has no fixed number of inodes. */
   readonly totalInodes: number;
-  /** Undefined if the file system is in memory. */
+  /** The measured sync times, or the error that prevented measuring. Undefined if the file system is in memory. */
   readonly sync: SyncReading | undefined;
 }
 
@@ -107,11 +108,11 @@ export interface Cgroup {
 }
 
 export interface MemoryCgroup extends Cgroup {
-  /** The limits are Infinity if they are not set. */
+  /** The hard memory limit. Infinity if it is not set. */
   readonly maxBytes: number;
-  /** Version 2 only: the kernel slows the processes down above this limit. */
+  /** Version 2 only: the kernel slows the processes down above this limit. Infinity if it is not set. */
   readonly highBytes: number;
-  /** Version 1 only: the limit for memory and swap together. */
+  /** Version 1 only: the limit for memory and swap together. Infinity if it is not set. */
   readonly withSwapBytes: number;
   /** Anonymous and shared memory. Excludes the page cache, which the kernel can reclaim. */
   readonly usedBytes: number | undefined;

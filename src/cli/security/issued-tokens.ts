@@ -1,5 +1,6 @@
 /**
- * The list of issued tokens, without their secrets. `add` and `revoke` resolve only after the changed list is on disk.
+ * The list of issued tokens. It holds each token's claims and revocation time, but not the secret token itself. `add`
+ * and `revoke` resolve only after the changed list is on disk.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { nameLengthMax } from '../../base/limits.js';
@@ -15,8 +16,9 @@ export interface IssuedToken extends TokenClaims {
 }
 
 /**
- * Maximum length of the list. A token counts until `keptMs` after it expires, even if it is revoked: dropping it earlier
- * would make it valid again. The limit also bounds the revocation list that other servers poll.
+ * Maximum length of the list. A token counts towards the limit until `keptMs` after it expires, even if it is revoked,
+ * because dropping a revoked token too early would make it valid again. The limit also bounds the revocation list that
+ * other servers poll.
  */
 const tokensMax = 10_000;
 /** Tokens are listed for this long after they expire. */
@@ -120,8 +122,8 @@ export class IssuedTokens {
   }
 
   async add(claims: TokenClaims, nowMs: number): Promise<IssuedToken> {
-    // Drop expired tokens only when the list is full. If the clock is ahead, valid tokens look expired and would be
-    // dropped by mistake.
+    // Drop expired tokens only when the list is full. Dropping is risky: if the clock is ahead, valid tokens look
+    // expired.
     const kept = this.all.length < tokensMax ? this.all : this.all.filter((each) => isRecent(each, nowMs));
     if (kept.length >= tokensMax) {
       throw new TaskdError(

@@ -1,6 +1,6 @@
 /**
- * The subfolder `security` of the data folder. A server needs it to accept connections from other hosts. Only the user
- * who runs taskd can read the folder.
+ * The subfolder `security` of the data folder. It holds the certificates and keys that a server needs to accept
+ * connections from other hosts. Only the user who runs taskd can read the folder.
  *
  * The first server creates the cluster and its certificate authority. All other servers *join* that cluster. A *keeper*
  * is a server with the cluster's private keys: the first server, or a replicated broker. Other servers are *members*.
@@ -27,7 +27,7 @@ export class SecurityFolder {
   readonly #parent: string;
   readonly #path: string;
 
-  /** `name` is the subfolder's name. It is overridden only to open the folder given by `--keys`. */
+  /** `name` is the subfolder's name. For the folder given by `--keys`, pass that folder's parent and its name. */
   constructor(dataFolder: string, name = 'security') {
     this.#parent = dataFolder;
     this.#path = join(dataFolder, name);
@@ -78,8 +78,8 @@ export class SecurityFolder {
   }
 
   /**
-   * Removes the file if it exists. Ignores ENOTDIR, which means that the data folder's path is invalid, because a later
-   * startup step reports that problem.
+   * Removes the file if it exists. ENOTDIR means that the data folder's path is invalid. That error is ignored here,
+   * because a later startup step reports it.
    */
   async remove(name: SecretName): Promise<void> {
     try {
@@ -91,8 +91,8 @@ export class SecurityFolder {
 }
 
 /**
- * Joins a certificate and its key into one PEM file, so that they are always replaced together. PEM parsers skip the
- * part they don't need.
+ * Joins a certificate and its key into one PEM file, so that they are always replaced together. The file needn't be
+ * split again: a certificate parser skips the key, and a key parser skips the certificate.
  */
 export function textOfIdentity({ certificate, key }: TlsIdentity): string {
   return `${certificate.trimEnd()}\n${key}`;

@@ -19,7 +19,7 @@ export interface Artifact {
   /** `sha256:` followed by the content's SHA-256 in hex. For a folder, the content is the list of its entries. */
   readonly digest: string;
   readonly kind: 'file' | 'folder';
-  /** Size of the content, in bytes. */
+  /** Size of the content, in bytes. For a folder, this is the size of the list, not of the files. */
   readonly size: number;
   readonly createdMs: number;
   /**
@@ -32,8 +32,9 @@ export interface Artifact {
 export interface StoredArtifact {
   readonly digest: string;
   readonly kind: 'file' | 'folder';
-  /** Number and total size of the files. */
+  /** Number of files. */
   readonly files: number;
+  /** Total size of the files, in bytes. */
   readonly size: number;
   /** Number of bytes that had to be uploaded. */
   readonly sentBytes: number;
@@ -59,10 +60,11 @@ export interface RangeOptions {
 export interface ArtifactList {
   /** Newest first. */
   readonly artifacts: readonly Artifact[];
-  /** Totals for the whole app: the number of artifacts, and the bytes counted against its quota. */
+  /** Number of artifacts in the whole app, including those that are not in `artifacts`. */
   readonly count: number;
+  /** Bytes that count against the app's quota. */
   readonly usedBytes: number;
-  /** Undefined: no limit. */
+  /** The app's quota. Undefined if there is no limit. */
   readonly quotaBytes: number | undefined;
 }
 
@@ -146,8 +148,9 @@ export class Artifacts {
 
   /**
    * Downloads an artifact to `path`, and checks its digest. `path` appears only once the download is complete. If
-   * `path` already has this content, nothing is fetched. An existing file with different content is replaced. An
-   * existing folder with different content makes the call reject with ALREADY_EXISTS.
+   * `path` already has this content, nothing is fetched. An existing file with different content is replaced. Rejects
+   * with ALREADY_EXISTS if `path` is a non-empty folder with different content, or if only one of `path` and the
+   * artifact is a folder.
    */
   async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
     checkOptions(options, 'artifacts.get', cacheNames);
@@ -182,8 +185,8 @@ export class Artifacts {
   }
 
   /**
-   * Yields the content of an artifact, or a range of it. After reading a whole artifact, throws DATA_LOSS if the
-   * content doesn't match the digest.
+   * Yields the content of an artifact, or a range of it. If the whole artifact is read, checks the digest at the end,
+   * and throws DATA_LOSS if it doesn't match.
    */
   async *stream(app: string, digest: string, options: RangeOptions = {}): AsyncIterable<Uint8Array> {
     yield* this.#transfers.read(app, ...(await this.#range(app, digest, options)));
