@@ -20,8 +20,8 @@ export interface App {
   /** The id of the topic `taskd.jobs`. Each data folder has a different one, so it also identifies the folder. */
   readonly jobsTopicId: number;
   /**
-   * Identifies the record that created the app, so that a restored log can be detected. Undefined if the scheduler runs
-   * taskd's first release.
+   * Identifies the record that created the app. It is used to detect that the log of apps was restored from an older
+   * copy. Undefined if the scheduler runs taskd's first release.
    */
   readonly mark: LogMark | undefined;
   /**
@@ -52,7 +52,10 @@ const answerMsMax = 3_000;
 const pauseMinMs = 20;
 const pauseMaxMs = 500;
 const replacedPauseMs = 100;
-/** Minimum time for a broker restart. If an answer arrives sooner, `confirm` doesn't check for a restored log. */
+/**
+ * A broker can't restart in less than this time. So if a scheduler answers sooner, `confirm` skips its check of whether
+ * the log was restored from an older copy.
+ */
 const restartMsMin = 100;
 const markCheckMs = 2_000;
 /** How long `awaitRules` waits. A shard's owner checks every 10 s whether it can upgrade the replay rules. */
@@ -77,7 +80,10 @@ export class Schedulers {
     this.#network = network;
   }
 
-  /** Pending and later requests reject with CANCELLED. */
+  /**
+   * Stops further attempts: requests reject with CANCELLED instead of being sent or retried. A call that is already in
+   * flight is not aborted, and can still succeed.
+   */
   close(): void {
     this.#isClosed = true;
   }
@@ -89,7 +95,7 @@ export class Schedulers {
     let timer: Timer | undefined;
     await new Promise<void>((resolve) => {
       timer = clock.timer(limitMs, resolve);
-      // Check at the end of the turn, because a command with several steps may be about to start its next one.
+      // Check the count at the end of the event loop turn. It is also 0 briefly between two steps of one command.
       this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && resolve()));
     });
     timer?.cancel();
@@ -117,7 +123,8 @@ export class Schedulers {
 
   /**
    * Calls `use()` with the app's location. If the location turns out to be stale, retries as described at `current()`.
-   * The parameters `create` and `verb` are passed to `app()`. With a `verb`, the call counts as a command.
+   * The parameters `create` and `verb` are passed to `app()`. If `verb` is given, the call counts as a command, so
+   * `commandsEnded` waits for it.
    */
   using<T>(name: string, create: boolean, verb: Verb | undefined, use: (app: App) => Promise<T>): Promise<T> {
     const using = this.current(() => {
@@ -253,8 +260,8 @@ export class Schedulers {
         if (!isTaskdError(error) || !isRetriable(error)) throw error;
         problem = error;
       }
-      // Schedulers that could not be reached in this round. They are skipped, because each further call would wait for
-      // another connection attempt.
+      // Schedulers that could not be reached in this pass over the candidates. Skip them if a hint names them again,
+      // because each call would wait for another connection attempt.
       const unreachable = new Set<string>();
       for (const address of candidates) {
         let next: Address | undefined = address;
@@ -284,7 +291,8 @@ export class Schedulers {
         }
       }
       if (this.#isClosed) continue;
-      // Fail early only if every scheduler failed the certificate check. Otherwise a verified one may take over.
+      // Give up before the deadline only if every scheduler failed the certificate check. If just some failed it, one
+      // of the others may yet become the shard's owner.
       if (!isCached && unverified > 0 && unverified === candidates.length) throw problem;
       const waitMs = Math.min(pauseLimitMs(pauseMinMs, pauseMaxMs, failures), endMs - clock.monotonicMs());
       if (waitMs <= 0) throw problem ?? noneAnswered(deadlineMs);

@@ -48,8 +48,8 @@ import {
 
 export interface SendQueueOptions {
   /**
-   * A batch of this size no longer waits for more records. If it can't be sent yet, it grows up to 16 times this size,
-   * or 4 times with compression.
+   * A batch is full at this size: it is sent as soon as possible, without waiting for `lingerMs`. Until it can be sent,
+   * it still accepts records, up to 16 times this size (4 times with compression).
    */
   readonly batchBytes: number;
   readonly lingerMs: number;
@@ -57,10 +57,10 @@ export interface SendQueueOptions {
   readonly compression: Compression;
 }
 
-/** Consecutive records of a batch that belong to one caller. */
+/** Consecutive records of a batch that were added by one call. `owner` identifies that call. */
 export interface Part<T> {
   readonly owner: T;
-  /** Index of the first of these records among the caller's records. */
+  /** Index of the first of these records among all records of that call. */
   readonly from: number;
   count: number;
 }
@@ -78,8 +78,8 @@ export interface QueuedBatch<T> {
   retryAtMs: number;
   maybeAppended: boolean;
   /**
-   * The last error of this batch. Sequence errors are not stored here, because they are only a symptom of an earlier
-   * failure.
+   * The last error of this batch. OUT_OF_ORDER_SEQUENCE and UNKNOWN_PRODUCER are not stored here, because they are only
+   * symptoms of an earlier failure.
    */
   problem: TaskdError | undefined;
 }
@@ -129,8 +129,8 @@ export class SendQueue<T> {
    */
   #isFirstAlone = false;
   /**
-   * The error that caused a pending reset. Batches that fail in the reset get this error. The reset waits until no
-   * batch is in flight.
+   * Set while a reset is pending: the error that caused it. The reset waits until no batch is in flight. Batches that
+   * fail in the reset get this error, unless they have timed out.
    */
   #resetting: TaskdError | undefined;
   #settledMs = 0;
@@ -261,8 +261,8 @@ export class SendQueue<T> {
   /**
    * Fails batches that have hit the delivery timeout. Also performs a pending reset if no batch is in flight any more.
    *
-   * When a batch times out without ever being sent, its error explains what blocked it. The explanation comes from the
-   * oldest sent batch's last error. If no sent batch is pending, the explanation is `heldUpBy`: the error from the
+   * The error of a batch that times out before it is sent says what blocked the batch. That is the last error of the
+   * oldest batch that was sent and has no outcome yet. If there is no such batch, it is `heldUpBy`: the error from the
    * caller's request for a producer id.
    */
   expire(nowMs: number, heldUpBy?: TaskdError): Failure<T>[] {
@@ -408,8 +408,8 @@ export class SendQueue<T> {
     this.#sent = [];
     this.#ready = [...again, ...this.#ready];
     this.#settledMs = nowMs;
-    // If the broker doesn't know this producer, drop the id, so that a new one is requested. The old id may date from
-    // when the broker used a different data folder, in which case no new epoch would make it valid.
+    // If the broker doesn't know this producer, drop the id, so that a new one is requested. A new epoch might not be
+    // enough: the id may have been issued before the broker's data folder was replaced.
     if (this.#resetting?.code === ErrorCode.UNKNOWN_PRODUCER) this.#producerId = 0;
     else this.#raiseEpoch();
     this.#resetting = undefined;

@@ -61,7 +61,7 @@ export class TopicDirectory {
   readonly #byName = new Map<string, TopicMetadata>();
   /** Topics whose leaders must be looked up. */
   readonly #missing = new Set<number>();
-  /** Time of the last completed lookup for each topic id, even if the topic wasn't found. */
+  /** For each topic id: when `#refresh` last got an answer, even if the answer was that the topic does not exist. */
   readonly #answeredMs = new Map<number, number>();
   readonly #listeners = new Set<() => void>();
   #isAsking = false;
@@ -117,7 +117,10 @@ export class TopicDirectory {
     return this.#byName.has(name);
   }
 
-  /** The leader of a partition, if it is known. Otherwise a lookup is started, and `onChange` reports its outcome. */
+  /**
+   * Returns the leader of a partition. If it is unknown, returns undefined and starts a lookup in the background. Use
+   * `onChange` to learn when to call again.
+   */
   leader(topicId: number, partition: number): Address | undefined {
     let leader = this.#byId.get(topicId)?.leaders[partition];
     if (leader !== undefined && this.#leading?.isReplicated) leader = this.#leading.current();
@@ -166,14 +169,18 @@ export class TopicDirectory {
     if (metadata !== undefined) this.forget(metadata.topicId);
   }
 
-  /** Call this when the broker that `leader()` returned doesn't answer, or no longer leads the partition. */
+  /**
+   * Looks the topic up again in the background, and keeps the cached entry until then. Call this if the entry may be
+   * outdated, for example if the partition's leader doesn't answer or says that it is no longer the leader.
+   */
   stale(topicId: number): void {
     this.#leading?.check();
     this.#want(topicId);
   }
 
   /**
-   * Calls `listener` after each lookup, and when a new leader is found. Returns a function that removes the listener.
+   * Calls `listener` when a background lookup was answered, and when the replicated brokers have a new leader. Returns
+   * a function that removes the listener.
    */
   onChange(listener: () => void): () => void {
     this.#listeners.add(listener);
@@ -238,7 +245,8 @@ export class TopicDirectory {
           this.#leading?.check();
         }
       }
-      // Don't increase the backoff: the search for the leader has its own.
+      // The request must go to another broker. Keep this pause short, because `LeadingBroker` already backs off while
+      // it searches for the leader.
       if (this.#leading?.isReplicated && problem?.retry === Retry.OTHER) failures = 0;
       const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
       if (clock.monotonicMs() + pauseMs > endMs) throw problem ?? noBroker();
@@ -255,7 +263,8 @@ export class TopicDirectory {
     const brokers = this.#leading?.isReplicated ? [] : await listing;
     if (!this.#leading?.isReplicated) return brokers;
     listing.catch(() => {});
-    // Limit the wait, so that the caller's loop fetches the list of brokers again. The list may have changed.
+    // Limit the wait, so that `anyBroker` soon calls this method again. That fetches the list of brokers, which may
+    // have changed.
     return [await this.#leading.find(Math.min(pauseMaxMs, endMs - this.#runtime.clock.monotonicMs()))];
   }
 
@@ -271,8 +280,9 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks up the topics in `#missing` and calls the listeners. If a partition still has no leader, pauses before the
-   * next lookup. Callers that still need this leader add the topic to `#missing` again during the pause.
+   * Looks up the topics in `#missing` and calls the listeners, until `#missing` is empty. Pauses after a lookup that
+   * fails, or that leaves a topic or a leader unknown. A topic is removed from `#missing` once a broker has answered,
+   * even without a leader. The next call of `leader()` for a partition without a leader adds the topic again.
    */
   async #refresh(): Promise<void> {
     while (this.#missing.size > 0 && !this.#isClosed) {

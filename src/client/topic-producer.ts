@@ -56,7 +56,10 @@ const pendingBytesMax = 16 * 1024 * 1024;
 /** Maximum number of cached topics. When it is reached, the oldest entry is removed. */
 const targetsMax = 8_192;
 const closeWaitMs = 5_000;
-/** If the broker rejects a delayed record, retry only if the broker's clock has jumped by at least this much. */
+/**
+ * A delayed record that the broker has rejected is sent again only if our estimate of the broker's clock then changes
+ * by at least this much.
+ */
 const clockChangeMs = 1_000;
 /** A topic in use is looked up again after this time, because it may have gained partitions. */
 const recheckMs = 60_000;
@@ -111,7 +114,7 @@ export class TopicProducer {
       const { topics } = this.#network;
       const since = topics.clock.now();
       const sinceMs = since.monoMs;
-      // Copy the delay, because it is read again after the caller may have reused `record`.
+      // Copy the delay fields. They are read again later, and by then the caller may have modified `record`.
       const { deliverAtMs, delayMs, delayLevel } = record;
       const delay = isDelayed(record) ? ({ deliverAtMs, delayMs, delayLevel } as Delay) : undefined;
       if (delay !== undefined) {
@@ -158,8 +161,8 @@ export class TopicProducer {
    * instead of each `send`.
    */
   room(): Promise<void> {
-    // Records that wait for a lookup aren't in the buffer yet, so limit them here. Stopping at half of
-    // `pendingBytesMax` leaves room for one more record of the maximum size.
+    // Records that wait for a lookup aren't in the buffer yet, so `#producer.room()` doesn't count them. Wait if they
+    // take up half of `pendingBytesMax`, so that one more record of the maximum size always fits.
     if (this.#pendingBytes >= Math.min(this.#settings.bufferBytesMax, pendingBytesMax / 2)) {
       const waiting = [...this.#targets.values(), ...this.#levels.values()].filter(
         ({ pending }) => pending !== undefined,
@@ -181,7 +184,8 @@ export class TopicProducer {
     await this.#producer.flush();
     if (this.#delayed.size === 0) return;
     await Promise.allSettled(this.#delayed);
-    // The promises that `send` returned settle a few microtasks later. Let their callbacks run first.
+    // The promises that `send` returned settle a few microtasks after those in `#delayed`. Wait for that, so that their
+    // callbacks run before `flush` resolves.
     await new Promise<void>((resolve) => this.#network.runtime.clock.defer(resolve));
   }
 
@@ -279,9 +283,9 @@ export class TopicProducer {
   }
 
   /**
-   * Stores a record in a delay level. The level is chosen from our estimate of the broker's time, so the broker may
-   * reject the record after a clock jump. On a rejection, this method refreshes the estimate. If the new estimate shows
-   * a jump, it retries once.
+   * Stores a record in a delay level. The level is chosen from our estimate of the broker's time. If a clock has
+   * jumped, the estimate is wrong, and the broker may reject the record with INVALID. This method then refreshes the
+   * estimate, and retries once if it has changed by at least `clockChangeMs`.
    */
   async #delay(
     target: { readonly topicId: number; readonly partition: number },

@@ -201,7 +201,7 @@ export class ShardRuntime<V> {
     if (this.#writes.length === 0) this.#verdicts.clear();
   }
 
-  /** Drops verdicts up to `offset`. The remaining writes have higher offsets. */
+  /** Drops the verdicts up to and including `offset`. Pending writes need only verdicts with higher offsets. */
   #forgetVerdicts(offset: number): void {
     if (this.#writes.length === 0) {
       this.#verdicts.clear();

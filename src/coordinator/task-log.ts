@@ -13,15 +13,15 @@ export interface CommittedBatch {
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
   /**
-   * True if the `batch` callback may be slow. An in-process log then starts its next write before calling `batch`,
-   * unless there are only a few new records.
+   * True if the `batch` callback can take long. A log in the same process then calls it in a later turn of the event
+   * loop, so that it doesn't delay the log's next write. Small numbers of new records are still delivered immediately.
    */
   readonly isSlow?: boolean;
   batch(batch: CommittedBatch): void;
   /**
-   * An in-process log may call this with a client's batch that isn't committed yet, provided that the reader has
-   * received all earlier batches. Return true to accept the batch early. The `batch` callback is then not called for
-   * it.
+   * Optional: receives a client's batch before it is committed. Only a log in the same process calls this, and only if
+   * the reader has received all earlier batches. Return true to accept the batch early. The `batch` callback is then
+   * not called for it.
    *
    * An accepted batch is known to be committed once a later batch is delivered, or `caughtUp` reports a higher offset.
    * If a crash loses the batch, it also loses everything that was appended later.
@@ -64,8 +64,9 @@ export interface TaskLog {
    * Retries reuse the same sequence numbers, so no record is appended twice. Rejects with OUTCOME_UNKNOWN if the
    * outcome is still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
    *
-   * `sources` are the logs from which the records were derived, by default this log. Rejects with DATA_REPLACED if a
-   * source was replaced by an older copy and has lost records that were already read (by its oldest open reader).
+   * `sources` are the logs from which the records were derived, by default this log. The append rejects with
+   * DATA_REPLACED if a source was replaced by an older copy that lacks records which were already read. If a source has
+   * several open readers, only the records read by the reader that was opened first count.
    */
   append(
     records: readonly NewRecord[],
@@ -89,7 +90,7 @@ export interface TaskLog {
   trimBefore(offset: number): Promise<void>;
 }
 
-/** A log whose owner deletes its old records. */
+/** A log whose old records are deleted by the component that uses it, by calling `trimBefore`. */
 export interface TrimmableLog {
   readonly tasks: TaskLog;
   readonly logStart: number;

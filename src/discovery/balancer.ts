@@ -19,14 +19,15 @@ const panicBelowDefault = 0.5;
 /** A new candidate's weight rises in this many steps (slow start). Each step rebuilds the picker's list. */
 const slowStartSteps = 32;
 /**
- * During a panic (see `panicBelow`), about one in `picksPerTrial` picks is a *trial*, which probes an unhealthy
- * candidate that hasn't answered yet. Several candidates can be on trial at once: one for every `picksPerTrial` working
- * candidates. For example, 50 working candidates allow 5 trials.
+ * During a panic (see `panicBelow`), about one in `picksPerTrial` picks is a *trial*: it goes to an unhealthy candidate
+ * that hasn't answered yet. This constant also limits how many candidates are on trial at once: one for every
+ * `picksPerTrial` candidates that are healthy or have answered. For example, 50 such candidates allow 5 trials.
  */
 const picksPerTrial = 10;
 /**
- * During a panic, call results are batched so that the picker's list isn't rebuilt after every call. A result waits for
- * at most `answerDelayMs` times the number of candidates: 100 ms with 1,000 candidates.
+ * During a panic, the result of a call can change which candidates the picker may choose. Rebuilding the picker's list
+ * after every call would be expensive, so the rebuild is delayed by up to this time per candidate. With 1,000
+ * candidates, that is 100 ms.
  */
 const answerDelayMs = 0.1;
 /** After this time, an unhealthy candidate that didn't answer is tried again. */
@@ -63,18 +64,18 @@ interface PickerCandidate extends Candidate {
  * - *ejected*: failed 5 calls in a row, see `Outliers`.
  * - *healthy*: not disabled, suspect or ejected. If there are healthy candidates, only these are chosen, except in a
  *   panic.
- * - *panic*: fewer than half of the enabled candidates are healthy. These few may be unable to take the whole load. The
- *   unhealthy ones may still work, and merely be cut off from the name servers. So about every tenth pick tries an
- *   unhealthy candidate. A candidate that answers is chosen like a healthy one until a call fails. One that doesn't
- *   answer is tried again after 30 s.
+ * - *panic*: fewer than half of the enabled candidates are healthy. The healthy ones might not cope with the whole
+ *   load, and the unhealthy ones might work fine and only be cut off from the name servers. So about every tenth pick
+ *   tries an unhealthy candidate. A candidate that answers is chosen like a healthy one until a call fails. One that
+ *   doesn't answer is tried again after 30 s.
  * - *slow start*: a candidate that appears or restarts begins with a tenth of its weight, which grows to the full
  *   weight within 30 s. The candidates in the first list that the balancer gets have their full weight immediately,
  *   because no other candidates could take the load.
  *
  * The picker gets the whole list. Ejected candidates are marked as disabled instead of being removed, so that the
- * picker doesn't forget them. The picker gets a new list whenever the original list, a candidate's state or a
- * slow-start weight has changed. This costs O(n), plus the picker's own cost. For all other picks, the balancer only
- * reads the clock.
+ * picker doesn't forget them. The balancer rebuilds that list whenever the original list, a candidate's state or a
+ * slow-start weight has changed. A rebuild costs O(n), plus the picker's work on the new list. Between rebuilds, the
+ * balancer adds only a read of the clock to each pick.
  */
 export class Balancer implements Picker {
   readonly #picker: Picker;
@@ -93,8 +94,9 @@ export class Balancer implements Picker {
   #isLastResort = false;
   /** Number of picks left before the next trials start. */
   #picksToTrial = picksPerTrial;
-  /** Number of candidates on trial, and the limit for that number. */
+  /** Number of candidates that are enabled for a trial but not picked yet. */
   #trials = 0;
+  /** While the picker's list is being built: the limit for `#trials`. Afterwards: the value that `#trials` reached. */
   #trialsMax = 1;
   /** When the next ejection or slow-start step ends. At that time, the picker needs a new list. */
   #dueMs = Number.POSITIVE_INFINITY;
@@ -164,7 +166,8 @@ export class Balancer implements Picker {
       entry.isOnTrial = false;
       entry.triedMs = this.#clock.monotonicMs();
       this.#trials--;
-      // Rebuilding a long list is expensive, so schedule new trials only once half of the current trials have started.
+      // New trials require a rebuild of the list, which is expensive. So wait until half of the candidates on trial
+      // have been picked.
       if (this.#trials * 2 > this.#trialsMax) return;
       this.#picksToTrial = picksPerTrial;
     } else if (this.#picksToTrial === 0 || --this.#picksToTrial > 0) return;
@@ -181,7 +184,8 @@ export class Balancer implements Picker {
     if (!isOk) return;
     this.#outliers.readmit(id, nowMs);
     if (!this.#isLastResort) return;
-    // Every candidate was failing until now, so the fault was probably not in the candidates. Readmit them all.
+    // All candidates were failing until this answer, so the cause was probably elsewhere, for example in our network.
+    // End the ejection of all of them.
     this.#isLastResort = false;
     for (const [each, other] of this.#entries) {
       this.#outliers.readmit(each, nowMs);

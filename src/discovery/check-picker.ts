@@ -7,7 +7,7 @@ import { type Candidate, isEnabled, type Picker, usable } from './picker.js';
 import type { PickerFactory } from './pickers/picker-names.js';
 import type { WorkerCandidate, WorkerPickerFactory } from './plugin.js';
 
-/** Optional guarantees of a picker. `checkPicker` tests them in addition to the rules that all pickers must follow. */
+/** Describes a picker to `checkPicker`. The traits select which tests run, besides those that all pickers must pass. */
 export interface PickerTraits {
   /**
    * Over many picks with many keys, every usable candidate gets some picks, and none gets far more than the others.
@@ -22,8 +22,8 @@ export interface PickerTraits {
    */
   readonly holdsKeys?: boolean;
   /**
-   * The key is the id of a candidate. The picker picks exactly this candidate, even if its `isSuspect` is true. Default
-   * false.
+   * The picker treats the key as a candidate's id, and picks that candidate even if it is suspect. It picks nothing if
+   * no enabled candidate has that id. Default false.
    */
   readonly picksById?: boolean;
   /**
@@ -160,7 +160,7 @@ type Rule = (make: PickerFactory, traits: PickerTraits) => void;
  * Each test creates a new picker by calling `make`, with a seeded `random` and a fake clock. This clock moves only when
  * the test advances it. A picker fails if it takes random numbers or the time from elsewhere.
  *
- * One rule can't be checked from outside: a picker must free the memory for candidates that are no longer listed.
+ * This function can't test one rule: a picker must discard its state for candidates that are no longer listed.
  */
 export function checkPicker(make: PickerFactory, traits?: PickerTraits): void;
 export function checkPicker(make: WorkerPickerFactory, traits: PickerTraits & { readonly forWorkers: true }): void;

@@ -12,16 +12,19 @@ export interface InstanceVersion {
 export type Supersession = 'stale' | 'again' | 'duplicate';
 
 /**
- * A claim is *superseded* when a name server reports a higher version of its instance. The claim then raises its own
- * version, at most this many times per minute. Beyond this limit, the claim assumes that another live process is using
- * the same instance id.
+ * How many times per minute a claim may raise its version because it was *superseded*, that is, because a name server
+ * reported a higher version of its instance. If that happens more often, the claim assumes that another live process is
+ * using the same instance id.
  */
 const raisesMax = 3;
 const raiseWindowMs = 60_000;
 
 /** The versions that this process has used. Shared by all of its claims. */
 export interface UsedVersions {
-  /** The start time of the process in milliseconds, so it is higher after each restart. */
+  /**
+   * Initially the start time of the process in milliseconds, so it is higher after each restart. `Claim.lastVersion`
+   * can raise it.
+   */
   incarnation: number;
   /**
    * The last counter value used. It starts at a random number below 2^20, to distinguish two processes that start in
@@ -32,9 +35,10 @@ export interface UsedVersions {
 }
 
 /**
- * Assigns the versions of one registration, without any I/O. Each version is higher than all earlier ones of this
- * process. So after a move to another connection or name server, the new registration replaces the old one without a
- * gap. For the same reason, a delayed deregistration can't remove a newer registration of the instance.
+ * Assigns the versions of one registration, without any I/O. Each version is higher than all versions that this process
+ * has sent for the instance before. So after a move to another connection or name server, the new registration replaces
+ * the old one, and the instance stays listed throughout. For the same reason, a delayed deregistration can't remove a
+ * newer registration of the instance.
  *
  *   IDLE ──nextVersion──▶ CLAIMED ──superseded──▶ IDLE (register again, above the version that was seen)
  *                                └──superseded more than 3 times a minute──▶ DUPLICATE
@@ -62,8 +66,8 @@ export class Claim {
   }
 
   /**
-   * Returns the version with which to deregister the instance. Later claims of this process use higher versions, even
-   * if this claim had to raise its incarnation.
+   * Returns the version with which to deregister the instance. If this claim was superseded, it has raised its own
+   * incarnation. That incarnation is copied to `UsedVersions` here, so that claims created later use higher versions.
    */
   lastVersion(): InstanceVersion {
     this.#used.incarnation = Math.max(this.#used.incarnation, this.#incarnation);

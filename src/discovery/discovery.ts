@@ -39,7 +39,7 @@ export interface DiscoveryOptions {
    * environment variable TASKD_SERVER, otherwise 127.0.0.1:7400.
    */
   readonly servers?: Servers;
-  /** The name that this program sends to name servers. Default: a random name. */
+  /** The name by which this program identifies itself to name servers. Default: a random name. */
   readonly clientId?: string;
   /** The zone in which this program runs. The picker `zone-first` prefers instances in the same zone. */
   readonly zone?: string;
@@ -66,9 +66,9 @@ export interface ServiceOptions extends BalancerOptions {
    */
   readonly selector?: string;
   /**
-   * The service name under which this program and its replicas register. The `zone-first` picker counts these replicas
-   * per zone to decide how much traffic to send to other zones. Without this option, the picker assumes that the
-   * replicas are spread evenly over the zones.
+   * The service name under which all processes of the calling program register, including this one. The `zone-first`
+   * picker counts these processes per zone to decide how much traffic to send to other zones. Without this option, the
+   * picker assumes that they are spread evenly over the zones.
    */
   readonly callers?: string;
 }
@@ -128,7 +128,7 @@ export class Discovery {
     const { selector: _, ...scope } = scopeOf(options);
     const counts = (): ReadonlyMap<string, number> | undefined => this.#countByZone(callers, scope);
     const made = pickerNamed(picker, { random, clock, callers: { zone: this.#zone, counts } });
-    // Watch this program's replicas (the service named by `callers`) to count them by zone. The watch ends when this
+    // Watch the service named by `callers`, so that its instances can be counted by zone. The watch ends when this
     // `Discovery` is closed.
     if (callers !== undefined) this.registry.watch(callers, () => {}, scope);
     return new Service(this.registry, new Balancer(made, clock, options), name, scopeOf(options));

@@ -1,14 +1,15 @@
 /**
- * The session with a name server. Decides which name server this process uses, and when to switch servers.
+ * Decides which name server this process uses, and when to switch servers. Here, a *session* is the use of one
+ * connection to one name server. A `NameServerSession` starts a new session whenever the last one has ended.
  *
  *   WAITING ──random wait──▶ TRYING ──the server answers a beat──▶ UP
  *   TRYING ──no answer within 1 s, or NOT_READY──▶ WAITING for the next server
  *   UP ──connection closed, two beats without any answer, or NOT_READY──▶ WAITING for the next server
  *   UP, frozen server ──another server answers and isn't frozen──▶ UP with that server
  *
- * A *beat* is a heartbeat request. Each session has its own connection. When the connection closes, the name server
- * ends the session's registrations. So a client leaves a name server by closing the connection. `ServerOrder` decides
- * which name server to try next, and when.
+ * A *beat* is a heartbeat request. When a connection closes, the name server ends the registrations that were made on
+ * it. So a client leaves a name server by closing the connection. `ServerOrder` decides which name server to try next,
+ * and when.
  *
  * A name server is *frozen* while it can't reach a majority of the cluster. The client keeps using a frozen server, but
  * at each beat it asks all other name servers for their state. It moves to the first one that is ready and not frozen
@@ -38,10 +39,7 @@ export interface SessionListener {
   down(): void;
   /** The beat sent at `sentMs` was answered. */
   beatAnswered(answer: taskd.BeatResponse, sentMs: number): void;
-  /**
-   * All name servers were tried without success. `reason` is the error of the last one. The session continues to try
-   * them.
-   */
+  /** All name servers were tried without success. `reason` is the error of the last one. The client keeps trying. */
   noneAnswered(reason: Error): void;
 }
 
@@ -80,7 +78,10 @@ export class NameServerSession {
     if (this.#connection === connection) this.#unanswered = 0;
   }
 
-  /** Call this when the name server has reported that it is frozen. Looks for another one. */
+  /**
+   * Call this when the name server has reported that it is frozen. Moves to another one, if one is ready and not
+   * frozen.
+   */
   leaveIfPossible(connection: OwnConnection): void {
     if (this.#connection === connection) this.#tryOthers(connection);
   }

@@ -5,10 +5,11 @@ export interface Candidate {
   /** Relative share of the load. A candidate whose weight is not above 0 is never chosen. */
   readonly weight: number;
   /**
-   * The weight after slow start, the period in which a new candidate's `weight` is raised gradually. Default: `weight`.
+   * The value that `weight` will have at the end of *slow start*, the period in which a new candidate's weight is
+   * raised gradually. Default: `weight`.
    */
   readonly fullWeight?: number;
-  /** True if the candidate may no longer exist. Choose it only if all enabled candidates are suspect. */
+  /** True if the candidate is possibly down or gone. Choose it only if all enabled candidates are suspect. */
   readonly isSuspect: boolean;
   /**
    * True if the candidate is draining or disabled by an operator. It is never chosen, but a picker must keep the
@@ -50,7 +51,10 @@ export interface PickOutcome {
   readonly isOk: boolean;
 }
 
-/** True if the candidate may be chosen at all. Pickers must skip all others, even if that leaves no candidate. */
+/**
+ * True if the candidate isn't disabled and has a positive, finite weight. A picker must never choose a candidate for
+ * which this is false, even if no other is left.
+ */
 export function isEnabled({ weight, isDisabled }: Candidate): boolean {
   return isDisabled !== true && weight > 0 && weight < Number.POSITIVE_INFINITY;
 }

@@ -27,7 +27,10 @@ import type { NameServerSession } from './name-server-session.js';
 const againMs = 1_000;
 /** How long `close` waits for a deregistration. Also the deadline of each deregister request. */
 const closeMs = 2_000;
-/** After this time without a connection, name servers remove the instance by themselves. */
+/**
+ * Pending deregistrations are dropped after this long without a connection. By then, the name servers have removed the
+ * instances themselves.
+ */
 const endingMs = 15_000;
 
 /** The version counter starts at a random number below this limit. `UsedVersions` explains why. */
@@ -46,7 +49,10 @@ export interface Registration {
   close(): Promise<void>;
 }
 
-/** Accepted field names. The fields of `Instance` are included, so that a discovered instance can be registered. */
+/**
+ * Accepted field names. They include the fields of `Instance`, so that an object returned by the registry can be passed
+ * to `register`.
+ */
 const fieldNames: OptionNames<NewInstance & Instance> = {
   namespace: true,
   group: true,
@@ -85,7 +91,7 @@ interface EndingEntry {
   readonly name: Required<Pick<NewInstance, 'namespace' | 'group' | 'service' | 'instanceId'>>;
   /** Higher than any version sent so far, so that a delayed register request can't undo the deregistration. */
   readonly version: InstanceVersion;
-  /** Resolves the promise that `close` returned. */
+  /** Resolves the promise that `Registration.close` returned. */
   readonly done: () => void;
 }
 
@@ -206,7 +212,8 @@ export class Registrations {
   }
 
   /**
-   * An unknown field is probably a typo. Only warn, because the caller may pass an object with extra fields on purpose.
+   * Logs a warning if `given` has an unknown field, which is probably a typo. It isn't an error, because the caller may
+   * have passed an object with extra fields on purpose.
    */
   #warnOfUnknown(given: object, what: string): void {
     try {

@@ -19,7 +19,10 @@ export type { Registration } from './registrations.js';
 export type { WatchScope } from './watch-target.js';
 export type { InstancesListener, Watch } from './watches.js';
 
-/** Fall back to the cache file after this long without a connection, even if some name servers are still untried. */
+/**
+ * After this long without a connection, watches that have no list yet use the cache file, even if some name servers are
+ * still untried.
+ */
 const useCacheAfterMs = 1_000;
 
 /** How long `Registry.known` waits for a name server to send a service's list of instances. */
@@ -161,7 +164,8 @@ export class Registry {
 
   /**
    * Resolves with the service's instances. The first call opens a watch, so later calls for the same service resolve
-   * immediately. If there are too many watches, watches from earlier calls are evicted, and reopened on demand.
+   * immediately. If a name server refuses a new watch because there are too many, a watch that this method opened
+   * earlier is closed. The next call for that watch's service opens it again.
    *
    * If the list of instances isn't known yet, waits up to 10 s for a name server to send it. Rejects if the list
    * doesn't arrive, or if the name server refuses the watch.
@@ -229,7 +233,7 @@ export class Registry {
   }
 
   /**
-   * True if a name server answers and lists no server with this node id.
+   * True if no registered instance has `nodeId` as its id. False if one has, or if no name server answers.
    * @internal
    */
   async lacksServer(nodeId: string): Promise<boolean> {

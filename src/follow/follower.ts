@@ -12,23 +12,23 @@ import { type Beginning, Scanner } from './scanner.js';
 import type { SavedSource, Source } from './source.js';
 import { Sources } from './sources.js';
 
-/**
- * Bounds for the pause between scans. Within these bounds, the pause is chosen so that scanning takes 10 % of the time.
- */
+/** Minimum pause after a complete scan. The pause is longer if scanning would otherwise take over 10 % of the time. */
 const scanMsMin = 250;
+/** Maximum pause between scans. */
 const scanMsMax = 5_000;
 /** A multi-line record counts as complete once the file has not changed for this long. */
 const recordMs = 1_000;
-/** How long to wait before emitting an unterminated last line: in a rotated file, and in the live file. */
+/** A rotated file's last line is emitted without its line break once the file has not changed for this long. */
 const rotatedLineMs = 5_000;
+/** Like `rotatedLineMs`, but for the live file: the one that the program is still writing. */
 const liveLineMs = 3_600_000;
 /** Close a rotated or deleted file that has not changed for this long. */
 const quietMs = 30_000;
 /** Every `read` checks the open files that have changed within this time. Other files are checked only by scans. */
 const busyMs = 5_000;
 /**
- * Limit on the unread bytes in deleted files, which take up disk space until they are closed. When the limit is
- * exceeded, the oldest files are closed.
+ * Limit on the unread bytes in deleted files that are still open. Such files take up disk space until they are closed.
+ * The newest ones are kept open until their unread bytes exceed this limit. Older ones are closed.
  */
 const deletedBytesMax = 1024 ** 3;
 
@@ -80,8 +80,8 @@ export class Follower {
   }
 
   /**
-   * Emits new records, reading one chunk from each file in turn. With `isLast`, also emits records that may be
-   * incomplete.
+   * Emits new records. The groups take turns, so that a busy log can't starve the others. Set `isLast` on the final
+   * call: it also emits a last record that is possibly incomplete.
    */
   async read(sink: LineSink, isLast = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -107,8 +107,8 @@ export class Follower {
     const nowMs = this.#clock.monotonicMs();
     const own = (this.sources.groups.get(group) ?? []).filter(({ saved }) => !saved.isCopy && saved.state !== 'gone');
     own.sort((a, b) => Number(a.isLive) - Number(b.isLive));
-    // Check the sizes of newer files first. A writer finishes the old file before it starts the new one, so this order
-    // can't miss the old file's last lines.
+    // Check the sizes of newer files first. A writer finishes the old file before it starts the new one. So if we see
+    // lines in the new file, the size that we then get for the old file includes all of its lines.
     for (const source of [...own].reverse()) if (source.file !== undefined) source.seen(source.file.state(), nowMs);
     for (const [i, source] of own.entries()) {
       const { saved } = source;

@@ -31,8 +31,8 @@ export interface Found extends FileInfo {
 const suffix = /[._-](?:\d[\dT_.:-]*|old|bak|tmp)$/;
 const infix = /(?:[._-]\d{4}-?\d\d-?\d\d[\dT_.:-]*|\.\d+)(\.[a-z]+)$/i;
 /**
- * Typical log extensions. A file with one of these extensions followed by a rotation suffix (app.log.1) counts as
- * rotated, even if the live file is missing.
+ * Typical log extensions. A name like app.log.1, with one of these extensions and then a rotation suffix, counts as a
+ * rotated file even if app.log doesn't exist.
  */
 const logName = /\.(?:log|txt|out|json)$/;
 const unreadable = /\.(?:bz2|xz|zst|zip|lz4|lzma|7z|Z)$/;
@@ -75,7 +75,8 @@ class Listing {
 }
 
 /**
- * Lists the selected files and their rotated files. The keys of `followed` are the groups that are already followed.
+ * Lists the selected files and their rotated files. The keys of `followed` are the groups that are already followed,
+ * each identified by the path of its live file.
  */
 export function listFiles(
   selection: Selection,
@@ -147,7 +148,8 @@ export function listFiles(
       // Skip a symlink whose target is selected too. The target is followed under its own name.
       if (target !== undefined && selection.matches(target)) continue;
       if (target !== undefined) addRotated(group, target, parentOf(target));
-      // Report a selected worker.1.log under its own name: it may be a separate log, not a rotated file of worker.log.
+      // If a file like worker.1.log is itself selected, report its lines under its own name. It could be a separate
+      // log, and not a rotated file of worker.log.
       add(path, group, isOwn && bySuffix === undefined ? inFolder(folder, plain) : group, isSelected);
       groups.add(group);
     }
@@ -173,11 +175,14 @@ function logsOf(name: string): Set<string> {
   return new Set([...basesOf(name), name.replace(infix, '$1'), name]);
 }
 
-/** Returns the names that `name` may have had before rotation added a suffix, shortest first. */
+/**
+ * Treats `name` as a rotated file, and returns the possible names of its log, shortest first. Considers only suffixes.
+ */
 function basesOf(name: string): string[] {
   const match = suffix.exec(name);
   if (match === null) return [];
-  // The log's own name may end with digits: 10.0.0.7.1 is a rotated file of 10.0.0.7.
+  // Any separator in the match can be the start of the suffix, because the log's own name can end with digits. For
+  // example, 10.0.0.7.1 is a rotated file of the log 10.0.0.7.
   return [...match[0].matchAll(/[._-]/g)].map(({ index }) => name.slice(0, match.index + index));
 }
 

@@ -19,14 +19,18 @@ import type { Sources } from './sources.js';
 
 /** How long to look for a copy of a truncated or missing file. Meanwhile, newer sources of the group aren't read. */
 const soughtMs = 1_000;
-/** A truncated gzip file counts as damaged once it has not grown for this long. */
+/** A gzip file that ends early is assumed to be still being written, until it has not changed for this long. */
 const incompleteMs = 10_000;
 const goneMsMax = 24 * 3_600_000;
 const groupGoneMax = 16;
 
 /** When the follower was first started, and whether to skip the content that existed at that time. */
 export interface Beginning {
-  /** Lowered if the clock is set back. Otherwise newly rotated files would look too old, and be ignored. */
+  /**
+   * When the follower was first started, on the wall clock. Rotated files older than this are ignored, unless they are
+   * selected themselves and `skipsOld` is false. The value is lowered if the clock is set back, because newly rotated
+   * files would otherwise look too old.
+   */
   sinceMs: number;
   readonly skipsOld: boolean;
 }
@@ -40,7 +44,7 @@ interface Proposal {
 interface Opened {
   readonly found: Found;
   readonly file: LogFile;
-  /** If this file is already known to be a copy: the source that tracks it. */
+  /** If an earlier scan classified this file as a copy: the source that was created for it, which has `isCopy` set. */
   readonly copy: Source | undefined;
 }
 
@@ -56,7 +60,7 @@ export class Scanner {
   readonly #beginning: Beginning;
   /**
    * With `skipsOld`: the files that the first scan found, by group. Their existing content is skipped. A group's entry
-   * is removed once its sources are accepted.
+   * is removed when a scan has added the group's sources (`#accept`). Undefined until that first scan.
    */
   #skipped: Map<string, readonly Found[]> | undefined;
 
@@ -117,19 +121,20 @@ export class Scanner {
       if (other === undefined || (found.isLive && !other.isLive)) byId.set(idOf(found), found);
     }
     const sources = this.#sources.all();
-    // Inodes can be reused, so two sources may have the same inode. Match the sources in the state `found` first.
+    // Inodes can be reused, so two sources can have the same inode. A source whose state is `found` is more likely to
+    // be the right one, so match those first.
     for (const source of [...sources.filter(isFound), ...sources.filter((each) => !isFound(each))]) {
       const found = byId.get(idOf(source.saved));
       try {
         const isMoved = found !== undefined && found.group !== source.saved.group;
-        // The same log is now listed under another path, so move the source to that group. Do so even if the file was
-        // truncated, because its copy will be listed in the new group.
+        // If only the folder differs, the same log is now listed under another path, so move the source to the new
+        // group. Do so even if the file was truncated, because its copy will be listed in the new group.
         const isAlias = isMoved && nameOf(found.group) === nameOf(source.saved.group);
         if (isAlias && !isOtherBirth(found.bornMs, source.saved.bornMs)) this.#sources.move(source, found.group);
         const info = found ?? (isFound(source) ? this.#lookFor(source) : undefined);
         if (info === undefined || !(await this.#isStillIn(source, info))) continue;
-        // The file was renamed to another followed name. Keep it in its old group until it is fully read, so that its
-        // lines come before those of the file that replaced it.
+        // If the file was renamed to the name of another followed log, move the source only once it is fully read. Its
+        // lines must come before those of the new file in its old group.
         if (isMoved && !isAlias && source.unread === 0) {
           this.#sources.move(source, found.group);
           source.saved.name = found.name;
@@ -153,7 +158,8 @@ export class Scanner {
     const { path, name, group, device, inode } = source.saved;
     source.isLive = false;
     if (![name, `${name}.gz`].some((each) => this.#selection.matches(each)) || this.#selection.isExcluded?.(path)) {
-      // The patterns have changed. Remember the position for a while, in case they change back.
+      // The selection has changed, and no longer includes this file. Remember the read position for a while, in case
+      // the file is selected again.
       source.saved.size = source.saved.offset;
       this.#sources.giveUp(source, 'the file is no longer selected');
       return undefined;
@@ -211,8 +217,8 @@ export class Scanner {
     Object.assign(source.saved, { state: 'found', goneMs: 0, path, device, inode, bornMs });
     source.isListed = true;
     source.seen(file.state(), this.#clock.monotonicMs());
-    // Use the size from the listing. It was measured before the content was compared, so it can't belong to newer
-    // content.
+    // Use the size from the listing, which was measured before the content was compared. The file could have been
+    // overwritten since the comparison, so its current size could be that of other content.
     source.saved.size = isGzip(path) ? source.size : size;
     source.isStale ||= source.unread > 0 || (source.saved.unused ?? 0) > 0;
     this.#sources.keep(source, file);
@@ -271,8 +277,9 @@ export class Scanner {
   async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
     const withoutFile = own.filter((source) => !isFound(source)).reverse();
     withoutFile.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
-    // Prefer a complete copy. Rotation copies a file and then truncates it. If we read lines written between those two
-    // steps, the copy ends before our read position.
+    // Look for a copy that reaches the read position (`same`) before accepting one that ends earlier (`shorter`). A
+    // shorter copy is possible because rotation copies a file and then truncates it. Lines written between those two
+    // steps are not in the copy, but we may have read them.
     for (const wanted of ['same', 'shorter']) {
       for (const source of withoutFile) {
         const { saved } = source;
@@ -338,7 +345,8 @@ export class Scanner {
   #warnOfUnreadable({ saved }: Source): void {
     try {
       for (const { path, modifiedMs } of unreadableFiles(saved.group)) {
-        // Skip files older than the source's last change. The margin is for compressors that round the mtime.
+        // Skip files that aren't newer than the source's last known change. The margin of 0.5 ms is there because some
+        // compressors round the mtime.
         if (modifiedMs < saved.modifiedMs + 0.5 || this.#selection.isExcluded?.(path)) continue;
         this.#sources.warn(path, 'it may have unread lines, but only gzip is read: compress rotated files with gzip');
       }

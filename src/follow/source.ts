@@ -30,25 +30,28 @@ export interface SavedSource {
   state: SourceState;
   /** When the state became `gone`, on the wall clock. */
   goneMs: number;
-  /** The file is a copy of another source, so it is never read. */
+  /** True if the file only duplicates the content of another source. Such a file is never read. */
   isCopy: boolean;
-  /** As in `FileInfo`. `inode` is empty if the file now holds different content. */
+  /** The file's current path. This field and the next four are copied from `FileInfo`. */
   path: string;
   device: string;
+  /** Empty if the file now holds different content. */
   inode: string;
   bornMs: number;
   modifiedMs: number;
   /** Where the file was first found, with all links resolved. */
   realPath: string;
-  /** The size that this content is known to have reached. */
+  /** The file's size when it was last confirmed to hold this source. */
   size: number;
   /** Number of trailing NULs included in `size`. The writer has preallocated this space, and may fill it later. */
   unused?: number;
-  /** `start` is the position of the first non-NUL byte. `head` holds the first bytes from that position, as Latin-1. */
+  /** The position of the file's first byte that is not NUL. */
   start: number;
+  /** Up to `markBytes` bytes from the position `start`, as Latin-1. */
   head: string;
-  /** `offset` is the read position. `tail` is the CRC-32 of up to `markBytes` bytes just before that position. */
+  /** The read position. */
   offset: number;
+  /** The CRC-32 of up to `markBytes` bytes just before `offset`. */
   tail: number;
 }
 
@@ -56,13 +59,16 @@ export class Source {
   readonly saved: SavedSource;
   /** Undefined while the file is closed. */
   file: LogFile | undefined;
-  /** The file's size at the last check. The file may have been overwritten since. */
+  /**
+   * The file's size at the last check. Unlike `saved.size`, it is unconfirmed: it could be the size of other content
+   * that has overwritten the file.
+   */
   size: number;
   /** True if this is the live file of its group, and false for a rotated file. */
   isLive = false;
   /** True if the file's path is known. Otherwise it can be read only through the open handle `file`. */
   isListed = true;
-  /** The file may have changed since it was last read. */
+  /** True if the file must be read again: it has possibly changed since the last read, or that read left more to do. */
   isStale: boolean;
   /** When the file or the state last changed, on the monotonic clock. */
   changedMs: number;
@@ -176,8 +182,9 @@ export class Source {
       saved.head = withoutEndNuls(head).toString('latin1');
     }
     const from = offset === 0 && byteOrderMark.equals(bytes.subarray(0, 3)) ? 3 : before;
-    // Normally, a NUL at the end of both the chunk and the file is taken to mean preallocated space. Before the final
-    // flush, check all bytes in between: a crash can leave a long run of NULs with more lines after it.
+    // Detect preallocated space: NULs up to the end of the file. Normally, check only the last byte of the chunk and
+    // the last byte of the file. When `flush` is `all`, check the bytes in between too, once per change of the file. A
+    // crash can leave a long run of NULs with more lines after it.
     const isThorough = flush === 'all' && (this.isStale || this.flushed !== 'all');
     const hasUnused =
       wanted > 0 && bytes.at(-1) === 0 && (await areNuls(file, isThorough ? offset + wanted : size - 1, size));
@@ -189,7 +196,8 @@ export class Source {
     else if (saved.unused !== undefined) saved.unused = 0;
     saved.offset += end - before;
     saved.tail = crc32(bytes.subarray(end - Math.min(markBytes, saved.offset - start), end));
-    // One call reads a limited amount. So if this call made progress and bytes remain, ask for another call.
+    // One call reads a limited amount. If this call made progress and bytes remain, set `isStale`, so that the follower
+    // calls again.
     this.isStale = saved.offset < size && end > before;
     this.flushed = flush;
     return true;

@@ -7,7 +7,10 @@ import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { type KafkaAccess, KafkaConnection, retryMs, unavailable } from './connection.js';
 
-/** Only `KafkaBrokers` changes the leader, the epoch and the replicas. */
+/**
+ * A partition of a Kafka topic. `KafkaBrokers` keeps `leader`, `epoch` and `replicas` up to date; others only read
+ * them.
+ */
 export interface KafkaPartition {
   readonly topic: string;
   /** Kafka's id of the topic. A topic that is deleted and created again gets a new one. */
@@ -15,7 +18,7 @@ export interface KafkaPartition {
   readonly index: number;
   /** taskd's offsets are Kafka's offsets plus this number. It is above 0 if the log is a copy of a trimmed log. */
   readonly base: number;
-  /** The id of a broker, or -1. */
+  /** The id of the broker that leads the partition, or -1 if there is none. */
   leader: number;
   /** Grows with each change of the leader. */
   epoch: number;
@@ -31,8 +34,8 @@ export interface KafkaPartition {
 const refreshMs = 500;
 const metadataMs = 3_000;
 /**
- * After a leader change, pending requests to the old leader fail if they have waited this long. Must exceed the
- * long-poll time.
+ * When a partition's leader changes, each connection to the old leader is dropped if its oldest request has already
+ * waited this long. Must exceed `pollMs` in fetches.ts, so that a normal long poll doesn't cause a drop.
  */
 const formerLeaderMs = 400;
 /** An outage is over after this long without a failure. */
@@ -51,7 +54,7 @@ export class KafkaBrokers {
   readonly #addresses = new Map<number, Address>();
   /** The brokers listed in the last metadata response. */
   #running: readonly Address[] = [];
-  /** By address and purpose. */
+  /** Keyed by address, then by purpose (see `to`). */
   readonly #connections = new Map<string, Map<string, KafkaConnection>>();
   readonly #partitions = new Map<string, readonly KafkaPartition[]>();
   readonly #logged = new LoggedReasons();
@@ -107,7 +110,10 @@ export class KafkaBrokers {
     return this.#learn(await this.any(metadataMs, (to) => metadataV12.api.async(to, [...topics], false, false)));
   }
 
-  /** Returns the first `bases.length` partitions of a topic, and keeps their leaders up to date from now on. */
+  /**
+   * Returns the first `bases.length` partitions of a topic, and keeps their leaders up to date from now on. `bases` has
+   * the `KafkaPartition.base` of each partition.
+   */
   follow(
     topic: metadataV12.MetadataResponseTopic,
     bases: readonly number[],

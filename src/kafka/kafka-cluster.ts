@@ -50,7 +50,10 @@ const recheckMs = 60_000;
  */
 const fetchVersionMin = 16;
 
-/** Returns the topics that a scheduler needs, keyed by their taskd names. The parameters apply only to new topics. */
+/**
+ * Returns the topics that a scheduler needs, keyed by their taskd names. `shards` and `historyMs` are used only when a
+ * topic is created, and don't change an existing topic.
+ */
 export function schedulerTopics(shards: number, historyMs: number): ReadonlyMap<string, TopicRule> {
   return new Map<string, TopicRule>([
     [appsTopicName, { partitions: 1 }],
@@ -83,7 +86,7 @@ export class KafkaCluster {
   #onRecord: () => void = () => {};
   #timer: Timer | undefined;
 
-  /** While Kafka is unavailable, each step is repeated for up to `waitMs`. */
+  /** `waitMs` is how long each step of `connect` and `open` is retried while Kafka is unavailable. */
   constructor(runtime: Runtime, settings: KafkaSettings, waitMs: number) {
     this.#settings = settings;
     this.#waitMs = waitMs;
@@ -146,7 +149,10 @@ export class KafkaCluster {
     throw new TaskdError(ErrorCode.CONFLICT, text);
   }
 
-  /** Call this in a server. The process then exits if the cluster is moved away, or its keys are replaced. */
+  /**
+   * Call this if the process is a server. From then on, the process exits if the cluster is moved out of Kafka, or if
+   * the cluster's certificate authority is replaced.
+   */
   serve(): void {
     const { runtime, queues } = this.client;
     const { authority } = this.records;
@@ -206,8 +212,8 @@ export class KafkaCluster {
       );
       const ends = await this.#persist(() => Promise.all(all.map((each) => offsets.end(each))));
       const topicId = copied?.topicId ?? 2 ** 16 + runtime.random.below(2 ** 30);
-      // Servers register a topic in `PREFIX.cluster` before they write to it. So if a non-empty topic is ours, a
-      // refresh finds its entry. Only an empty topic is registered here.
+      // Register the topic only if it is empty. If it has records and is ours, another server has already registered
+      // it, because servers do that before they write. A refresh then finds that entry.
       if (ends.some((end) => end > 0)) await this.refresh();
       else await this.write({ kind: 'topic', topic: { name, uuid, topicId, bases }, replaces: before?.uuid });
     }
@@ -244,7 +250,7 @@ export class KafkaCluster {
     throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, `${this.name} is older than Kafka 3.7: update Kafka`);
   }
 
-  /** Rejects with INVALID if the topic's settings are unsafe. */
+  /** Looks a topic up in Kafka and checks its settings. Rejects with INVALID if they are unsafe. */
   async #find(topic: string, rule: TopicRule, mayCreate: boolean, hasExisted = false): Promise<Found> {
     const { brokers, topics } = await this.client.brokers.describe([topic]);
     const metadata = topics[0]!;

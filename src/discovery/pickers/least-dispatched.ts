@@ -15,8 +15,9 @@ const virtualTimeMax = 2 ** 30;
  *   V = max(key, V);  key = V + 1 / weight
  *
  * Members that are always ready get picks in proportion to their weights, each within one pick of its share. A new
- * member's key starts at V. If a member was not ready for a while, its key falls behind, but its next pick raises the
- * key above V. So new and returning members get no extra picks to catch up with the others.
+ * member's key starts at V. While a member is not ready, its key can fall far below V. That gains it only one early
+ * pick, because the new key is computed from V and not from the old key. So new and returning members get no burst of
+ * extra picks to catch up with the others.
  *
  *   | pick | keys before (weights 1, 1, 2) | taken | V   | its new key  |
  *   |------|-------------------------------|-------|-----|--------------|
@@ -42,8 +43,9 @@ export class LeastDispatched {
 
   /**
    * Adds a member, which isn't ready yet. Returns the member's number. Numbers of removed members are used again.
-   * `phase`, in [0, 1), delays the member's first pick. For example, 0.5 delays it by half of the usual interval
-   * between its picks. With random phases, callers that start together don't all begin with the same member.
+   *
+   * `phase`, in [0, 1), delays the member's first pick by that fraction of the usual interval between its picks. With
+   * random phases, processes that start together don't all pick the same member first.
    */
   add(weight: number, phase = 0): number {
     assert(weight > 0, 'weight must be positive');

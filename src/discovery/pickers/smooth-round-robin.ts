@@ -28,17 +28,19 @@ const lagMax = 2;
 export class SmoothRoundRobin {
   readonly #weights: readonly number[];
   readonly #total: number;
-  /** Each member's `current` value, excluding what it has gained in the last `#turns` picks. */
+  /** Indexed by member. A member's `current` value is its entry here plus `#turns` times its weight. */
   readonly #currents: Float64Array;
+  /** Number of picks since the last `#rebase`. */
   #turns = 0;
-  /**
-   * The next five arrays are indexed by class. They hold the class's weight, a circular queue of the members, the
-   * head's index in that queue, the member at the head, and that member's `current` value.
-   */
+  /** The weight of each class. */
   readonly #classWeights: Float64Array;
+  /** For each class: its members, as a circular queue. */
   readonly #queues: readonly Int32Array[];
+  /** For each class: the index of the head in its queue. */
   readonly #headIndexes: Int32Array;
+  /** For each class: the member at the head of its queue. */
   readonly #heads: Int32Array;
+  /** For each class: a copy of the head's entry in `#currents`. */
   readonly #headCurrents: Float64Array;
 
   /**
@@ -65,7 +67,10 @@ export class SmoothRoundRobin {
     this.#headCurrents = Float64Array.from(this.#heads, (member) => this.#currents[member]!);
   }
 
-  /** After this many picks the order repeats, if the weights are whole numbers without a common divisor. */
+  /**
+   * The sum of the weights. If they are whole numbers without a common divisor, the order repeats after this many
+   * picks.
+   */
   get total(): number {
     return this.#total;
   }
