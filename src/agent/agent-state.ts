@@ -15,10 +15,13 @@ import type { Files, FolderLock } from '../runtime/files.js';
 import { readFile, replaceFile, syncParents } from '../runtime/whole-file.js';
 
 const format = 1;
-/** Rewrite `sources` once `outbox` lists more than `idleChangesMax + 2 * changes.size` sources. */
+/**
+ * `outbox` may list this many sources, plus twice the number that a save changes. If it lists more, that save rewrites
+ * `sources`, which makes `outbox` short again.
+ */
 const idleChangesMax = 200;
 
-/** A batch with its producer id and sequences. */
+/** An encoded batch and its destination. Its header already contains the producer id and the sequence number. */
 export interface OutgoingBatch {
   readonly topicId: number;
   readonly partition: number;
@@ -30,15 +33,16 @@ interface Stored {
   readonly generation: number;
   readonly beginning: Beginning;
   readonly sources: readonly SavedSource[];
-  /** Only in `outbox`. */
+  /** The numbers of the sources that were removed since the file `sources` was written. Only in `outbox`. */
   readonly forgotten?: readonly number[];
+  /** Describes the batches that follow the JSON text. Only in `outbox`. */
   readonly batches?: readonly (readonly [topicId: number, partition: number, length: number])[];
 }
 
 export class StateError extends Error {}
 
 export class AgentState {
-  /** Undefined before the first save. */
+  /** When the agent was first started, and whether it skips older content. Undefined before the first save. */
   beginning: Beginning | undefined;
   readonly sources: Map<number, SavedSource> = new Map<number, SavedSource>();
   batches: readonly OutgoingBatch[] = [];
@@ -68,16 +72,18 @@ export class AgentState {
   }
 
   /**
-   * Saves the changed sources, and replaces the previously saved batches. The objects in `changes` are stored without
-   * being copied. If the call rejects, repeat it.
+   * Saves the changed sources, and replaces the previously saved batches. `changes` is keyed by source number, and
+   * `undefined` removes a source. Its objects are not copied, so don't modify them afterwards. If the call rejects,
+   * repeat it.
    */
   async save(
     beginning: Beginning,
     changes: ReadonlyMap<number, SavedSource | undefined>,
     batches: readonly OutgoingBatch[],
   ): Promise<void> {
-    // Start a new generation only if there are changes, because a new generation drops the saved batches. If a save
-    // has no changes, the broker may not have stored those batches yet.
+    // Once `sources` is rewritten, a restart ignores the old `outbox` and its batches. That is safe only if the broker
+    // has stored those batches. The agent saves changes only after the broker has stored them, so rewrite `sources`
+    // only in a save that has changes.
     const isOutdated = changes.size > 0 && this.#changed.size > idleChangesMax + 2 * changes.size;
     if (this.#generation === 0 || isOutdated) {
       await this.#write('sources', {

@@ -5,10 +5,12 @@
  * 2. Save the batches together with the new positions in the files.
  * 3. Send the batches until the broker has stored them.
  *
- * After a restart, the agent begins with step 3. The broker detects duplicate batches by their sequence numbers. Each
- * process takes a new producer id for new batches, so a copy of an old state folder never reuses a sequence. While a
- * step waits for the broker or the disk, the agent keeps scanning for new files, so that it opens them before log
- * rotation deletes them.
+ * After a restart, the agent begins with step 3. The broker detects duplicate batches by their producer id and sequence
+ * numbers. Each process takes a new producer id for new batches. So even if the agent starts from an old copy of its
+ * state folder, new lines are never mistaken for duplicates.
+ *
+ * While a step waits for the broker or the disk, the agent keeps scanning for new files, so that it opens them before
+ * log rotation deletes them.
  */
 import type { MetricSet } from '../base/counters.js';
 import { ErrorCode, isTaskdError, mayRepeat } from '../base/errors.js';
@@ -24,15 +26,18 @@ import { Round } from './log-records.js';
 
 /** The pause after a round that has read everything. */
 const pollMs = 50;
-/** Timeout of one request to the broker, and the pause before a retry. */
+/** Timeout of one request to the broker. */
 const tryMs = 10_000;
+/** The pause before a retry. */
 const retryMs = 1_000;
+/** While retries keep failing, repeat the warning at this interval. */
 const warnMs = 60_000;
 /** After `stop`, wait this long for the broker to store the last batches. */
 const stopMs = 5_000;
 
 export interface AgentOptions {
   readonly selection: Selection;
+  /** If set, a line that doesn't match this pattern continues the previous record. */
   readonly recordStart: RegExp | undefined;
   /** At the first start, skip the existing content of the files. */
   readonly fromEnd: boolean;
@@ -43,7 +48,7 @@ export interface AgentOptions {
 interface ProducerId {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** By topic id and partition. */
+  /** The next sequence number, by topic id and partition. */
   readonly sequences: Map<string, number>;
 }
 
@@ -117,7 +122,7 @@ export class Agent {
     this.#stopByMs = Math.min(this.#stopByMs, this.#runtime.clock.monotonicMs() + stopMs);
   }
 
-  /** Returns true if there may be more to read at once. */
+  /** Runs one round. Returns true if it reached its size limit, so the next round should start without a pause. */
   async #round(): Promise<boolean> {
     const { clock, logger } = this.#runtime;
     const follower = this.#follower;
@@ -248,7 +253,7 @@ export class Agent {
   }
 }
 
-/** True if the broker has forgotten the producer, or if its topic or data folder was replaced. */
+/** True if the broker has forgotten the producer, or if the topic or the broker's data folder was replaced. */
 function needsNewProducer(error: unknown): boolean {
   const { UNKNOWN_PRODUCER, OUT_OF_ORDER_SEQUENCE, PRODUCER_FENCED, NOT_FOUND } = ErrorCode;
   return isTaskdError(error, UNKNOWN_PRODUCER, OUT_OF_ORDER_SEQUENCE, PRODUCER_FENCED, NOT_FOUND);

@@ -21,7 +21,7 @@ export const delayMsMax: number = 366 * 24 * 3_600_000;
 
 /** Records that are due within this time go directly to the last level. */
 const lastLevelMs = 2_000;
-/** Time reserved for moving a record to the next level. */
+/** Time reserved for moving a record out of a level after its wait there. */
 const moveMs = 1_000;
 
 export function delaySpanMs(level: number): number {
@@ -54,8 +54,8 @@ export function delayPartition(topicId: number, partition: number, partitions: n
 }
 
 /**
- * Identifies a delayed record that can be cancelled: where it was first stored, when it is due, and the id of its
- * target topic. Ids from earlier versions of taskd don't contain the topic.
+ * Identifies a delayed record, so that it can be cancelled. `partition`, `level` and `offset` say where the record was
+ * first stored. Ids from earlier versions of taskd have no `targetTopicId`.
  */
 export interface DelayedId {
   readonly partition: number;

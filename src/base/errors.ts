@@ -108,7 +108,10 @@ export function isTaskdError(error: unknown, ...codes: ErrorCode[]): error is Ta
   return error instanceof TaskdError && (codes.length === 0 || codes.includes(error.code));
 }
 
-/** True if a retry may succeed, perhaps later or on another node. Use only for requests that are safe to retry. */
+/**
+ * True if a retry may succeed, perhaps later or on another node. The failed request may already have taken effect, so
+ * use this only for requests that are safe to execute twice.
+ */
 export function mayRepeat(error: unknown): error is TaskdError {
   if (!isTaskdError(error)) return false;
   if (error.retry !== Retry.NEVER) return true;
@@ -116,8 +119,9 @@ export function mayRepeat(error: unknown): error is TaskdError {
 }
 
 /**
- * Adds the previous try's error to a DEADLINE error, and returns any other error unchanged. The last try often times
- * out only because little time was left, so the previous error is more informative.
+ * If `error` is a DEADLINE error, adds `earlier` to it: the error of the previous try. The last try often times out
+ * only because little time was left, so `earlier` is more informative. Returns `error` unchanged if it has another
+ * code, or if `earlier` is missing or a DEADLINE error too.
  */
 export function withEarlierCause(error: TaskdError, earlier: TaskdError | undefined): TaskdError {
   if (error.code !== ErrorCode.DEADLINE || earlier === undefined || earlier.code === ErrorCode.DEADLINE) return error;
@@ -125,7 +129,7 @@ export function withEarlierCause(error: TaskdError, earlier: TaskdError | undefi
   return new TaskdError(code, `${message}. The try before it failed: ${earlier.message}`, { retry, cause: earlier });
 }
 
-/** Throws if taskd itself has a bug. Never use it to check bytes from the network or the disk. */
+/** Throws if `condition` is false, which means a bug in taskd. Never use it on bytes from the network or the disk. */
 export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) throw new Error(`taskd bug: ${what}`);
 }

@@ -11,8 +11,9 @@
  */
 
 /**
- * How to call a handler, and how to report its result. All calls of one kind share this object, which avoids
- * allocations.
+ * How to call one kind of handler, and how to report its result. A *handler* here is the object that represents one
+ * call of user code, for example a worker's `Attempt`. All handlers of one kind share a `HandlerKind`, so a call needs
+ * no closures of its own.
  */
 export interface HandlerKind<H extends object> {
   call(handler: H): unknown;
@@ -32,8 +33,8 @@ class Wait {
   handler = noHandler;
   #kind = noKind;
   /**
-   * Resolves after the handler's result was passed to its `HandlerKind`. Undefined while this `Wait` is unused.
-   * `awaitByName` also clears this field when it starts to await the promise.
+   * Resolves after the handler's result was passed to its `HandlerKind`. Undefined while this `Wait` is unused, and
+   * once `awaitByName` has started to await the promise.
    */
   reported: Promise<void> | undefined;
 
@@ -79,7 +80,7 @@ const functionName = 'taskd handler';
 const numberInStack: RegExp = new RegExp(`${functionName} (\\d+)`);
 
 /**
- * Calls a handler and reports its result to `kind`. Code that the handler calls can identify it with `callingHandler`.
+ * Calls a handler and reports its result to `kind`. In code that the handler calls, `callingHandler` returns `handler`.
  */
 export function callHandler<H extends object>(handler: H, kind: HandlerKind<H>): void {
   const before = calling;

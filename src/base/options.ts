@@ -48,8 +48,9 @@ function hint(name: string, names: Readonly<Record<string, true>>, remedies: Rea
 }
 
 /**
- * Returns the candidate in `names` that the user probably meant, or undefined. A candidate matches if it is within two
- * typos of `name`, or if one of the two abbreviates the other. Case is ignored.
+ * Returns the candidate in `names` that the user probably meant, or undefined. A candidate matches if it abbreviates
+ * `name`, or the reverse. It also matches if it differs by at most one typo per three letters of `name`, and by at most
+ * two in total. Case is ignored.
  */
 export function nearestName(name: string, names: readonly string[]): string | undefined {
   const wanted = name.toLowerCase();
@@ -101,9 +102,10 @@ function invalid(message: string): TaskdError {
 export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array;
 
 /**
- * Copies options that are read after an `await`, because the caller may change them in the meantime. Copies dates, arrays
- * and plain objects, down to `depth` levels. Unlike `structuredClone`, it keeps invalid values, so that the usual checks
- * report them.
+ * Returns a copy of `value`, down to `depth` levels. Use it for options that taskd reads after an `await`, because the
+ * user's code could change them in the meantime. Arrays and plain objects are copied. A date becomes an object that has
+ * only `getTime`. Other values are kept as they are. So, unlike with `structuredClone`, an invalid value still reaches
+ * the option checks, which report it.
  */
 export function snapshot<V>(value: V, depth = 3): V {
   if (typeof value !== 'object' || value === null || depth === 0) return value;

@@ -17,14 +17,15 @@ export const logLineBytesMax: number = 8 * KIB;
 export const logLinesPerSecondMax: number = 1_000;
 /** Bytes that one attempt may write. After that, only its last lines are kept. */
 export const logAttemptBytesMax: number = 1 * MIB;
-/** Size of the log tail that is kept after an attempt reaches a limit. */
+/** When a limit drops an attempt's last lines, up to this many bytes of them are still sent when the attempt ends. */
 export const logTailBytes: number = 64 * KIB;
 /** Maximum bytes that a worker buffers across all its runs, for example while it is disconnected. */
 export const logWaitingBytesMax: number = 8 * MIB;
-/** A worker sends at most `logSendBytesMax` in each period of `logSendMs`. */
+/** Interval at which a worker sends log lines. */
 export const logSendMs: number = 100;
+/** Maximum bytes that a worker sends in each period of `logSendMs`. */
 export const logSendBytesMax: number = 256 * KIB;
-/** Bytes per send for a running attempt that has exceeded a limit. Larger sends would delay other runs. */
+/** Maximum bytes per send for a running attempt that has exceeded a limit. More would delay other runs' lines. */
 export const logFloodSendBytes: number = 16 * KIB;
 /** Maximum bytes sent to the scheduler but not yet acknowledged. */
 export const logUnconfirmedBytesMax: number = 1 * MIB;
@@ -43,8 +44,9 @@ export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */
 export const logSearchBytesMax: number = 16 * MIB;
 /**
- * When a scan reaches lines stamped later than the run's end, it continues for this many bytes. The broker's clock may
- * have been ahead when it stamped those lines, so more lines of the run may follow them.
+ * A scan for a run's lines could stop at the first batch whose append time is too late for that run. Instead, it
+ * continues for this many bytes. The broker's clock may have been ahead when it appended that batch, so lines of the
+ * run may still follow.
  */
 export const logPastEndBytes: number = 1 * MIB;
 /** Maximum time to treat a run's log as incomplete after the worker has said that more lines will follow. */

@@ -27,8 +27,8 @@ export interface NewRecord {
 }
 
 /**
- * A record that was read. Its key, value and header values are views of the batch. Copy them if you keep them after the
- * batch is released.
+ * A record that was read. Its key, its value and its header values share memory with the batch. Copy them if you need
+ * them after the batch's buffer is released.
  */
 export interface StoredRecord {
   readonly offset: number;

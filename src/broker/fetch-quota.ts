@@ -1,7 +1,7 @@
 /**
- * Limits how many bytes per second each client may fetch. The fetches of one client are answered one after another, in
- * the order in which they came. Each fetch waits until the client is within its limit. So a client gains nothing by
- * sending fetches concurrently.
+ * Limits how many bytes per second each client may fetch. The fetches of one client start in the order in which they
+ * arrived. Each fetch waits until the client is within its limit. So a client gains nothing by sending fetches
+ * concurrently.
  *
  * The size of an answer is known only after the read. So when a fetch starts, it reserves its `bytesMax` from the
  * quota. The reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't come before
@@ -73,7 +73,7 @@ export class FetchQuota<F extends MeteredFetch> {
     }
   }
 
-  /** Corrects the reservation of a fetch that was answered with `bytes`. */
+  /** Replaces the fetch's reservation with `bytes`, the actual size of its answer. */
   settle(fetch: F, bytes: number): void {
     const { clientId } = fetch.call.peer;
     this.#quota.charge(clientId, bytes - fetch.reserved, this.#clock.monotonicMs());

@@ -20,7 +20,7 @@ const appendRecordsMax = 16;
 const retryMs = 1_000;
 
 interface Waiter {
-  /** The waiter is done when this many records have been written. */
+  /** The waiter is resolved when `#writtenRecords` reaches this number. */
   readonly count: number;
   resolve(): void;
   reject(error: unknown): void;
@@ -36,7 +36,7 @@ export class ArtifactLog {
   #waiters: Waiter[] = [];
   #writtenRecords = 0;
   #nextOffset = 0;
-  /** Total number of artifact entries written to the log since the last trim. */
+  /** Number of *entries* in the log and the queue. A record has one entry for each artifact that it lists. */
   #entries = 0;
   #isWriting = false;
   #isStopped = false;
@@ -75,7 +75,7 @@ export class ArtifactLog {
     return table;
   }
 
-  /** Writes the current state of these rows. */
+  /** Queues records with the current state of the rows in `all`. */
   changed(table: ArtifactTable, all: readonly number[]): void {
     for (let from = 0; from < all.length; from += recordArtifactsMax) {
       const rows = all.slice(from, from + recordArtifactsMax);
@@ -110,7 +110,10 @@ export class ArtifactLog {
     return new Promise((resolve, reject) => this.#waiters.push({ count, resolve, reject }));
   }
 
-  /** Rewrites all artifacts and trims the log, if obsolete entries outnumber live ones by more than `slack`. */
+  /**
+   * Appends the current state of all artifacts, then trims the older records. Does nothing unless the obsolete entries
+   * outnumber the stored artifacts by more than `slack`.
+   */
   async compact(slack: number): Promise<void> {
     let count = 0;
     for (const table of this.tables.values()) count += table.count;

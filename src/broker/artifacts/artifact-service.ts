@@ -37,20 +37,22 @@ const collectMsMax = 6 * 3_600_000;
 const collectMsMin = 1_000;
 /** Compact the log when its obsolete entries outnumber its live ones by more than this. */
 const logSlack = 100_000;
-/** Limits on concurrent requests, in total and per connection. Each holds up to `transferBytesMax` of memory. */
+/** Maximum number of concurrent requests. Each request holds up to `transferBytesMax` of memory. */
 const callsMax = 64;
+/** Maximum number of concurrent requests on one connection. */
 const peerCallsMax = 16;
 
 /** What the service needs from its broker. */
 export interface ArtifactHost {
   readonly folder: string;
   readonly options: ArtifactOptions;
+  /** True if the topic `artifactsTopic` exists. */
   hasLog(): boolean;
-  /** Creates the topic `artifactsTopic` if it doesn't exist. */
+  /** Opens the log of the topic `artifactsTopic`. Creates the topic if it doesn't exist. */
   openLog(): Promise<TrimmableLog>;
   readonly room: DiskRoom;
   readonly findNamed: FindNamed;
-  /** Undefined without replicas. */
+  /** Replicates the artifact files while this broker is the leader. Undefined if the broker has no replicas. */
   readonly mirrorTerm: MirrorTerm | undefined;
 }
 
@@ -155,7 +157,10 @@ export class ArtifactService {
     );
   }
 
-  /** Checks the request. Returns false if this broker has never had an artifact. */
+  /**
+   * Returns true if the topic __artifacts exists. Throws if the caller lacks the rights for `use`, or if the broker is
+   * starting or stopping.
+   */
   #hasStore({ peer }: ServerCall<unknown>, app: string, use: Use): boolean {
     checkRights(peer, app, use);
     return this.#needHost().hasLog();
@@ -204,8 +209,8 @@ export class ArtifactService {
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
     const { mirrorTerm } = host;
-    // Block file changes once this leader term ends. Requests may still be running then, while the `Broker` of the next
-    // term is already using the folder.
+    // Block this store's file changes once the broker's term as leader ends. Requests of the old term may still be
+    // running while the `Broker` of the next term already uses the same folder.
     const runtime = { ...this.#runtime, files: mirrorTerm?.lifetime.guard(files) ?? files };
     const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
     const isNamed = await store.open(mirrorTerm);
@@ -278,7 +283,7 @@ function listOf(store: ArtifactStore, request: taskd.ListArtifactsRequest): task
 const kept = (keepMs: number): number => Math.min(keepMs, keepMsMax);
 const isWhole = ({ offset, bytes, size }: Part): boolean => offset === 0 && bytes.length === size;
 
-/** Returns a copy, because requests are views of the receive buffer. */
+/** Checks the digest's length. Returns a copy, because the bytes of a request are views of the receive buffer. */
 function checkedDigest(digest: Uint8Array): Uint8Array {
   if (digest.length === digestBytes) return new Uint8Array(digest);
   throw invalid(`a digest has ${digest.length} bytes: give the ${digestBytes} bytes of a SHA-256`);

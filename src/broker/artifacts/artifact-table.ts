@@ -24,10 +24,11 @@ export interface ArtifactFile {
 
 export class ArtifactTable {
   readonly app: string;
-  /** 0 in rows that are free. */
+  /** The file number of each row (see `ArtifactFile.number`). 0 if the row is free. */
   numbers: Float64Array = new Float64Array(rowsFirst);
   sizes: Float64Array = new Float64Array(rowsFirst);
   createdMs: Float64Array = new Float64Array(rowsFirst);
+  /** The end of each artifact's *lease*: the garbage collector keeps the artifact at least until this time. */
   keepUntilMs: Float64Array = new Float64Array(rowsFirst);
   /**
    * The kind of each *holder*, by row. A holder is an artifact that refers to other artifacts, and keeps them from
@@ -71,7 +72,10 @@ export class ArtifactTable {
     return this.numbers[row] === number ? row : 0;
   }
 
-  /** Adds an artifact without a lease, or replaces the file of an existing one. Returns its row. */
+  /**
+   * Adds an artifact, or replaces the file of an existing one. In both cases, resets `keepUntilMs` to 0. Returns the
+   * artifact's row.
+   */
   set({ digest, number, size }: ArtifactFile, createdMs: number): number {
     let row = this.find(digest);
     if (row === 0) row = this.#add(digest);
@@ -182,7 +186,7 @@ export class ArtifactTable {
       const word = bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
       hash = Math.imul(hash ^ word, this.#salt);
     }
-    // Use the high bits, because they depend on all bits of the factors.
+    // Use the high bits of the product, because its low bits depend only on the low bits of the input.
     return hash >>> (Math.clz32(this.#buckets.length) + 1);
   }
 }

@@ -16,7 +16,7 @@ const abandonedMs = 24 * 3_600_000;
 /** For this long after an upload's latest part, the artifact's full size is reserved in the quota. */
 const activeMs = 60_000;
 const appUploadsMax = 256;
-/** Sync after this many bytes. One large sync at the end would delay the syncs of the logs. */
+/** Sync the file each time it has grown by this much. One large sync at the end would delay the logs' syncs. */
 const syncStepBytes = 16 * 1024 * 1024;
 const namePattern = /^([\w-]+)\.[0-9a-f]{64}\.(\d{1,11})$/;
 
@@ -31,7 +31,7 @@ export interface Part {
 export interface UploadTarget {
   /** True if the artifact exists, so that nothing needs to be uploaded. */
   isStored(): boolean;
-  /** Throws if the artifact may not be stored. `stored` is the number of bytes that are already on disk. */
+  /** Throws if the artifact is refused, for example by the quota. `stored` is how many of its bytes are on disk. */
   admit(stored: number): void;
   /** Takes over the complete, synced file at `path`. */
   adopt(path: string): Promise<void>;
@@ -45,11 +45,12 @@ interface Upload {
   syncedBytes: number;
   /** Running hash of the stored bytes. If undefined, it must be recomputed from the file. */
   hasher: Hasher | undefined;
-  /** True if the quota has room for the whole artifact. */
+  /** True if the latest call of `UploadTarget.admit` found room for the whole artifact. */
   isAdmitted: boolean;
   usedMs: number;
-  /** Resolves when all steps so far have ended. */
+  /** Resolves when all steps queued so far have ended. A *step* is one operation, such as storing a part. */
   last: Promise<unknown>;
+  /** Number of steps that are queued or running. */
   steps: number;
 }
 
@@ -91,7 +92,9 @@ export class Uploads {
     return bytes;
   }
 
-  /** Returns how many bytes are stored now, or undefined if the artifact is complete. */
+  /**
+   * Adds a part to its upload. Returns the number of bytes uploaded so far, or undefined if the artifact is complete.
+   */
   async put(app: string, part: Part, target: UploadTarget): Promise<number | undefined> {
     const path = `${this.#folder}/${Buffer.from(app).toString('base64url')}.${hexOf(part.digest)}.${part.size}`;
     let upload = this.#uploads.get(app)?.get(path);
@@ -133,7 +136,7 @@ export class Uploads {
     return isAdmitted && this.#runtime.clock.monotonicMs() - usedMs < activeMs;
   }
 
-  /** If the app has too many uploads, deletes the one that has waited longest. Throws BUSY if all are active. */
+  /** If the app has reached `appUploadsMax`, deletes its longest-idle upload. Throws BUSY if all are active. */
   #makeRoom(app: string): void {
     const uploads = [...(this.#uploads.get(app)?.values() ?? [])];
     if (uploads.length < appUploadsMax) return;
@@ -169,7 +172,8 @@ export class Uploads {
       await this.#discard(upload);
       return undefined;
     }
-    // Drop the reservation first, because `admit` assumes that only the stored bytes are already counted.
+    // Drop this upload's quota reservation first. `admit` adds the missing bytes to the app's usage, so the reservation
+    // would count them twice.
     upload.isAdmitted = false;
     target.admit(upload.stored);
     upload.isAdmitted = true;

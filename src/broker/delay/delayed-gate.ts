@@ -20,6 +20,7 @@ import { aheadMsMax, clockSlackMs } from './delayed-record.js';
 export interface GateHost {
   topic(topicId: number): TopicInfo | undefined;
   wasDeleted(topicId: number): boolean;
+  /** True if this partition of the last level can accept more records. */
   hasRoom(partition: number): boolean;
 }
 
@@ -28,8 +29,9 @@ const lastLevelMsMax: number = 2_000 + clockSlackMs;
 
 /**
  * Returns a check for the records that a client sends to `partition` of `level`. The check throws:
- * - INVALID if a record is due too late or belongs in another level
- * - NOT_FOUND if its target never existed
+ * - INVALID if a record has invalid fields, or is due further in the future than `level` allows
+ * - TOO_LARGE if it would be too large after a move to another level
+ * - NOT_FOUND if its target never existed, or has no such partition
  * - FORBIDDEN if its target is an internal topic, or if the sender may not produce to the target
  *
  * `admitDelayed` itself throws BUSY if the last level has no room.
@@ -49,8 +51,8 @@ export function admitDelayed(
     const { type, origin, deliverAtMs, targetTopicId, targetPartition, timestampDelta, headers } = record;
     if (type !== 0 || origin !== 0) throw invalid('a delayed record must have no type and no origin');
     if (deliverAtMs === 0) throw invalid('a record for a delay level must have a due time');
-    // Each move to another level encodes the record again. Refuse a record whose timestamp or size would then be too
-    // large to read back.
+    // Each move to another level encodes the record again, with a new base timestamp and with its header names as valid
+    // UTF-8, which can be longer. Refuse a record whose timestamp or size would then be too large to read back.
     if (!Number.isSafeInteger(baseTimestamp + timestampDelta))
       throw invalid('the timestamp of a record is above 2^53 ms');
     if (headers.length > 0 && recordLength(record) > recordBytesMax) throw tooLarge();

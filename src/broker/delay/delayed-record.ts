@@ -22,7 +22,7 @@ export interface Delayed {
 
 /** Allowed difference between a client's clock and this broker's clock. */
 export const clockSlackMs = 60_000;
-/** Longest allowed delay, measured from when the record is stored. */
+/** Longest delay that the broker accepts, measured from when the record is stored. Allows for clock differences. */
 export const aheadMsMax: number = delayMsMax + clockSlackMs;
 
 /** Approximate size of a record without its key, value and headers. */
@@ -56,6 +56,7 @@ export function originOf(level: number, offset: number): number {
   return offset * 16 + level + 1;
 }
 
+/** The header fields by which a destination detects a mover's duplicate batches (see ../mover-table.ts). */
 export interface MoverFields {
   readonly producerId: number;
   readonly baseSequence: number;
@@ -88,8 +89,8 @@ export function moverBatch<T extends Delayed>(
 const readBytes = 256 * 1024;
 
 /**
- * Rereads delayed records from the log. `offsets` must be ascending. The result does not contain records that the log
- * has lost.
+ * Rereads the delayed records at `offsets`, which must be ascending. Returns them by offset. Records that the log has
+ * lost are left out.
  */
 export async function readBack(partition: Partition, offsets: readonly number[]): Promise<Map<number, Delayed>> {
   const wanted = new Set(offsets);

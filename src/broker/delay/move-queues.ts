@@ -16,15 +16,16 @@ interface Queue<T> {
 const batchRecordsMax = 8_192;
 const batchBytesMax = 1024 * 1024;
 /**
- * Limits on the records and bytes that one cursor holds. A cursor always reads whole batches, so it may exceed the
- * limits by one batch. The limits are low because a broker has about a hundred cursors.
+ * Limits on the records and bytes in one `MoveQueues`, which belongs to one cursor (reader) of a `LevelMover`. A cursor
+ * always reads whole batches, so it may exceed the limits by one batch. The limits are low because a broker has about a
+ * hundred cursors.
  */
 const heldRecordsMax = 8_192;
 const heldBytesMax = 1024 * 1024;
 
 /**
- * Delayed records that one cursor of a `LevelMover` has read, but not yet written to their next level. Each destination
- * has its own queue, in log order. Pure.
+ * Delayed records that one cursor of a `LevelMover` has read, but not yet written to their *destination*: the level to
+ * which they move next. Each destination has its own queue, in log order. Pure.
  *
  * At most one batch per destination is in flight, so records arrive there in log order. After a restart, the mover must
  * resume at the offset `low`, because records from there on may still need moving.
@@ -52,7 +53,7 @@ export class MoveQueues<T extends Moving> {
     return this.#records < heldRecordsMax && this.#bytes < heldBytesMax;
   }
 
-  /** This cursor has nothing left to move below this offset. */
+  /** The offset of the oldest queued record, or `position` if there is none. Nothing below it is left to move. */
   get low(): number {
     let low = this.#position;
     for (const queue of this.#queues) {
@@ -87,7 +88,7 @@ export class MoveQueues<T extends Moving> {
     return idle;
   }
 
-  /** The next batch for an idle destination. It counts as in flight until `moved` or `failed` is called. */
+  /** Returns the next batch for an idle destination. The batch is in flight until `moved` or `failed` is called. */
   next(destination: number): readonly T[] {
     const queue = this.#queues[destination]!;
     assert(queue.sending === 0 && queue.items.length > 0, 'the destination must have records and no batch in flight');
@@ -102,7 +103,7 @@ export class MoveQueues<T extends Moving> {
     return queue.items.slice(0, count);
   }
 
-  /** Notes that `destination` has committed its queued records up to and including the source offset `last`. */
+  /** Removes the records that `destination` has committed: those whose source offset is at most `last`. */
   moved(destination: number, last: number): void {
     const queue = this.#queues[destination]!;
     queue.sending = 0;

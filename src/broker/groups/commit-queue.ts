@@ -42,7 +42,10 @@ interface Entry {
   bytes: number;
 }
 
-/** Builds the error result for a partition that the member no longer owned when its commit was applied. */
+/**
+ * Builds the error result for a partition that the member no longer owned when its commit was applied. `key` is the
+ * partition's `partitionKey`.
+ */
 export type FencedResult = (key: number) => taskd.CommitResult.$Properties;
 type Write = (records: readonly NewRecord[]) => Promise<readonly GroupVerdict[]>;
 
@@ -87,7 +90,10 @@ export class CommitQueue {
     return this.#new.size;
   }
 
-  /** `isNew` means that the group does not exist yet. */
+  /**
+   * Queues a commit of `offsets`. `call` is answered after the write, with `results` plus one result for each offset.
+   * `isNew` means that the group does not exist yet.
+   */
   add(
     request: taskd.CommitOffsetsRequest,
     offsets: readonly taskd.CommittedOffset.$Properties[],
@@ -118,8 +124,9 @@ export class CommitQueue {
   }
 
   /**
-   * Writes all waiting commits now. Call this before writing any other record. That record may take a partition away
-   * from a member, and the member's commit would be refused if it came later in the log.
+   * Writes all waiting commits now. Call this before writing any record that is not a commit. Such a record could take
+   * a partition away from a member. If the member's waiting commit came after it in the log, replay would refuse the
+   * commit.
    */
   flush(): void {
     const entries = this.#entries;

@@ -2,9 +2,10 @@
  * Keeps the log of a coordinator short. When the log has grown enough, a snapshot of all groups is appended to it,
  * split into records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
  *
- * The snapshot would miss any write that is still in flight. So it is taken only after those writes have ended. New
- * writes are held back meanwhile, and appended directly after the pieces. If another record still ends up between two
- * pieces, replay rejects the snapshot. In that case, nothing is deleted, and the pieces are written again later.
+ * A snapshot must include all earlier writes, so it is taken only when no write is in flight. Until it is taken,
+ * new writes are held back. They are appended directly after the pieces. If another record nevertheless lands in the
+ * log between taking the snapshot and its last piece, replay rejects the snapshot. In that case, nothing is deleted,
+ * and a new snapshot is written later.
  *
  * Replay restores the groups from the pieces only if the log begins with them. Otherwise replay skips the pieces,
  * because the earlier records have already produced the same state.
@@ -62,7 +63,7 @@ export class GroupLog {
     return new Promise((resolve, reject) => this.#held.push({ records, resolve, reject }));
   }
 
-  /** Writes a snapshot if the log has grown enough. Must be called regularly by an active coordinator. */
+  /** Writes a snapshot if the log has grown enough. An active coordinator must call this regularly. */
   tidy(): void {
     const { bytes, pieceBytes } = this.#shard;
     if (this.#isRewriting || bytes < Math.max(this.#rewriteBytes, snapshotGrowthFactor * pieceBytes)) return;

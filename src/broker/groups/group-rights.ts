@@ -1,6 +1,6 @@
 /**
- * Decides which groups and members the holder of a token may use. Rights are granted per topic, not per group, so
- * access depends on the topics that a group consumes.
+ * Decides which groups and members a caller may use, based on its access token. Rights are granted per topic, not per
+ * group, so access depends on the topics that a group consumes.
  *
  * The parameter `principal` is the caller's identity and rights. On a server that doesn't check tokens, it is undefined
  * and everything is allowed.
@@ -38,17 +38,18 @@ export function memberRefusal(principal: Principal | undefined, member: Member |
 /**
  * Filters a joining member's topics down to those that its token may consume.
  *
- * `joinRefusal` lets only one kind of forbidden topic through: retry topics named in the format of the first release
- * (see `retryTopicNames`). Such a name is ambiguous: `retry.a.b.c` fits group `a.b` with topic `c`, and also group `a`
- * with topic `b.c`. So the retry topic may hold records of an unrelated topic, and is dropped here.
+ * This only removes retry topics that are named in the format of the first release (see `retryTopicNames`), because
+ * `joinRefusal` refuses a join with any other forbidden topic. Such a name is ambiguous: `retry.a.b.c` fits group `a.b`
+ * with topic `c`, and also group `a` with topic `b.c`. So the retry topic could hold records of a topic that the token
+ * does not allow.
  */
 export function joinedTopics(principal: Principal | undefined, topics: string[]): string[] {
   return principal === undefined ? topics : topics.filter((topic) => mayUse(principal, 'consume', topic));
 }
 
 /**
- * Returns a predicate that tells whether the caller may see a topic of a group. A server sees all topics, and so does a
- * token with the `view` right. Other tokens see only the topics that they may consume.
+ * Returns a predicate that tells whether the caller may see a topic of a group. A caller sees all topics if it is
+ * another taskd server, or if its token has the `view` right. Other callers see only the topics that they may consume.
  */
 export function topicVisibility(principal: Principal | undefined): (topic: string) => boolean {
   if (principal === undefined || principal.isServer || principal.rights.includes('view')) return () => true;

@@ -78,7 +78,7 @@ export class Groups {
     return this.#coordinators;
   }
 
-  /** Starts to replay the logs, one per partition of `__groups`. A coordinator serves once it has read its log. */
+  /** Starts one coordinator for each log of `__groups`. A coordinator answers requests once it has replayed its log. */
   start(logs: readonly TrimmableLog[], topics: GroupTopics, options: GroupLogOptions = {}): void {
     this.#topics = topics;
     this.#offsets = new OffsetService(this.#runtime, topics);
@@ -88,9 +88,11 @@ export class Groups {
   }
 
   /**
-   * Call this when this broker becomes the leader. `silentMs` is the time since the former leader's last message. A
-   * scheduler may have failed together with that leader. So if a scheduler doesn't rejoin, its session timeout is
-   * measured from that last message instead of from now.
+   * Call this when this broker becomes the leader. `silentMs` is the time since the former leader's last message.
+   *
+   * Schedulers are members of `schedulersGroup`, and must now join it again. A scheduler may have failed together with
+   * the former leader. To detect that sooner, its session timeout is measured from the leader's last message instead of
+   * from now. But each scheduler gets at least `rejoinMs` to join.
    */
   expectSchedulers(silentMs: number): void {
     const { clock } = this.#runtime;

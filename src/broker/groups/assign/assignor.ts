@@ -8,7 +8,10 @@ export interface Assignor {
   assign(question: AssignQuestion): void;
 }
 
-/** Members and partitions are given as indexes, because there may be many of both. */
+/**
+ * The input and the output of one assignment. Members and partitions are referred to by index, because there can be
+ * many of both.
+ */
 export interface AssignQuestion {
   /** Sorted by name, so that the order does not depend on when they joined. */
   readonly members: readonly AssignMember[];

@@ -19,7 +19,7 @@ import { GroupRecord, groupPiece } from './group-record.js';
 export interface GroupVerdict {
   /** Why the record changed nothing; undefined if it was applied. */
   readonly refusal: TaskdError | undefined;
-  /** For a commit: the partitions whose offsets were refused. */
+  /** For a commit: the `partitionKey` of each partition whose offset was refused. */
   readonly fenced: ReadonlySet<number>;
 }
 
@@ -53,8 +53,9 @@ export class GroupShard implements Shard<GroupVerdict> {
   /** Offset of the last record that is not a piece. */
   #last: number | undefined;
   /**
-   * The snapshot whose pieces are being read. `isRestoring` is true if the log begins with this snapshot. Only then are
-   * the groups restored from its pieces.
+   * The snapshot whose pieces are being read. `first` is the offset of its first piece, and `next` the index of the
+   * next expected piece. `isRestoring` is true if the log begins with this snapshot. Only then are the groups restored
+   * from its pieces.
    */
   #series: { readonly first: number; next: number; bytes: number; readonly isRestoring: boolean } | undefined;
 
@@ -90,8 +91,8 @@ export class GroupShard implements Shard<GroupVerdict> {
   }
 
   /**
-   * Checks a member's commit. If the member is not in the group, the whole commit is refused. Otherwise, only the
-   * offsets of partitions that the member doesn't own are refused.
+   * Checks a member's commit. If the member is not in the group, the whole commit is refused. Otherwise, an offset is
+   * refused unless the member owns its partition now, and already owned it at `memberEpoch`.
    */
   judgeCommit({ group: name, memberId, memberEpoch, offsets }: MemberCommit): GroupVerdict {
     const group = this.groups.get(name);
@@ -154,6 +155,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     return applied;
   }
 
+  /** Applies a record that is not a piece. `epoch` is the record's offset plus 1, and `nowMs` is its append time. */
   #apply(type: number, value: Uint8Array, epoch: number, nowMs: number): GroupVerdict {
     switch (type) {
       case GroupRecord.MEMBER_JOINED:
