@@ -1,5 +1,6 @@
 /**
- * `TaskLog` for a partition in this process. Readers get a batch as soon as it is synced, in the same event-loop turn.
+ * `TaskLog` for a partition in this process. Readers normally get a batch in the event-loop turn in which it is
+ * committed. See `fewRecords` for the exception.
  */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -31,8 +32,8 @@ const readBytes: number = 1024 * 1024;
 const turnBytes: number = 4 * 1024 * 1024;
 
 /**
- * A reader with `isSlow` normally gets new records in a later turn, so that it doesn't delay the log's next write. Up
- * to this many records are quick to process, so they are delivered immediately.
+ * A reader with `isSlow` gets new records immediately only if there are at most this many. It gets larger amounts in a
+ * later event-loop turn, so that processing them doesn't delay the log's next write.
  */
 const fewRecords = 16;
 
@@ -93,7 +94,7 @@ export class PartitionTaskLog implements TaskLog {
   }
 
   trimBefore(offset: number): Promise<void> {
-    // Only whole segments are deleted. Begin a new one, so that the next trim can delete the present one.
+    // Only whole segments can be deleted. Start a new segment, so that the next trim can delete the current segment.
     if (offset > this.#partition.logStart) this.#partition.log.keeper.rollNext();
     return this.#partition.trimBefore(offset);
   }
@@ -130,8 +131,8 @@ export class PartitionTaskLog implements TaskLog {
   }
 
   /**
-   * Appends the remaining batches of a queued append, and resolves its promise once they are committed. Returns the
-   * error if an append fails.
+   * Appends the remaining batches of `pending` to the partition, and resolves `pending` once they are committed.
+   * Returns the error if the partition refuses a batch.
    */
   #tryAppend(pending: PendingAppend): TaskdError | undefined {
     const { batches, offsets, resolve, reject } = pending;
@@ -321,7 +322,8 @@ class TaskLogReader implements LogSubscription {
     if (this.#isClosed) return;
     this.close();
     const { topicId, partition, logStart } = this.#partition;
-    // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
+    // If the next offset was trimmed away, log only at debug level. That case is expected, and the reader's `lost`
+    // callback handles it.
     this.#runtime.logger[this.#offset < logStart ? 'debug' : 'error'](
       { topicId, partition, logStart, reason: error.message },
       'a log cannot be read any further',

@@ -36,7 +36,10 @@ export class ProduceService {
   readonly #throttled: ThrottledAnswers;
   /** Requests that were refused, for metrics. */
   refused = 0;
-  /** Total size of the requests that have been appended but not answered yet. */
+  /**
+   * Total size of the appended requests that still wait for their commit. If the topic has a flush interval, a request
+   * counts only until it is written to the file.
+   */
   waitingBytes = 0;
   /** `waitingBytes` by connection. */
   readonly #peerBytes = new Map<number, number>();
@@ -57,7 +60,10 @@ export class ProduceService {
     this.#throttled = new ThrottledAnswers(timers);
   }
 
-  /** Runs the callback that answers the request. Delays the callback if the client is over its quota. */
+  /**
+   * Removes the request from `waitingBytes`, and calls `answer` to send the response. Delays that call if the client is
+   * over its quota.
+   */
   answer(waiter: ProduceWaiter, answer: () => void): void {
     this.waitingBytes -= waiter.bytes;
     const left = (this.#peerBytes.get(waiter.peerId) ?? 0) - waiter.bytes;
@@ -72,8 +78,8 @@ export class ProduceService {
   }
 
   /**
-   * Must be called in the event-loop turn in which the frame arrived. The payload is a view of the receive buffer,
-   * which is reused afterwards.
+   * Handles one `produce` request. Must be called in the event-loop turn in which the request arrived, because its
+   * payload is a view of the receive buffer, which is reused afterwards.
    */
   handle(request: ProduceRequest, call: ProduceCall): void {
     try {
@@ -150,7 +156,10 @@ function neverGivenOut(producerId: number): TaskdError {
   return new TaskdError(ErrorCode.UNKNOWN_PRODUCER, message);
 }
 
-/** The error for a mover that has resent records. Its hint is the last sequence number that this partition has. */
+/**
+ * The error for a mover (which forwards delayed records) that has resent records. The error's `hint` is the mover's
+ * last sequence number in this partition.
+ */
 function sequenceOverlap(lastSequence: number): TaskdError {
   const message = `this partition already has the mover's records up to sequence ${lastSequence}; send only the records after that`;
   return new TaskdError(ErrorCode.SEQUENCE_OVERLAP, message, { hint: String(lastSequence) });

@@ -27,8 +27,8 @@ export interface Destination {
   /** True for an internal topic. Its batches must not be compressed, because brokers read the records themselves. */
   readonly internal: boolean;
   /**
-   * Set only if the destination is a delay level, where delayed records wait. A level accepts only delayed batches.
-   * This function is called for each record, and throws to refuse it.
+   * Checks one delayed record, and throws to refuse it. Set only if the destination is a delay level, a partition in
+   * which delayed records wait. If it is set, only delayed batches are accepted.
    */
   readonly admit?: ((record: StoredRecord, header: BatchHeader) => void) | undefined;
 }
@@ -137,8 +137,8 @@ function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destinatio
 }
 
 /**
- * Throws if there is a gap between the sequence numbers of two batches. Without this check, a partition could accept
- * the first batch of a request and refuse the second one.
+ * Throws unless two batches have the same producer and epoch, and consecutive sequence numbers. Without this check, a
+ * partition could accept the first batch of a request and refuse the second one.
  */
 function checkFollows(before: BatchHeader, header: BatchHeader): void {
   if (header.producerId !== before.producerId || header.producerEpoch !== before.producerEpoch) {

@@ -1,10 +1,12 @@
 /**
- * Fetches that wait for data. Pure: it only knows which fetch waits for which partitions. The caller runs the timers.
+ * Tracks the fetch requests that wait for data (long polls). This class is pure: it only records which fetch waits for
+ * which partitions. The caller runs the timers.
  *
  * A waiting fetch is removed when data arrives (`wake`), when its wait time is over or its call is cancelled
- * (`remove`), and when the broker stops (`drain`). The code that removes a fetch must answer it. The cost of a fetch
- * grows with the number of its partitions, so limiting the number of fetches is not enough. The number of partitions
- * that they wait for is also limited, in total and per connection.
+ * (`remove`), and when the broker stops (`drain`). The code that removes a fetch must answer it.
+ *
+ * The cost of a fetch grows with the number of its partitions, so limiting the number of fetches is not enough. The
+ * number of partitions that they wait for is also limited, in total and per connection.
  */
 
 export interface Waiting {

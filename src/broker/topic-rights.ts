@@ -2,8 +2,9 @@
  * Decides which topics the holder of a token may use. A `Principal` represents that holder. On a server that checks no
  * tokens, the principal is undefined and everything is allowed.
  *
- * The right to consume a topic includes its retry and dead-letter topics, for all groups. Consumers create these
- * topics to store records that they could not process, and re-read those records later.
+ * The right to consume a topic also allows creating, producing to and consuming its retry and dead-letter topics,
+ * whichever consumer group they belong to. Consumers need this, because they store the records that they could not
+ * process in these topics, and read them again later.
  */
 
 import { isDelayTopic } from '../base/delay-level.js';
@@ -36,7 +37,7 @@ function rightFor(use: TopicUse, name: string): string {
 
 /**
  * Returns an error if the token does not allow creating the topic. `isThere` is true if the topic already exists and
- * the request has `ifAbsent` set.
+ * the request has `ifAbsent` set. Such a request creates nothing, so the right to produce or consume is enough.
  */
 export function createProblem(
   principal: Principal | undefined,
@@ -74,8 +75,8 @@ export function notShown(principal: Principal, name: string): TaskdError {
 const rememberedMax = 10_000;
 
 /**
- * Checks requests that refer to topics by id. Successful checks are cached, which is safe because the name of a topic
- * never changes.
+ * Checks the caller's rights for requests that refer to topics by id. Successful checks are cached by topic id. That is
+ * safe although rights refer to names, because the name of a topic never changes.
  */
 export class TopicRights {
   readonly #nameOf: (topicId: number) => string | undefined;

@@ -92,8 +92,8 @@ export class TopicService {
   }
 
   /**
-   * Replies once the topic is deleted for all clients and its files are in the trash. If the files can't be moved, the
-   * broker moves them at its next start.
+   * Deletes a topic. Replies once clients can no longer use it and its files are in the trash folder. If the files
+   * can't be moved there, the call still succeeds, and the broker moves them at its next start.
    */
   deleteTopic(request: taskd.DeleteTopicRequest, call: ServerCall<taskd.IDeleteTopicResponse>): void {
     answerChange(call, async () => {
@@ -189,7 +189,10 @@ export class TopicService {
     return topics;
   }
 
-  /** Checks the replica count and the flush interval. Every broker gets a replica, even if `replicas` is lower. */
+  /**
+   * Throws if the topic asks for more replicas than there are brokers, or for a flush interval in a replicated cluster.
+   * A lower `replicas` is accepted but ignored: every broker gets a replica.
+   */
   #checkReplicas({ name, replicas, config }: Pick<NewTopic, 'name' | 'replicas' | 'config'>): void {
     const brokers = this.#partitions.replicas;
     if (replicas > brokers) {
@@ -257,8 +260,8 @@ export class TopicService {
 
 /**
  * Answers a call that is not idempotent, and converts NOT_LEADER to OUTCOME_UNKNOWN. Clients take NOT_LEADER to mean
- * that nothing was changed. But if the leadership ends during `change`, its record may already be committed. See
- * client/repeated-change.ts.
+ * that nothing was changed. But if this broker loses the leadership during `change`, the record of the change might
+ * already be committed. See client/repeated-change.ts.
  */
 function answerChange<A>(call: ServerCall<A>, change: () => Promise<A>): void {
   answer(call, () =>

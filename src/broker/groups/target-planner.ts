@@ -6,11 +6,11 @@ import { targetChanged } from './core/group-record.js';
 import type { Member } from './core/member.js';
 import { planTarget, type TopicLookup } from './core/target-plan.js';
 
-/** Access to the coordinator. */
+/** What the planner needs from the group coordinator. */
 export interface PlannerHost {
   /** Appends the record to the coordinator's log. Resolves when the record has been read back from there. */
   write(record: NewRecord): Promise<unknown>;
-  /** The load of a partition, as reported by the member that holds it. */
+  /** Returns the load that `owner` has reported for the partition with this `key`, or 0 if there is no report. */
   loadOf(key: number, owner: Member | undefined): number;
   /** True if the group still exists and the coordinator is active. */
   isCurrent(group: Group): boolean;
@@ -48,9 +48,7 @@ export class TargetPlanner {
     this.#host = host;
   }
 
-  /**
-   * Must be called after records of the group were replayed. Makes a new plan if members or their topics have changed.
-   */
+  /** Call this after records of the group were replayed. Schedules a plan if members or their topics have changed. */
   replayed(group: Group): void {
     if (this.#planned.get(group) !== group.epoch) this.changed(group);
   }

@@ -10,11 +10,11 @@ import { foldSignatures, groupRuns, sign, signatureBytesMax } from './run-text.j
 
 /** A *block* is one file of the history, with one entry per run. A block is full at this many entry bytes. */
 const entryBytesMax = 4 * 1024 * 1024;
-/** A block is also full at this many runs, unless they all ended within `spanMsMin`. */
+/** A block is also full at this many runs, provided that their end times span at least `spanMsMin`. */
 const runsUsual = 4_096;
 /**
- * Lets blocks grow past `runsUsual` under heavy load, so that fewer files are written. Each file needs a sync, which
- * delays the syncs of the partition logs.
+ * A block can grow past `runsUsual` while its runs' end times span less than this. So fewer files are written under
+ * heavy load. Each file needs a sync, which delays the syncs of the partition logs.
  */
 const spanMsMin = 500;
 
@@ -41,7 +41,7 @@ export class BlockBuilder {
   #bytes = 0;
   #dead = 0;
 
-  /** Reuses the memory of `spare`, if given. That block must not be read afterwards. */
+  /** Reuses the memory of `spare`, if given. `spare` must not be read afterwards. */
   constructor(base: number, spare?: BlockBuilder) {
     this.base = base;
     this.end = base;
@@ -118,13 +118,13 @@ export class BlockBuilder {
   close(): void {}
 
   /**
-   * Returns the content of the block's file. The parameter `ends` identifies the latest run of each shard, counting
-   * this block and all earlier ones.
+   * Returns the content of the block's file. `ends` must identify each shard's latest run in this block or any earlier
+   * one.
    */
   finish(ends: Ends): EncodedBlock {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));
     const apps = this.#index.names[0].map((name, i) => [name, this.#appBytes[i]!] as const);
-    // JSON has no Infinity.
+    // In an empty block, `fromMs` is still Infinity. The file's head is JSON, which can't store that value.
     const fromMs = this.count === 0 ? 0 : this.fromMs;
     return encodeBlock(
       this.#entries.subarray(0, this.#bytes),

@@ -17,7 +17,7 @@ export const signatureBytesMax: number = 4_096;
 const signatureBytesMin = 128;
 /** Stop folding if another fold would leave more than this fraction of the bits set. */
 const fillMax = 0.2;
-/** Number of bits set for a run's full id, for lookups by id. */
+/** Number of signature bits that each run sets for its id, in addition to its trigrams. Used for lookups by id. */
 const idBits = 8;
 
 const lineBreak = 0x0a;
@@ -28,7 +28,10 @@ const scratch = Buffer.allocUnsafeSlow(8 * historyTextBytesMax);
 /** Lookup table that converts ASCII letters to lower case. */
 const small = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 0x41 && byte <= 0x5a ? byte + 32 : byte));
 
-/** Returns the text of a run in lower case. The result is only valid until the next call. */
+/**
+ * Returns a run's searchable text in lower case: its id, job, processor, error, result and arguments. The returned
+ * buffer is only valid until the next call of `textOf` or `sign`.
+ */
 export function textOf(entry: Entry): Buffer {
   return scratch.subarray(0, writeText(entry));
 }
@@ -118,7 +121,10 @@ export function hasBits(signatures: Uint8Array, at: number, size: number, bits: 
   return true;
 }
 
-/** Folds all signatures to the same size. The input has one signature of `signatureBytesMax` bytes per group. */
+/**
+ * Folds all signatures to the same size, which is returned in bytes as `size`. The input has `groups` signatures of
+ * `signatureBytesMax` bytes each.
+ */
 export function foldSignatures(signatures: Uint8Array, groups: number): { bytes: Uint8Array; size: number } {
   let size = signatureBytesMax;
   let words = new Int32Array(signatures.buffer, signatures.byteOffset, (groups * size) / 4);

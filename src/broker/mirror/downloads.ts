@@ -19,7 +19,7 @@ import type { FilePart, MirrorFolder } from './mirror-folder.js';
 const partBytes = 1024 * 1024;
 /** Sync after this many bytes. One large sync at the end would delay the syncs of the logs. */
 const syncStepBytes = 16 * 1024 * 1024;
-/** Maximum concurrent downloads per request. Each holds one part in memory. */
+/** Maximum concurrent downloads in one call of `copy`. Each download holds up to `partBytes` of its file in memory. */
 const parallelMax = 4;
 /** Rate limit for all background downloads of a broker together: 64 MiB per second. */
 const backgroundBytesPerMs = (64 * 1024 * 1024) / 1_000;
@@ -27,7 +27,7 @@ const backgroundBytesPerMs = (64 * 1024 * 1024) / 1_000;
 /**
  * Why a file could not be read from other brokers:
  * - `lost`: all of them have answered, and none has an intact copy
- * - `unreachable`: a broker that may have a copy didn't answer
+ * - `unreachable`: a broker that might have a copy didn't answer, or the transfer failed
  */
 export type Failure = 'lost' | 'unreachable';
 
@@ -59,8 +59,9 @@ export class Downloads {
   }
 
   /**
-   * Downloads each file in `names` that this broker lacks. Then syncs the directories, so that all local copies are
-   * durable, whether new or old. Returns the failures. Rejects if this broker's disk fails or is full.
+   * Downloads each file in `names` that this broker lacks. Then syncs the files' folders, including those of files that
+   * already existed, so that all these local copies are durable. Returns one entry for each failed download. Rejects if
+   * this broker's disk fails or is full.
    */
   async copy(lifetime: Lifetime, names: readonly string[], options: DownloadOptions): Promise<Failure[]> {
     const failures: Failure[] = [];
@@ -75,7 +76,7 @@ export class Downloads {
     return failures;
   }
 
-  /** Downloads one file, and replaces this broker's copy if there is one. Doesn't sync the directory. */
+  /** Downloads one file, and replaces this broker's copy if there is one. Doesn't sync the file's folder. */
   download(lifetime: Lifetime, name: string, options: DownloadOptions): Promise<Failure | undefined> {
     let running = this.#running.get(name);
     if (running === undefined) {
@@ -98,7 +99,7 @@ export class Downloads {
     });
   }
 
-  /** Calls `use` for one source after another, until it succeeds. */
+  /** Calls `use` for one source after another, until a call succeeds. */
   async #trySources<T extends true | Uint8Array>(
     lifetime: Lifetime,
     name: string,
@@ -192,7 +193,7 @@ export class Downloads {
   }
 }
 
-/** Writes and syncs all parts of a file. Returns their digest. */
+/** Writes and syncs all parts of a file. Returns the digest of the whole file, or the reason why a part is missing. */
 async function writeParts(
   handle: FileHandle,
   first: FilePart,

@@ -1,13 +1,13 @@
 /**
  * The leader's side of history replication. A *block* is a file with the ended runs from one offset range of
- * taskd.history. No broker's folder is authoritative: the history is the union of all folders, minus any block that is
- * covered by another block. A repair *pass* (see mirror-term.ts) exchanges blocks with one follower, in both
- * directions.
+ * taskd.history. A block *covers* another block if its range contains the other's range. No broker's folder is
+ * authoritative: the history consists of the blocks in all folders, except the covered ones. A repair *pass* (see
+ * mirror-term.ts) exchanges blocks with one follower, in both directions.
  *
- * A broker deletes a block only when it has another block that covers the same offsets. Even when all runs of a block
- * have expired, retention replaces it with an empty block. So a leader with an incomplete folder deletes nothing, and a
- * *gap* between two blocks always means that blocks are missing. A gap that no broker can fill is closed with an empty
- * block.
+ * A broker deletes a block only when it has another block that covers it. Even when all runs of a block have expired,
+ * retention replaces the block with an empty one. This rule has two consequences. A leader that lacks blocks never
+ * causes their deletion on other brokers. And a *gap*, an offset range without a block, always means that blocks are
+ * missing. If no broker has them, the leader *closes* the gap by writing an empty block.
  */
 import { listMirrorBlocks } from '../../wire/methods.js';
 import { type BlockRange, blockName, type Gap, gapsIn, parseBlockName, uncovered } from '../history/block-file.js';
@@ -17,15 +17,15 @@ import type { MirrorTerm, Repair } from './mirror-term.js';
 /** How long `fetchNewest` waits for the followers' block lists. */
 const newestListMs = 2_000;
 
-/** What the mirror needs from the store. */
+/** What the mirror needs from the history store. */
 export interface MirroredHistory {
   /** The number of block files. */
   count(): number;
-  /** The offset at which the blocks in memory begin. The files should cover all offsets below it. */
+  /** The offset at which the unwritten blocks begin. Every lower offset is expected to be in a block file. */
   writtenEnd(): number;
   /** Adds the downloaded blocks to the store, then deletes any block that is covered by one of them. */
   adopt(): Promise<void>;
-  /** Writes an empty block, if the gap still exists. */
+  /** Closes the gap by writing an empty block. Does nothing if the gap no longer exists. */
   close(gap: Gap): Promise<void>;
 }
 
@@ -53,7 +53,7 @@ export class HistoryMirror {
     for (const repair of this.#repairs) repair.request(1);
   }
 
-  /** Downloads the newest block that any reachable follower has, if it ends above the offset `end`. Never rejects. */
+  /** Downloads the reachable followers' newest block, unless it ends at or below the offset `end`. Never rejects. */
   async fetchNewest(end: number): Promise<void> {
     const { peers, downloads, lifetime } = this.#mirrorTerm;
     const up = peers.filter((peer) => peer.isUp());

@@ -1,6 +1,6 @@
 /**
- * The mirrored files in one broker's data folder. Brokers identify a file by its name alone, because the name
- * determines the file's folder.
+ * The mirrored files (artifacts and history blocks) in one broker's data folder. Brokers identify a file by its name
+ * alone, because the name determines the subfolder that holds the file.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
@@ -16,12 +16,15 @@ import {
 } from '../artifacts/artifact-files.js';
 import { type BlockRange, blockName, parseBlockName, uncovered } from '../history/block-file.js';
 
-/** All artifacts whose numbers are at least `from` and below `before`. */
+/**
+ * One page of the leader's list of artifact files. Each file has a number, which is part of its name. `names` lists all
+ * files whose numbers are at least `from` and below `before`.
+ */
 export interface ArtifactPage {
   readonly names: string[];
   readonly from: number;
   readonly before: number;
-  /** No artifact with a lower number will ever be added. */
+  /** No file with a lower number will ever be added to the leader's list. */
   readonly settledBefore: number;
 }
 
@@ -80,7 +83,9 @@ export class MirrorFolder {
     return `${folder}/${this.#temporaryCount++}`;
   }
 
-  /** Renames a synced file to `name`. The new name is durable after `syncNames`. */
+  /**
+   * Moves the synced temporary file at `path` to the place of the file `name`. The move is durable after `syncNames`.
+   */
   async adopt(path: string, name: string): Promise<void> {
     const target = this.pathOf(name);
     await this.#make(parentOf(target));
@@ -95,8 +100,9 @@ export class MirrorFolder {
   }
 
   /**
-   * Deletes the artifacts in the page's range that the page doesn't list, but only those below `settledBefore`. Returns
-   * the indexes in `names` of the files that this broker lacks.
+   * Deletes the artifact files that are in the page's range but not in `names`. Keeps files numbered `settledBefore` or
+   * higher, because the leader might still add them to its list. Returns the indexes in `names` of the files that this
+   * broker lacks.
    */
   async keepArtifacts({ names, from, before, settledBefore }: ArtifactPage): Promise<number[]> {
     const root = `${this.#artifacts}/files`;
@@ -136,7 +142,8 @@ export class MirrorFolder {
     const all = await this.#allBlocks();
     const kept = new Set(uncovered(all, (range) => range));
     if (kept.size === all.length) return;
-    // The name of a covering block may not be durable yet.
+    // Sync the folder first. Otherwise a crash could lose a newly renamed block after the blocks that it contains were
+    // deleted.
     await this.#files.syncFolder(this.#history);
     await this.#remove(this.#history, all.filter((range) => !kept.has(range)).map(blockName));
   }
@@ -145,7 +152,10 @@ export class MirrorFolder {
     return (await this.#list(this.#history)).flatMap((name) => parseBlockName(name) ?? []);
   }
 
-  /** Creates a folder and its parents durably. A folder of temporary files is emptied at its first use. */
+  /**
+   * Creates a folder and its parents durably. When this process first uses a `copies` folder, any temporary files that
+   * were left in it are deleted.
+   */
   async #make(folder: string): Promise<void> {
     const earlier = this.#made.get(folder);
     await earlier;

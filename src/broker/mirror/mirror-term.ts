@@ -27,7 +27,7 @@ export interface RepairWork {
 export class Repair {
   /** The broker to repair. Undefined for the leader itself. */
   readonly peer: MirrorPeer | undefined;
-  /** Number of files that the broker lacks. Before the first pass, all files count as missing. */
+  /** Number of files that still have to be copied. Before the first pass, all files count as missing. */
   missing: number;
   readonly #mirrorTerm: MirrorTerm;
   readonly #work: RepairWork;
@@ -43,13 +43,13 @@ export class Repair {
     this.missing = work.count();
   }
 
-  /** Requests an early pass. `missing` is the number of new files that the broker failed to get. */
+  /** Requests a pass at the next check. The argument is the number of additional files that the broker now lacks. */
   request(missing = 0): void {
     this.#isRequested = true;
     this.missing += missing;
   }
 
-  /** Rejects when the leadership ends. */
+  /** Runs passes whenever they are due. Rejects when this broker stops being the leader. */
   async run(): Promise<never> {
     for (;;) {
       if (await this.#isDue()) await this.#pass();

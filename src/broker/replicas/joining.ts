@@ -1,13 +1,14 @@
 /**
- * Prepares the data folder of a broker that is not a member of its cluster yet. The broker first needs an answer from
- * every other broker.
+ * Prepares the data folder of a broker that is not a member of its cluster yet. The broker first asks every other
+ * broker for its state, and waits for all answers.
  *
  * - If no broker is a member, one of them *founds* the cluster. The founder is the broker whose folder has data from
- *   running without `--brokers`, or else broker 1. It is the only voter of the partitions that it already has. The
- *   other brokers become voters once they have caught up.
- * - Otherwise the broker *joins*, and creates an empty replica of each partition. If the other brokers have seen its id
- *   before, it has lost its disk, including the record of its votes. It then adopts the highest term of any other
- *   broker. It never votes in that term, and votes in later terms only after it has caught up.
+ *   running without `--brokers`. If there is no such broker, it is broker 1. The founder is the only voter of the
+ *   partitions that it already has. The other brokers become voters once they have caught up.
+ * - Otherwise the broker *joins*, and creates an empty replica of each partition. Each replica starts with the highest
+ *   term that any other broker has for that partition. If the other brokers have seen this broker's id before, this
+ *   broker has lost its disk, including the record of its votes. It then never votes in that initial term, and votes in
+ *   later terms only after it has caught up.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
@@ -19,7 +20,10 @@ import { batchStart } from './stored-log.js';
 
 const { BrokerFolder } = taskd;
 
-/** Stored as the vote of a broker that may have voted, but no longer knows for whom. No broker has this id. */
+/**
+ * Stored as the vote of a broker that has lost its disk and might already have voted in this term. No broker has this
+ * id, so no candidate can get the vote.
+ */
 const unknownVote = 0xffff;
 const creatingMax = 16;
 
@@ -29,7 +33,10 @@ export type Plan =
       readonly kind: 'join';
       readonly clusterId: string;
       readonly founding: number;
-      /** Highest stamp (a counter of data folder changes) that any other broker has seen from this id, or 0. */
+      /**
+       * The highest stamp that any other broker has seen from this broker, or 0. A *stamp* is a counter that grows as a
+       * broker's data folder changes: see brokers-file.ts.
+       */
       readonly seenStamp: number;
       readonly replicas: readonly taskd.KnownReplica[];
     };
@@ -56,8 +63,8 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
   for (const next of answers.flatMap((answer) => answer.replicas as taskd.KnownReplica[])) {
     const key = partitionKey(next.topicId, next.partition);
     const { term, voters } = replicas.get(key) ?? next;
-    // Keep only the voters that all answers have in common. Voters are never removed, and the log has a record for each
-    // voter that was added later.
+    // Keep only the voters that all answers have in common. This is safe because voters are never removed. The replica
+    // learns of any other voter from the log, which has a record for each added voter.
     replicas.set(key, Object.assign(next, { term: Math.max(term, next.term), voters: voters & next.voters }));
   }
   const seenStamp = Math.max(...answers.map((answer) => answer.seenStamp));
@@ -87,7 +94,7 @@ export async function createReplicas(store: LogStore, plan: Plan & { kind: 'join
   await Promise.all(Array.from({ length: creatingMax }, worker));
 }
 
-/** Throws unless the other brokers can copy each log from its start to its end. */
+/** Throws if any local log has lost records, because the other brokers could not copy such a log. */
 export async function assertCopyable(store: LogStore): Promise<void> {
   await store.finishRemovals();
   for (const { topicId, partition } of store.replicas()) {
@@ -115,7 +122,10 @@ export async function adoptLogs(store: LogStore, id: number, founding: number): 
   await Promise.all(stored);
 }
 
-/** Rejects if the disk has failed during the recovery. The next start may succeed. */
+/**
+ * Opens a log, which includes its recovery. Rejects if a disk error has left the log unreadable. The broker's next
+ * start tries the recovery again.
+ */
 async function openRecovered(store: LogStore, topicId: number, partition: number): Promise<PartitionLog> {
   const log = await store.open(topicId, partition);
   if (!log.isReadable) throw new TaskdError(ErrorCode.STORAGE_FAILED, log.problem!);

@@ -1,8 +1,10 @@
 /**
- * The other brokers of the cluster. Checks that a broker belongs to this cluster before accepting its frames.
+ * Manages the connections to the other brokers. Checks that a broker belongs to this cluster before accepting its
+ * frames.
  *
- * A broker exits if another broker refuses its connection during startup. Later refusals are only logged, unless they
- * say that this broker's data folder is outdated.
+ * Another broker can refuse this broker's connection. If the reason is that this broker's data folder is outdated, this
+ * process exits. Other refusals are logged. They end the process only during startup, and only if this broker is still
+ * joining or no member of the cluster has accepted it (see replicated-broker.ts).
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -27,11 +29,14 @@ export interface BrokerList {
 
 export class Peers implements LinkHost {
   readonly links: readonly Link[];
-  /** The state of this broker's data folder. Undefined until it was inspected. `attach` sets it to MEMBER. */
+  /**
+   * Whether this broker's data folder is empty, has data from running without `--brokers`, or belongs to a member of
+   * the cluster. Undefined until the folder has been inspected. `attach` sets it to FOLDER_MEMBER.
+   */
   folder: taskd.BrokerFolder | undefined;
   /** Called after each attempt to connect. */
   onMet: () => void = () => {};
-  /** Called if another broker has seen a newer state of this broker's folder. */
+  /** Called if another broker reports that this broker's data folder was replaced by an older copy. */
   onOutdated: (error: TaskdError) => void = () => {};
   readonly #runtime: Runtime;
   readonly #list: BrokerList;
@@ -61,12 +66,12 @@ export class Peers implements LinkHost {
     });
   }
 
-  /** The refusals in the latest attempts to connect. */
+  /** One error for each broker that refused the latest attempt to connect to it. */
   get refusals(): TaskdError[] {
     return [...this.#refusals.values()];
   }
 
-  /** Makes this broker a MEMBER. */
+  /** Marks this broker as a member of the cluster. Then reconnects, so that the other brokers learn of the change. */
   attach(stamps: Stamps, set: ReplicaSet): void {
     this.folder = BrokerFolder.FOLDER_MEMBER;
     this.#member = { stamps, set };
@@ -84,7 +89,7 @@ export class Peers implements LinkHost {
     for (const link of this.links) link.close();
   }
 
-  /** True if the client of a connection is the process of one of the other brokers. */
+  /** True if the connection comes from one of the other brokers, judging by its client id. */
   isMember({ clientId }: Peer): boolean {
     return this.links.some((link) => link.clientId === clientId && link.peerId !== undefined);
   }
@@ -99,8 +104,8 @@ export class Peers implements LinkHost {
   header(link: Link): taskd.ReplicaFrame.$Properties {
     const { stamps, set } = this.#member!;
     const sentMs = this.#runtime.clock.monotonicMs();
-    // `followingMs` is a time on the monotonic clock of the process that sent the heartbeat. Don't send it to a
-    // restarted process, which has a different clock.
+    // `followingMs` echoes the send time of the other broker's latest heartbeat, on that process's monotonic clock.
+    // Send 0 instead if that broker has restarted since, because its new process has a different clock.
     const followedMs = link.answer?.receiver?.process === link.process ? link.followingMs : 0;
     const wallMs = this.#runtime.clock.wallMs();
     const { problem, formerSilentMs } = set;
@@ -171,7 +176,8 @@ export class Peers implements LinkHost {
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
     }
     stamps.saw(link.id, sender.stamp);
-    // Record on disk that the sender has taken part, before accepting its first vote. See joining.ts.
+    // If this is the sender's first contact as a member, save its stamp before accepting any vote from it. If the
+    // sender later loses its disk, the saved stamp shows that it might have voted. See joining.ts.
     if (!seen[link.id - 1]) await stamps.save(0);
     // Ignore a late `meet` from an abandoned connection. A newer connection has a higher `peer.id`.
     if (peer.id <= (link.peerId ?? 0)) return;

@@ -2,11 +2,12 @@
  * Connects the Raft core of one partition to its log and to the other brokers. The driver has no policy: replica.ts
  * decides when to tick, campaign or hand over leadership.
  *
- * After each input, `pump` does this, at the latest at the end of the event-loop turn:
- * 1. Send the messages that don't depend on the disk. So a leader and its followers sync at the same time.
- * 2. Queue the writes, the new committed end, and the replies that must wait for the writes (see replica-log.ts).
+ * After each input to the core, `pump` is called, at the latest at the end of the event-loop turn. It does two things:
+ * 1. Sends the messages that don't depend on the disk. This lets the followers sync while the leader does.
+ * 2. Queues *steps* in replica-log.ts: the writes, the new committed end, and the replies that wait for the writes.
  *
- * A leader's batches are appended to the log when they are proposed, because the log may refuse them.
+ * A leader's new batches bypass that queue. `propose` appends a batch to the log before passing it to Raft, because the
+ * log can refuse the batch, for example if the disk is full.
  */
 import { readU32 } from '../../base/bytes.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -26,7 +27,7 @@ import { batchStart } from './stored-log.js';
 
 const { ReplicaKind: Kind } = taskd;
 
-/** A follower ignores the leader's messages while more steps than this are queued, for example on a stuck disk. */
+/** A follower ignores all messages while more steps than this are queued, for example because its disk is stuck. */
 const backlogMax = 1_000;
 /** Position of the record count in a batch header. */
 const recordCountAt = 72;
@@ -40,7 +41,7 @@ export interface DriverEvents {
   /** Requests a call of `pump` in this turn of the event loop. */
   changed(): void;
   failed(error: unknown): void;
-  /** Returns true if another replica can repair this one. */
+  /** Reports a failed read of the log. Returns true if the cause is damage that another replica can repair. */
   unreadable(error: unknown): boolean;
 }
 
@@ -54,8 +55,9 @@ export class RaftDriver {
   readonly #events: DriverEvents;
   readonly #boot: number;
   /**
-   * A *boot* identifies one start of a follower. On the wire it is a random id, but Raft needs numbers that increase.
-   * This map has each follower's latest id, and the number assigned to it.
+   * By follower: its latest *boot* id, and the number assigned to that id. A boot id is random, and identifies one
+   * start of the follower's replica. Messages carry the id, but the Raft core needs a number that grows with each
+   * start.
    */
   readonly #boots = new Map<number, { readonly id: number; readonly number: number }>();
   readonly #controlBatches = new WeakMap<BatchEntry, Uint8Array>();
@@ -171,7 +173,7 @@ export class RaftDriver {
     const limit = Math.min(log.committedEnd, log.syncedEnd, this.raft.log.committedEnd, this.snapshot.end);
     if (this.#isTrimming || offset <= log.logStart || offset > limit) return;
     this.#isTrimming = true;
-    // Only whole segments are deleted. Begin a new one, so that the next trim can delete the present one.
+    // Only whole segments can be deleted. Start a new segment, so that the next trim can delete the current segment.
     log.keeper.rollNext();
     const run = (): Promise<void> =>
       this.trim(offset)

@@ -21,11 +21,11 @@ import type { ReplicaSet } from './replica-set.js';
 import { SwitchedServices } from './switched-services.js';
 
 const pollMs = 2;
-/** Before a handover, appended records get this long to be committed. */
+/** Maximum wait before a handover, so that records that were already appended can be committed. */
 const settleMs = 100;
 /** Time limit for a handover. Longer than Raft's own limit for a transfer of the leadership. */
 const handOverMs = 1_000;
-/** The pause after a failed start. */
+/** The pause before the next try, after a `Broker` has failed to start. */
 const restartMs = 1_000;
 /** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
@@ -39,11 +39,14 @@ export class Terms {
   readonly #addresses: readonly Address[];
   readonly #create: () => Broker;
   #shared: (SharedStore & { readonly logs: ReplicaSet }) | undefined;
-  /** Created in advance, because it registers the handlers. */
+  /**
+   * The running `Broker`, or else the next one. It is created before this process leads, because its constructor
+   * registers the request handlers.
+   */
   #broker: Broker;
   #state: 'following' | 'starting' | 'serving' | 'stopping' = 'following';
   #stopping: Promise<void> = Promise.resolve();
-  /** The term of `__cluster` in which the last `Broker` has started. */
+  /** The Raft term of `__cluster` in which the most recent `Broker` was started. */
   #term = 0;
   #isHandingOver = false;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
@@ -81,10 +84,14 @@ export class Terms {
     else if (this.#state === 'following' && !this.#isHandingOver && !this.#isClosed) void this.#begin(shared);
   }
 
-  /** Stops the services. Records that are not committed yet get OUTCOME_UNKNOWN. */
+  /**
+   * Stops the `Broker`. Appends that are not committed yet fail with OUTCOME_UNKNOWN. The next `Broker` starts no
+   * sooner than `pauseMs` after the stop.
+   */
   end(pauseMs = 0): void {
     this.#stop(pauseMs);
-    // Release the logs after stopping the services. Otherwise the services would treat the errors as faults.
+    // Take the logs back from the `Broker` only after telling it to stop. Taking them back makes its pending operations
+    // fail, and running services would treat those errors as faults.
     this.#shared?.logs.release();
   }
 
@@ -99,7 +106,7 @@ export class Terms {
     void this.handOver(to.id);
   }
 
-  /** Resolves with true once another broker leads. */
+  /** Hands the leadership over to broker `to`. Resolves with true if another broker leads afterwards. */
   async handOver(to: number): Promise<boolean> {
     const { logs } = this.#shared!;
     if (this.#isHandingOver) return false;
@@ -131,7 +138,8 @@ export class Terms {
   async #begin(shared: SharedStore & { readonly logs: ReplicaSet }): Promise<void> {
     const { control } = shared.logs;
     if (control.raft!.term === this.#term) {
-      // Resign to force a new term. Artifact file numbers are unique only if each `Broker` has its own term.
+      // A `Broker` was already started in this term, so resign to force a new term. Artifact file numbers are unique
+      // only if each `Broker` has its own term.
       control.raft!.resign();
       return control.wake();
     }

@@ -1,4 +1,4 @@
-/** Converts the all-day events of an iCalendar file (RFC 5545) to the days of a calendar. */
+/** Converts the all-day events of an iCalendar file (RFC 5545) to a list of days for a taskd calendar. */
 import { InvalidArgumentError } from 'commander';
 import { civilFromDays, daysFromCivil } from '../../timer/civil-date.js';
 import { calendarDaysMax } from '../../wire/policy-rules.js';
@@ -7,15 +7,15 @@ import { type Component, dateValue, type Property, parseComponents, Unsupported 
 import { isAnniversary, occurrences, parseRule, type Rule } from './recurrence.js';
 
 export interface CalendarFile {
-  /** In the format that `calendars.put` accepts. */
+  /** The days, in the formats that `calendars.put` accepts: YYYY-MM-DD, or MM-DD for every year. */
   readonly days: readonly string[];
-  /** What the user should know about the result. Each note begins with the file and the line. */
+  /** Notes for the user, for example about cancelled events. Each begins with the file's path and a line number. */
   readonly notes: readonly string[];
   /** Describes the entries that could not be converted to days, in the same format as `notes`. */
   readonly unsupported: readonly string[];
 }
 
-/** Rules are expanded to the end of the current year plus this many years. */
+/** Recurrence rules (RRULEs) are expanded through December 31, this many years after the current year. */
 export const yearsAhead = 20;
 /** Maximum number of RRULEs in a file. Bounds the time spent expanding them. */
 const rulesMax = 1_000;
@@ -69,7 +69,10 @@ export function icsDays(text: string, path: string, nowMs: number): CalendarFile
   return { days: [...days], notes, unsupported };
 }
 
-/** An event with a RECURRENCE-ID replaces one instance of the event with the same UID. Returns these ids by UID. */
+/**
+ * Returns the RECURRENCE-ID properties of the entries, grouped by UID. An event with that property replaces one
+ * instance (occurrence) of the recurring event that has the same UID.
+ */
 function replacedInstances(entries: readonly Component[]): Map<string | undefined, Property[]> {
   const replaced = new Map<string | undefined, Property[]>();
   for (const entry of entries) {
@@ -81,7 +84,7 @@ function replacedInstances(entries: readonly Component[]): Map<string | undefine
   return replaced;
 }
 
-/** `isCut` is true if a rule may continue after `lastDay`. */
+/** Returns the days of an event. `isCut` is true if the event might have further instances after `lastDay`. */
 function eventDays(
   event: Component,
   replaced: readonly Property[],
@@ -101,7 +104,8 @@ function eventDays(
 
   if (rules.length === 1 && isAnniversary(rules[0]!, start) && added.length + removed.size === 0 && start <= today) {
     const days = Array.from({ length: Math.min(length, 366) }, (_, i) => dayText(start + i).slice(5));
-    // Use yearless dates (MM-DD), unless the event continues past February 28. Its dates then differ in leap years.
+    // Use yearless dates (MM-DD), unless February 28 or 29 is a day of the event other than its last day. Such an event
+    // covers different dates in leap years than in other years.
     if (!days.slice(0, -1).some((day) => day === '02-28' || day === '02-29')) return { days, isCut: false };
   }
   let isCut = false;
@@ -115,7 +119,10 @@ function eventDays(
   return { days: covered(starts, length), isCut };
 }
 
-/** Yields each day of the instances once. Omits days before 1970, because no job can fire on them. */
+/**
+ * Yields each day that an instance covers, without duplicates. The instances begin at `starts` and last `length` days.
+ * Omits days before 1969-12-31, because no job can fire on them.
+ */
 function* covered(starts: readonly number[], length: number): Generator<string> {
   // Start at 1969-12-31. West of Greenwich, that was the local date when 1970 began in UTC.
   let day = -1;
@@ -161,7 +168,10 @@ function lengthOf(event: Component, start: number): number {
   return Math.max(length, 1);
 }
 
-/** The last day on which an instance may start. UNTIL is in UTC even if the event has a time zone. */
+/**
+ * Returns the last day on which an instance is allowed to start. UNTIL is normally in UTC even if the event has a time
+ * zone, so it is converted to that zone.
+ */
 function untilDay({ until }: Rule, begin: Property): number {
   if (until === undefined) return Number.POSITIVE_INFINITY;
   const zone = begin.parameters.get('TZID');

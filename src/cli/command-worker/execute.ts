@@ -31,7 +31,12 @@ export interface NotStarted {
 }
 
 export interface Ended {
-  /** `stopped`: on request. `flooded`: because it printed more than `outputBytesMax`. */
+  /**
+   * How the command ended:
+   * - `exited`: by itself
+   * - `stopped`: because the `stop` signal was aborted
+   * - `flooded`: because it printed more than `outputBytesMax`
+   */
   readonly kind: 'exited' | 'stopped' | 'flooded';
   readonly code: number | null;
   readonly signal: string | null;
@@ -49,14 +54,21 @@ export interface CommandListener {
 
 export const outputBytesMax: number = 1024 ** 3;
 /**
- * How long to wait for processes that outlive the command. Helpers like `tee` in `> >(tee log)` end shortly after it.
+ * How long to wait for processes that outlive the command, before ending them. Some need a moment to finish, such as
+ * `tee` in the shell redirection `> >(tee log)`.
  */
 export const leftoverGraceMs = 5_000;
-/** How long to wait for the output to close after the group has ended. Only an outside process can keep it open. */
+/**
+ * How long to wait for stdout and stderr to close after the process group has ended. Only a process that has left the
+ * group can still hold them open.
+ */
 const outputGraceMs = 1_000;
 const temporaryErrors = ['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE', 'ETXTBSY', 'EIO', 'ESTALE'];
 
-/** Never rejects. Resolves when no process of the group is left. */
+/**
+ * Runs the command. Resolves once its process group has ended, except for processes that can't be killed. Never
+ * rejects.
+ */
 export async function execute(spec: CommandSpec, listener: CommandListener, stop: AbortSignal): Promise<CommandEnd> {
   const problem = scriptProblem(spec.path);
   if (problem !== undefined) return { kind: 'not-started', problem, isTemporary: false };
@@ -121,7 +133,7 @@ async function supervise(
   };
 }
 
-/** Waits at most `limitMs` for `done`, and then 10 ms for unread output. */
+/** Waits at most `limitMs` for `done`. After a timeout, waits up to 10 ms more, so that pending output can be read. */
 async function within(limitMs: number, done: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   await Promise.race([done, new Promise((resolve) => (timer = setTimeout(resolve, limitMs)))]);
@@ -146,7 +158,7 @@ function folderProblem(cwd: string | undefined): string | undefined {
   }
 }
 
-/** Empty if the file can't be read. */
+/** Returns the file's first line, up to 256 bytes. Returns an empty string if the file can't be read. */
 function firstLine(path: string): string {
   const start = Buffer.alloc(256);
   let descriptor: number | undefined;

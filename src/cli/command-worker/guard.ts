@@ -13,14 +13,14 @@ export interface GuardLost {
 }
 
 /**
- * A guard that doesn't confirm a stop within this many ticks is killed. Counting ticks instead of elapsed time excludes
- * any time for which the worker itself was paused.
+ * If the guard doesn't confirm a request to stop a command within this many timer ticks, it is killed. Ticks are
+ * counted instead of elapsed time, so that a pause of the worker itself doesn't count against the guard.
  */
 const silentTicksMax = 8;
 const tickMs = 500;
 /**
- * Delay before cleaning up after a dead guard. By then its last messages have arrived, and a command that it had just
- * started can be found by its environment variables (see `endOrphan`).
+ * Delay before cleaning up after a dead guard. It lets the guard's last messages arrive. It also gives a command that
+ * was just being started the time to `exec`, so that `endOrphan` can find it by its environment variables.
  */
 const settleMs = 200;
 
@@ -49,7 +49,7 @@ export class Guard {
   async run(spec: CommandSpec, log: Running['log'], stop: AbortSignal): Promise<CommandEnd | GuardLost> {
     const { child, running } = (this.#process ??= this.#start());
     const id = ++this.#lastId;
-    // If the message can't be sent, the guard is gone, and `#start` handles that.
+    // Ignore a failed send. It means that the guard is gone, which the listeners in `#start` handle.
     const send = (message: ToGuard): unknown => child.connected && child.send(message, () => {});
     let watch: NodeJS.Timeout | undefined;
     const onStop = (): void => {
@@ -80,8 +80,8 @@ export class Guard {
   #start(): { child: ChildProcess; running: Map<number, Running> } {
     const { PATH, TMPDIR } = process.env;
     const child = fork(new URL('./guard-main.js', import.meta.url), [JSON.stringify(this.user)], {
-      // In its own Unix session, the guard survives a signal to the worker's process group. Its environment has none of
-      // the worker's secrets.
+      // `detached` gives the guard its own Unix session, so that it survives a signal to the worker's process group.
+      // `env` is minimal, so that the guard doesn't inherit the worker's secrets.
       detached: true,
       env: { PATH, TMPDIR },
       cwd: '/',
@@ -114,7 +114,8 @@ export class Guard {
         : signal === null
           ? `exited with ${code}`
           : `was killed by ${signal}`;
-      // Use a delay instead of the `close` event, which would also wait for a child that hangs before its `exec`.
+      // Use a delay instead of the `close` event. That event would never come if the guard has forked a command that
+      // hangs before its `exec`, because that process still holds the guard's file descriptors.
       void delay(settleMs).then(() => lost(problem));
       if (this.#process?.child === child) this.#process = undefined;
     });
@@ -122,7 +123,10 @@ export class Guard {
   }
 }
 
-/** Ends a command whose guard has died. If the guard never reported the process group, searches by environment. */
+/**
+ * Ends a command whose guard has died. If the guard never reported the command's process group, finds the processes by
+ * the run's environment variables.
+ */
 async function endOrphan({ group, spec: { env } }: Running): Promise<void> {
   const variables = ['RUN_APP', 'RUN_ID', 'RUN_LEASE_TOKEN'].map((name) => `${name}=${env[name]}`);
   await Promise.all((group === undefined ? leadersWith(variables) : [group]).map(endGroup));

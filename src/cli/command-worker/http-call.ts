@@ -1,6 +1,6 @@
 /**
- * Makes one HTTP call, and follows its redirects among the allowed hosts. Uses `node:http`, because `fetch` has time
- * limits of its own and refuses some ports.
+ * Makes one HTTP call. Follows redirects, but only to allowed hosts. Uses `node:http`, because `fetch` has time limits
+ * of its own and refuses some ports.
  */
 import { isUtf8 } from 'node:buffer';
 import { type IncomingHttpHeaders, type IncomingMessage, request as requestHttp } from 'node:http';
@@ -11,25 +11,26 @@ import { finalFailure } from './run-arguments.js';
 export interface HttpCall {
   readonly url: URL;
   readonly method: string;
-  /** The run's headers. They are sent only to the origin of the first URL. */
+  /** The headers from the run's arguments. They are dropped at the first redirect to another origin. */
   readonly headers: Headers;
-  /** The headers that describe the run and the body. */
+  /** The headers that the worker adds, such as `taskd-run` and `content-type`. */
   readonly ownHeaders: Headers;
   readonly body: Buffer | undefined;
   /**
-   * True if the service reports its result by callback. The body of a 202 response is then not read, so that a read
-   * error can't cause a retry of work that was already accepted.
+   * True if the called service reports its result later, by a callback. The body of a 202 response is then not read, so
+   * that a read error can't cause a retry of work that the service has already accepted.
    */
   readonly hasCallback: boolean;
 }
 
 export interface HttpAnswer {
-  /** The URL and the method after the redirects. */
+  /** The URL of the last request, after any redirects. */
   readonly url: URL;
+  /** The method of the last request. A redirect can change it to GET. */
   readonly method: string;
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
-  /** The start of the body. */
+  /** The start of the body, at most `startBytes` long. */
   readonly start: Buffer;
   readonly bytes: number;
 }
@@ -49,8 +50,9 @@ export function shownUrl({ origin, pathname, protocol }: URL): string {
 }
 
 /**
- * Rejects with a `finalFailure` if a limit or the list of hosts forbids the call, and with Node's error if the network
- * fails. A redirect is returned as the answer, not followed, if `isWanted` returns true for its status code.
+ * Makes the call. Rejects with a `finalFailure` if a host is not allowed, there are too many redirects, or the body of
+ * the response is too large. Rejects with Node's error if the network fails. If `isWanted` returns true for the status
+ * code of a redirect, that redirect is returned as the answer instead of being followed.
  */
 export async function call(
   first: HttpCall,
@@ -96,7 +98,7 @@ function send(what: HttpCall, hosts: AllowedHosts, signal: AbortSignal): Promise
   if (body === undefined) delete headers['content-type'];
   else headers['content-length'] = String(body.length);
   return new Promise((resolve, reject) => {
-    // Without an agent, each call has a new connection. A reused one could have been closed by the server.
+    // `agent: false` opens a new connection for each request. A reused connection might have been closed by the server.
     (url.protocol === 'https:' ? requestHttps : requestHttp)(url, { method, headers, signal, agent: false }, resolve)
       .on('error', reject)
       .on('close', () => reject(new Error('the connection was closed without an answer')))

@@ -6,7 +6,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** The time between SIGTERM and SIGKILL. It is shorter than a lease, so a lost run ends before it starts elsewhere. */
+/**
+ * The time between SIGTERM and SIGKILL. It is shorter than a lease, so that the command of a lost run ends before
+ * another worker starts that run.
+ */
 const termGraceMs = 5_000;
 /**
  * How long to wait after SIGKILL. A process that survives longer is stuck in the kernel, or belongs to another user.
@@ -41,8 +44,9 @@ function scan(): Map<number, Member[]> {
 }
 
 /**
- * Returns a command's processes. Concurrent calls share one scan of /proc. Scans are spaced so that they take at most a
- * quarter of the time, but the interval between them is capped at `pollMsMax`.
+ * Returns a command's processes. Concurrent calls share one scan of /proc. Pauses between scans keep scanning to a
+ * quarter of the elapsed time. However, the next scan never has to wait more than `pollMsMax` from the last one's
+ * start.
  */
 async function membersOf(leader: number): Promise<Member[]> {
   nextScan ??= delay(Math.max(0, scanAllowedMs - performance.now())).then(() => {
@@ -60,7 +64,7 @@ async function membersOf(leader: number): Promise<Member[]> {
   }
 }
 
-/** Returns false if the group has no processes. */
+/** Sends a signal to a process group. Returns false if the group has no processes. */
 function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
   try {
     return process.kill(-group, signal);
@@ -69,7 +73,10 @@ function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** Always includes the command's own group, because a process that forks and exits can slip through a scan. */
+/**
+ * Sends the signals to the process groups of `members`. Also sends them to the command's own group, even if `members`
+ * is empty, because a scan can miss the child of a process that forks and exits during the scan.
+ */
 function signalAll(leader: number, members: readonly Member[], ...signals: NodeJS.Signals[]): void {
   for (const group of new Set([leader, ...members.map(({ group }) => group)])) {
     for (const signal of signals) signalGroup(group, signal);
@@ -95,7 +102,7 @@ export async function endGroup(leader: number): Promise<string[]> {
   signalAll(leader, stubborn, 'SIGKILL');
   if (stubborn.length === 0) return [];
   let left = stubborn;
-  // Repeat the signal for groups that were created after the last scan.
+  // Scan again and repeat SIGKILL, to catch process groups that were created after the previous scan.
   for (const endMs = performance.now() + killWaitMs; left.length > 0 && performance.now() < endMs; ) {
     left = await awaitEmpty(leader, pollMsMax);
     signalAll(leader, left, 'SIGKILL');
@@ -122,7 +129,7 @@ export function leadersWith(variables: readonly string[]): number[] {
   return existsSync('/proc') ? [...scan()].flatMap(([leader, members]) => (members.some(hasAll) ? [leader] : [])) : [];
 }
 
-/** Names the first few processes. */
+/** Formats the names and ids of the first five processes for a message, and counts the rest. */
 export function listed(members: readonly Member[]): string {
   const first = members.slice(0, 5).map(({ name, pid }) => `${name} (${pid})`);
   return first.join(', ') + (members.length > first.length ? ` and ${members.length - first.length} more` : '');
