@@ -21,13 +21,19 @@ export interface LocalEntry {
   readonly path: string;
   readonly kind: 'file' | 'executable' | 'folder' | 'link';
   readonly size: number;
-  /** For files: changes whenever the content may have changed. Empty if the file changed within `racyMs`. */
+  /**
+   * A file's size, timestamps and inode. If two scans give the same non-empty stamp, the content is unchanged. Empty if
+   * the entry is not a file, or if the file was changed less than `racyMs` before the scan.
+   */
   readonly stamp: string;
-  /** For links. */
+  /** The path that a link points to. Empty if the entry is not a link. */
   readonly target: string;
 }
 
-/** Modification times are coarse: a file modified this recently could change again and keep the same timestamp. */
+/**
+ * File timestamps are coarse. A file that was changed less than this long ago could change again without getting a new
+ * timestamp.
+ */
 const racyMs = 2_000;
 
 const reasons: Readonly<Record<string, readonly [ErrorCode, string]>> = {
@@ -61,8 +67,9 @@ export const absolutePath = (path: string): string => resolve(path);
 export const pathExists = (path: string): boolean => fs.existsSync(path);
 
 /**
- * Lists `root` itself, and then everything in it: sorted by name, each folder before its entries. Links are followed
- * only at `root`. Rejects with TOO_LARGE beyond `entriesMax` entries.
+ * Lists `root` itself, and then everything in it: sorted by name, each folder before its entries. If `root` is a link,
+ * it is followed. Links inside it are listed, but not followed. Rejects with TOO_LARGE if `root` contains more than
+ * `entriesMax` entries.
  */
 export async function scan(root: string, entriesMax: number): Promise<LocalEntry[]> {
   const entries: LocalEntry[] = [];
@@ -133,6 +140,8 @@ export function readTextIfAny(path: string): Promise<string | undefined> {
 
 /**
  * A file or folder that is built under a temporary name, so that incomplete content never appears at the target path.
+ *
+ * The methods' `path` parameters are relative to this file or folder. The empty path means the file or folder itself.
  */
 export class Staged {
   readonly #target: string;
@@ -156,7 +165,7 @@ export class Staged {
     this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
   }
 
-  /** In this and the next methods, `path` is relative. The empty path means the staged file or folder itself. */
+  /** Creates an empty folder. Its parent must exist. */
   makeFolder(path: string): void {
     this.#guard(() => fs.mkdirSync(this.#pathOf(path)));
   }

@@ -54,7 +54,7 @@ function inodeOf({ ino }: fs.Stats, exact: () => fs.BigIntStats): string {
 let hasBirthTimes: boolean | undefined;
 const differsInBirth = ({ birthtimeMs, ctimeMs }: fs.Stats): boolean => birthtimeMs !== ctimeMs;
 
-/** Follows links. Returns undefined unless the path is a regular file. */
+/** Returns a file's metadata, or undefined if there is no regular file at `path`. Follows links. */
 export function fileInfo(path: string): FileInfo | undefined {
   return unlessAbsent(() => {
     const stats = fs.statSync(path, { throwIfNoEntry: false });
@@ -72,7 +72,7 @@ export interface Listed {
   readonly kind: 'folder' | 'link' | 'other';
 }
 
-/** Returns no entries if the path is not a folder. */
+/** Lists the entries of a folder. Returns an empty array if the path is missing or is not a folder. */
 export function listFolder(folder: string): Listed[] {
   return (unlessAbsent(() => fs.readdirSync(folder, { withFileTypes: true })) ?? []).map((entry) => ({
     name: entry.name,
@@ -93,9 +93,9 @@ export function linkTarget(link: string): string | undefined {
   }
 }
 
-/** Returns undefined if the path no longer names this inode. */
+/** Opens `path` and returns the file descriptor. Returns undefined if the path no longer names this inode. */
 function openInode({ path, inode }: Pick<FileInfo, 'path' | 'inode'>): number | undefined {
-  // O_NONBLOCK, in case the path has become a pipe.
+  // If the file was replaced by a named pipe, opening it without O_NONBLOCK would block.
   const fd = unlessAbsent(() => fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_NONBLOCK));
   if (fd === undefined || inodeOf(fs.fstatSync(fd), () => fs.fstatSync(fd, { bigint: true })) === inode) return fd;
   fs.closeSync(fd);
@@ -109,7 +109,7 @@ function readAt(fd: number, position: number, length: number): Buffer {
 
 const firstNonZero = (bytes: Buffer): number => bytes.findIndex((byte) => byte !== 0);
 
-/** Returns undefined if the path no longer names this inode. */
+/** Opens an uncompressed file. Returns undefined if the path no longer names this inode. */
 export function openPlain(info: Pick<FileInfo, 'path' | 'inode'>): LogFile | undefined {
   const fd = openInode(info);
   if (fd === undefined) return undefined;
@@ -139,9 +139,11 @@ export function openPlain(info: Pick<FileInfo, 'path' | 'inode'>): LogFile | und
 /** The result of decompressing a whole gzip file once. */
 export interface GzipSummary {
   readonly size: number;
+  /** Position of the first non-NUL byte, or `size` if there is none. */
   readonly start: number;
-  /** Cached content: `first` begins at `start`, and `last` is the end of the file. */
+  /** The first bytes of the decompressed content, beginning at `start`. */
   readonly first: Buffer;
+  /** The last bytes of the decompressed content. */
   readonly last: Buffer;
 }
 
@@ -163,7 +165,10 @@ async function* gunzipped(fd: number): AsyncGenerator<Buffer, void> {
   yield* gunzip;
 }
 
-/** Returns undefined if the path no longer names this inode, and 'incomplete' if the file ends early or is damaged. */
+/**
+ * Decompresses a whole gzip file to compute its summary. Returns 'incomplete' if the file ends early or is damaged, and
+ * undefined if the path no longer names this inode.
+ */
 export async function summarizeGzip(
   info: Pick<FileInfo, 'path' | 'inode'>,
 ): Promise<GzipSummary | 'incomplete' | undefined> {
@@ -225,7 +230,7 @@ export function openGzip(info: Pick<FileInfo, 'path' | 'inode'>, summary: GzipSu
     const { mtimeMs, nlink } = fs.fstatSync(fd);
     return { size, modifiedMs: mtimeMs, isDeleted: nlink === 0 };
   };
-  // End the stream first, because it reads ahead.
+  // End the stream before closing `fd`, because the stream reads ahead from `fd` in the background.
   const close = (): void => void Promise.resolve(chunks?.return()).finally(() => fs.closeSync(fd));
   return { read, state, start: () => start, close };
 }

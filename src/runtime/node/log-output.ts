@@ -71,8 +71,9 @@ export class LogOutput {
 }
 
 /**
- * Returns a non-blocking file descriptor for standard output. Reopens the output if possible, because other processes
- * may share the original descriptor and expect it to block.
+ * Returns a non-blocking file descriptor for standard output. If possible, opens the output a second time instead of
+ * changing the mode of descriptor 1: other processes may share that descriptor and expect it to block. If the output is
+ * a regular file, descriptor 1 is used unchanged.
  */
 function openWithoutWaiting(): number {
   // `bigint` works around a Node 20 bug: after a plain `fstatSync` on a pipe, the next `import()` doesn't follow

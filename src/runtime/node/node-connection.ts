@@ -13,8 +13,9 @@ import { SocketQueue } from './socket-queue.js';
 const joinBytesMax = 16 * 1024;
 
 /**
- * How long a TLS server delays its FIN. A client sends close_notify, and its FIN a moment later, but Node.js reports
- * the end at close_notify. Without the delay, the server would close first and leave its port in TIME_WAIT.
+ * How long a TLS server delays its FIN, so that the client's FIN comes first. The side that sends FIN first keeps its
+ * port in TIME_WAIT. A closing client sends close_notify, and its FIN a moment later. Node.js emits `end` as soon as
+ * close_notify arrives, so without the delay, the server would send its FIN first.
  */
 const tlsEndMs = 100;
 
@@ -24,8 +25,9 @@ export type Receive = (chunk: Uint8Array) => boolean;
 /**
  * A connection over a Node.js socket.
  *
- * If the socket reads into a shared buffer (`onread`), pass `receiveInto`, which the connection calls to register its
- * data callback. Without `receiveInto`, the connection listens for `data` events.
+ * By default, the connection listens for `data` events. A socket that reads into a shared buffer (`onread`) doesn't
+ * emit them. For such a socket, pass `receiveInto` to the constructor. `start` calls it once, with the callback that
+ * must receive the data.
  */
 export class NodeConnection implements Connection {
   readonly local: Address;

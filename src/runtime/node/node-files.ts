@@ -76,7 +76,9 @@ function withoutFirst(chunks: readonly Uint8Array[], skip: number): Uint8Array[]
   return rest;
 }
 
-/** Runs `work`, and tells `backgroundReads` that a sync is in progress, so that those reads don't delay it. */
+/**
+ * Runs `work`, and reports it to `backgroundReads` as a sync. Background reads are slowed down to avoid delaying it.
+ */
 async function asSync(work: () => Promise<void>): Promise<void> {
   const beganMs = backgroundReads.syncBegan();
   try {
@@ -245,8 +247,8 @@ export class NodeFiles implements Files {
   }
 
   async makeFolder(path: string): Promise<void> {
-    // Avoid mkdir's `recursive` option, which can loop forever in Node 20. That happens on file systems such as /proc,
-    // which return ENOENT even though the parent exists.
+    // Avoid mkdir's `recursive` option. In Node 20, it loops forever if mkdir returns ENOENT even though the parent
+    // exists, as it does in /proc.
     try {
       await makeOneFolder(path);
     } catch (error) {
@@ -275,7 +277,7 @@ export class NodeFiles implements Files {
     });
   }
 
-  /** See `folder-lock.ts`. */
+  /** Locks a folder against use by other processes. See `folder-lock.ts`. */
   async lock(folder: string): Promise<FolderLock> {
     try {
       return await lockFolder(folder);
@@ -293,7 +295,7 @@ export class NodeFiles implements Files {
   }
 }
 
-/** Does nothing if the folder exists. */
+/** Creates a folder, but not its parents. Does nothing if the folder exists. */
 async function makeOneFolder(path: string): Promise<void> {
   try {
     await call<void>(path, (done) => fs.mkdir(path, { mode: 0o750 }, done as fs.NoParamCallback));

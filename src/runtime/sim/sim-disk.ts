@@ -29,7 +29,7 @@ const unlimitedBytes = 2 ** 40;
  * methods are synchronous; `SimFiles` adds the latency.
  */
 export class SimDisk {
-  /** Size of the disk. It may be set to less than the used space. */
+  /** Size of the disk. A test can make the disk full by setting this below the space in use. */
   limitBytes: number = Number.POSITIVE_INFINITY;
   /** If true, overwriting a page requires a free page, as on btrfs and ZFS. */
   copiesOnWrite = false;

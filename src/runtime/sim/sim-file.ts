@@ -15,8 +15,8 @@ const writebackChance = 0.03;
 
 /**
  * The content of a file, in two versions: the page cache and the durable content. Processes see the page cache. After a
- * power loss, only the durable content is left. Without a sync, the kernel may write any dirty page of 4 KiB to disk at
- * any time, or not at all. A power loss can tear a page write at any 512-byte sector boundary.
+ * power loss, only the durable content is left. Until a sync, any dirty page of 4 KiB can reach the disk at any time,
+ * but none is guaranteed to. A power loss can tear a page write at any 512-byte sector boundary.
  *
  * The two versions share clean pages, using copy-on-write.
  */

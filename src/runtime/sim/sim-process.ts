@@ -34,8 +34,8 @@ type Main = (runtime: Runtime) => Promise<void> | void;
 const monotonicStartMsMax = 86_400_000;
 
 /**
- * A simulated process on its own host. Each start of the process creates a new incarnation. The host's disk and wall
- * clock survive restarts.
+ * A simulated process on its own host. Each start creates a new *incarnation* (`SimIncarnation`), which lasts until the
+ * process exits or is killed. The host's disk and wall clock survive restarts.
  *
  * States: off → `start` → running → `kill` or `exit` → off. `pause` freezes a running process.
  */
@@ -45,7 +45,10 @@ export class SimProcess {
   readonly wallClock: WallClock = { offsetMs: 0, driftPpm: 0 };
   /** Exit code of the last incarnation; undefined if it was killed or is still running. */
   exitCode: number | undefined;
-  /** What `Process.busyMs` returns. Simulated work takes no time, so a test must raise it. */
+  /**
+   * What `Process.busyMs` returns. It never grows by itself, because simulated work takes no time. A test increases it
+   * to simulate a busy event loop.
+   */
   busyMs = 0;
   readonly #world: Surroundings;
   readonly #monotonicStartMs: number;

@@ -57,7 +57,7 @@ export class SimWorld {
     return this.#loop.nowMs;
   }
 
-  /** A hash of everything that has happened so far. Two runs are equal if their hashes are equal. */
+  /** A hash of everything that has happened so far. Compare it to check that two simulations behaved identically. */
   get digest(): number {
     return this.#loop.digest;
   }

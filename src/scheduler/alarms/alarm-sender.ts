@@ -28,15 +28,16 @@ interface Receiver {
   /** When the next message may be sent. Monotonic clock. */
   retryMs: number;
   /**
-   * For each kind of message (see `keyOf`), the earliest time at which another may be sent. Until then, notices
-   * accumulate. Monotonic clock.
+   * For each kind of message (see `keyOf`), the earliest time at which another may be sent. Until then, changes
+   * accumulate in the outbox. Monotonic clock.
    */
   readonly quietMs: Map<string, number>;
 }
 
 /**
- * Notifies receivers when alarms start or end. Pending notices of the same kind are combined into one message. Each
- * receiver gets one message at a time. Failed messages are retried with exponential backoff, from 5 s to 10 min.
+ * Notifies receivers of *changes*: the beginnings and ends of alarms. For each alarm kind, the unsent beginnings are
+ * combined into one message, and the unsent ends into another. Each receiver gets one message at a time. Failed
+ * messages are retried with exponential backoff, from 5 s to 10 min.
  *
  * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the scheduler that
  * takes over sends the message again.
@@ -87,7 +88,10 @@ export class AlarmSender {
     await Promise.all(this.#tries);
   }
 
-  /** Drops the state of idle receivers. Call this when another process takes over sending. */
+  /**
+   * Forgets the pending retries and send times of all receivers, except those to which a message is being sent now.
+   * Call this instead of `send` while this scheduler is not the one that sends alarms.
+   */
   pause(): void {
     for (const [name, { isBusy }] of this.#receivers) if (!isBusy) this.#receivers.delete(name);
   }
@@ -151,7 +155,7 @@ export class AlarmSender {
     }
   }
 
-  /** Resolves with the reason if the message was not delivered. */
+  /** Sends a message once. Resolves with undefined if it was delivered, and otherwise with the error text. */
   async #deliver(name: string, message: AlarmMessage): Promise<string | undefined> {
     try {
       await this.#outlet.send(name, message);

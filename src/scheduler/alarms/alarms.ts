@@ -29,7 +29,7 @@ export const alarmsRetentionMs: number = 30 * 24 * 3_600_000;
 /** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;
 const reopenMs = 1_000;
-/** Each check reads the error messages of at most this many dead runs from the log. */
+/** Maximum number of dead runs whose error messages are read from the log in one check. */
 const errorsMax = 20;
 /** Maximum total size of the alarms in one response. Keeps the response within the frame size limit. */
 const answerBytesMax = 512 * 1024;
@@ -38,7 +38,10 @@ export interface AlarmOptions {
   readonly outlet: AlarmOutlet;
   /** Default: 5 seconds. */
   readonly checkMs?: number;
-  /** A stall alarm that was started while the process waited for other servers. The scheduler must stop it. */
+  /**
+   * The alarm for a scheduler that can't use its logs. Pass it if it was started before the scheduler, while the
+   * process waited for other servers. The scheduler then uses it instead of creating its own, and stops it at shutdown.
+   */
   readonly stall?: StallAlarm;
 }
 
@@ -81,8 +84,8 @@ export class Alarms {
   }
 
   /**
-   * Waits until the outcome of each notification in flight is recorded in taskd.alarms, then stops. Otherwise the
-   * scheduler that takes over would send these notifications again.
+   * Stops checking and sending alarms. Waits until the outcome of each notification in flight is recorded in
+   * taskd.alarms. Without these records, the scheduler that takes over would send the notifications again.
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -232,7 +235,8 @@ export class Alarms {
 
   #send(): void {
     if (this.#isStopped || this.#log?.isCaughtUp !== true) return;
-    // Only the owner of the first undamaged shard sends. All schedulers agree on who owns each shard.
+    // Only the owner of the first undamaged shard sends. This selects one sender, because all schedulers agree on who
+    // owns each shard.
     if (this.#drivers.find(({ isDamaged }) => !isDamaged)?.state === 'active') this.#sender.send();
     else this.#sender.pause();
   }

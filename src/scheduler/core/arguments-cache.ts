@@ -17,7 +17,7 @@ const chunkBytes = 256 * 1024;
 
 interface Chunk {
   readonly bytes: Uint8Array;
-  /** The same as `bytes.buffer`. `new Uint8Array(memory, …)` is faster than `bytes.subarray(…)`. */
+  /** The same as `bytes.buffer`. `get` creates its views from this, which is faster than `bytes.subarray(…)`. */
   readonly memory: ArrayBuffer;
   /** Number of entries that have not been released. */
   live: number;
@@ -111,7 +111,10 @@ export interface RunArguments {
 
 const noArguments: RunArguments = { arguments: noBytes, argumentsArtifact: '' };
 
-/** Decodes a digest field. Truncates oversized values, so that they can't exceed the frame size limit. */
+/**
+ * Decodes a digest field. A value that is longer than a valid digest is truncated, so that a message that includes it
+ * can't exceed the frame size limit.
+ */
 export function digestIn(value: Uint8Array, { start, end }: Range): string {
   return start === end ? '' : fromUtf8.decode(value.subarray(start, Math.min(end, start + digestTextLength)));
 }

@@ -32,15 +32,17 @@ import type { ShardState } from './shard-state.js';
 
 type StatePart = taskd.SavedState.$Properties;
 
-/**
- * The state is encoded in parts, to limit memory use. These are the maximum numbers of runs and other entries per part.
- */
+/** Maximum number of runs in one `StatePart`. The state is encoded piece by piece, to limit memory use. */
 const partRunsMax = 32_768;
+/** Maximum number of entries other than runs, for example jobs, in one `StatePart`. */
 const partEntriesMax = 256;
 /** Loading one job takes about as long as replaying this many records. */
 const jobWeight = 4;
 
-/** The tables of interned values. Each pair is a table's field in `SavedState` and its column in the run table. */
+/**
+ * The tables of interned values. Each pair names the `SavedState` field in which a table is saved, and the `RunTable`
+ * column that holds indexes into that table.
+ */
 const tables = [
   ['queues', 'queue'],
   ['specs', 'spec'],
@@ -123,8 +125,8 @@ export class Checkpoints {
   }
 
   /**
-   * Returns the offsets of the results in `shard` that our own jobs and runs use as inputs. Inputs can come from any
-   * shard.
+   * Returns the offsets of the run results in the log of `shard` that this state's jobs and runs use as inputs. `shard`
+   * can be this state's own shard or another one.
    */
   inputsFrom(shard: number): number[] {
     const { jobs, relations } = this.#state;
@@ -250,7 +252,7 @@ interface Decoded extends Record<(typeof tables)[number][0], taskd.SavedKey[]> {
   readonly order: taskd.SavedOrder | null;
 }
 
-/** Divides the entries of one field among parts. */
+/** Converts each entry with `saved`, and yields `StatePart`s that have up to `partEntriesMax` entries in `field`. */
 function* partsOf<F extends keyof StatePart, T>(
   field: F,
   entries: Iterable<T>,

@@ -15,7 +15,7 @@ const { RecordType, Missed, Overlap, SkipReason } = taskd;
 /** A job with `missed: 'all'` counts as catching up when a fire is overdue by more than this. */
 const catchUpMs = 1_000;
 
-/** The part of `Decider` that collects decision records about jobs. */
+/** The interface through which `JobDecider` hands its decision records to `Decider`. */
 export interface JobDecisions {
   readonly room: number;
   readonly fireRoom: number;
@@ -55,7 +55,9 @@ export class JobDecider {
     this.#review = new PlanReview(state.jobs, planner);
   }
 
-  /** Returns true if there is more to decide at once. */
+  /**
+   * Makes the decisions that are due. Returns true if `PlanReview` has work left, and needs another call immediately.
+   */
   decide(wallMs: number, monoMs: number): boolean {
     this.#wallMs = wallMs;
     this.#plan();
@@ -66,13 +68,15 @@ export class JobDecider {
     return this.#review.hasMore;
   }
 
-  /** Call this when the job's timer has fired. */
+  /** Marks the job as due. Call this when the job's timer has expired. */
   due(index: number): void {
     this.#state.jobs.at(index).timer = 0;
     this.#dueJobs.add(index);
   }
 
-  /** Forgets which jobs are due, because `Owner.drop` sets new timers for them. */
+  /**
+   * Forgets which jobs are due. Call this with `Owner.drop`, which sets new timers for these jobs, so no fire is lost.
+   */
   drop(): void {
     this.#dueJobs.clear();
   }
@@ -139,7 +143,10 @@ export class JobDecider {
     }
   }
 
-  /** Fires due jobs. If a job already has too many unfinished runs (see `overlaps`), its fire is skipped. */
+  /**
+   * Fires due jobs. If a job already has too many runs (see `overlaps`), its fire is skipped, unless the job is
+   * catching up (see `#catchingUp`).
+   */
   #fire(): void {
     const { jobs } = this.#state;
     if (jobs.unblocked.size > 0) {
@@ -149,7 +156,7 @@ export class JobDecider {
     for (const index of this.#dueJobs) {
       if (this.#decisions.fireRoom <= 0) return;
       const job = jobs.at(index);
-      // Skip a job that was changed or deleted in the meantime. Any newly planned fire has its own timer.
+      // Ignore a job that was changed or deleted after its timer expired. Any newly planned fire has its own timer.
       if (job?.nextFireMs === undefined || job.timer !== 0) {
         this.#dueJobs.delete(index);
         continue;
@@ -177,8 +184,8 @@ export class JobDecider {
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
       if (job.isPending || job.proposals.length > 0) continue;
-      // Delay the fire until the job's overlap rule allows another run. If the fire were skipped, the upstream jobs
-      // might never trigger another fire, and their latest results would go unprocessed.
+      // Delay the fire until the job's overlap rule allows another run, unless that rule is OVERLAP_SKIP. Skipping the
+      // fire could leave the latest upstream results unprocessed, because the upstream jobs might never succeed again.
       if (overlaps(job) && job.policy.overlap !== Overlap.OVERLAP_SKIP) {
         woken.delete(job);
         blocked.add(job);
@@ -194,7 +201,8 @@ export class JobDecider {
 
   #fired(job: Job, { fireMs, nextFireMs, merged, skip }: Fire, inputs?: taskd.Input.$Properties[]): void {
     const reason = skip ?? (overlaps(job) ? SkipReason.SKIP_OVERLAP : undefined);
-    // RunScheduled and FireSkipped have the same fields. The generated encoder is too slow for 100,000 fires at once.
+    // Encode by hand, because the generated encoder is too slow for 100,000 fires at once. The same code serves
+    // RunScheduled and FireSkipped: their fields are the same, except that only FireSkipped has `reason`.
     const fields = this.#fields;
     const rest = inputs === undefined ? undefined : taskd.RunScheduled.encode({ inputs }).finish();
     fields.begin(7 * fieldBytesMax);

@@ -1,13 +1,14 @@
 /**
- * Ensures that runs of the same job never execute at the same time. One run of the job has the *turn*, and only this
- * run may be leased. Other runs that are due are parked: they wait in the list `Job.parked` and have the flag PARKED.
+ * Ensures that runs of the same job never execute at the same time, unless the job allows overlaps. One run of the job
+ * has the *turn*, and only this run may be leased. Other runs that are due are parked: they wait in the list
+ * `Job.parked` and have the flag PARKED.
  *
  * A run that must wait for its next try releases the turn, so that it doesn't block the job. It requests the turn again
  * when that try is due. In logs written under the oldest replay rules (`replayRulesFirst`), the run keeps the turn
  * while it waits.
  *
- * Two kinds of run don't need the turn: parts (see part-group.ts), because their parent holds it, and runs of a job
- * that allows overlaps.
+ * Two kinds of run don't need the turn: runs of a job that allows overlaps, and parts (see part-group.ts). A part's
+ * parent holds the turn for it.
  *
  * The log doesn't say when a run became due, because the owner's clock decides this. So a process that only replays the
  * log may give the turn to a different run than the owner did. `take` corrects this when a RunLeased shows which run
@@ -72,8 +73,8 @@ export class JobTurns {
   }
 
   /**
-   * Updates `Job.occupancy` after a lease was returned unstarted. The run still counts towards `occupancy` only if it
-   * has no earlier attempt and no lost lease.
+   * Updates `Job.occupancy` after a lease was returned unstarted. The run stays counted only if it is again waiting for
+   * its first attempt: it has no earlier attempt and no lost lease. A waiting backfill is never counted.
    */
   returned(row: number): void {
     const { runs } = this.#state;

@@ -66,18 +66,18 @@ for (const type of [
   writers[type] = byOwner;
 }
 
-/** The run or job affected by the last applied record, if that record was a decision. */
+/** The run or job that the last replayed record was about, if that record was a decision of the current epoch. */
 export interface DecisionTarget {
-  /** Id of the run, or -1. Only set for decisions of the current epoch. */
+  /** Id of the run, or -1 if there is none. In a series of RunPart records, only the last one sets this. */
   decidedRun: number;
-  /** Only set for decisions of the current epoch. */
+  /** The job, or undefined if there is none. */
   decidedJob: Job | undefined;
 }
 
 /**
  * Applies records to the state, through the state machines for runs and jobs. The result is deterministic: it depends
  * only on the state, the record, and the class and append time of the record's batch. A malformed record never causes
- * an exception. It is *void*, which means that it has no effect.
+ * an exception. A record that has no effect is called *void*.
  */
 export class Replayer {
   readonly #state: ShardState;
@@ -270,7 +270,8 @@ export class Replayer {
       this.target.decidedRun = refused.run;
       return this.runs.refused(refused.run, offset, appendMs);
     }
-    // The messages of all other types have the same fields with the same numbers, so LeaseReturned can decode them.
+    // The remaining types are LeaseReturned, LeaseLost, LeaseBegun and AttemptTimedOut. They have the same fields with
+    // the same numbers, so one decoder reads them all.
     const message = decode(taskd.LeaseReturned, value);
     if (message === undefined || !this.#isCurrentEpoch(message.epoch)) return false;
     const { run, token } = message;
@@ -306,10 +307,10 @@ export class Replayer {
   }
 
   /**
-   * Makes the record's writer the owner of the shard. The generation counts how often the shard has been acquired, and
-   * the Acquire must contain the current generation + 1. A lower number means that another process has acquired the
-   * shard in the meantime. A higher number is refused too, because a jump to the maximum value would leave no
-   * generation for the next owner.
+   * Makes the record's writer the owner of the shard. The generation counts how often the shard has been acquired. The
+   * Acquire is ignored unless it contains the current generation + 1. A lower number means that another process has
+   * acquired the shard in the meantime. A higher number is invalid: if jumps were allowed, one record could jump to the
+   * maximum value and leave no generation for the next owner.
    */
   #acquired(message: taskd.Acquire | undefined, offset: number): boolean {
     const { ownership } = this.#state;
@@ -334,7 +335,9 @@ export class Replayer {
     return true;
   }
 
-  /** Refuses a malformed proposal. Ignoring it isn't enough, because a client may be waiting for the answer. */
+  /**
+   * Refuses a client's malformed change to a job or app. Stores the refusal, because the client may be waiting for it.
+   */
   #malformed(offset: number): boolean {
     return this.#refused(offset, ErrorCode.MALFORMED, 'the record is malformed');
   }

@@ -16,7 +16,7 @@ export const ladderDefaultMs: readonly number[] = [
 ];
 export const attemptsMax = 100;
 export const ladderLevelsMax = 32;
-/** Maximum size of an encoded RetryPolicy. A policy with `ladderLevelsMax` delays still needs much less. */
+/** Maximum size of an encoded RetryPolicy. Even a policy with `ladderLevelsMax` delays is much smaller than this. */
 export const retryBytesMax = 1_024;
 export const delayMsMax: number = 7 * 24 * hour;
 export const timeoutMsMax: number = 7 * 24 * hour;
@@ -56,7 +56,7 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   } else if (timeoutMs > timeoutMsMax) {
     problem = `the timeout is ${timeoutMs} ms; at most ${timeoutMsMax} (7 days) are allowed`;
   }
-  // The ladder of a refused run is never used, so it isn't kept.
+  // A spec with a problem gets the default delays instead of its own. Its runs are refused, so they never use them.
   return { attemptsMax: attempts, delaysMs: problem === '' ? delaysMs : ladderDefaultMs, timeoutMs, problem };
 }
 

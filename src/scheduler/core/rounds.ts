@@ -1,9 +1,10 @@
 /**
  * Prevents a job with several upstream jobs (its *inputs*) from combining results of different rounds.
- * - A *source* is a common ancestor of two or more inputs.
+ * - A *source* is a job on which two or more inputs depend, directly or indirectly. An input counts as depending on
+ *   itself.
  * - A *round* is one success of a source, with the downstream runs that it triggers.
- * - An input is *behind* if the latest round hasn't reached it yet, or failed on the way. The input's last success then
- *   belongs to an earlier round.
+ * - An input is *behind* if it has not succeeded in the latest round: its run is still to come or unfinished, or a run
+ *   on the path from the source has failed. The input's last success then belongs to an earlier round.
  */
 import type { Job } from './job-table.js';
 
@@ -15,7 +16,8 @@ export interface Edge {
 }
 
 /**
- * Returns a job's dependencies. An entry is undefined if the upstream job doesn't exist or isn't shared with the app.
+ * Returns a job's dependencies. An entry is undefined if the upstream job doesn't exist, or isn't shared with the app
+ * of the job whose inputs are being checked.
  */
 export type EdgesOf = (job: Job) => readonly (Edge | undefined)[];
 
@@ -35,12 +37,13 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
     if (known.has(job)) return known.get(job)!;
     // Guard against infinite recursion. Concurrent changes by two clients can create a dependency cycle.
     known.set(job, false);
-    // If the inputs reach this source's ancestors only through the source itself, rounds begin at this source. So the
-    // source is never behind.
+    // Rounds begin at a source if every path from an input to the source's upstream jobs passes through the source. The
+    // latest success of such a source defines the latest round, so that source is never behind.
     if (sources.has(job) && !isBypassed(job)) return false;
     const edges = edgesOf(job);
-    // Expect a fire only if every upstream job has a new success or is behind. An upstream job on an unrelated schedule
-    // might not run in this round.
+    // The job is behind if it is expected to fire, or if its newest run hasn't succeeded. Expect a fire only if every
+    // upstream job has an unconsumed success or is itself behind. Any other upstream job may be on an unrelated
+    // schedule, and might not run in this round.
     const willFire = edges.length > 0 && edges.every((edge) => edge && (edge.isUnused || isBehind(edge.job)));
     known.set(job, willFire || job.newestRun > (job.success?.run ?? -1));
     return known.get(job)!;

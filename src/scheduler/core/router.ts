@@ -26,16 +26,18 @@ interface Choice {
  * Chooses the worker for a run whose ready queue has a route. Other queues use `SessionTable.pick`.
  *
  * `consistent-hash` and `failover` are *sticky*: they rank the workers, and a run waits for the top-ranked one even if
- * it is busy. Other strategies choose among the workers with room. Workers in the route's zone come first.
+ * it is busy. Other strategies choose among the workers that have room for another lease. All strategies prefer workers
+ * in the route's zone.
  */
 export class Router {
   readonly #sessions: SessionTable;
   readonly #pickers: PickerSource;
-  /**
-   * Cached pickers, by app, processor and route. The route's bucket is ignored, so that all buckets share one picker.
-   */
+  /** Cached pickers, by app, processor and route. Routes that differ only in `Route.bucket` share one picker. */
   readonly #made = new Map<string, Picker | undefined>();
-  /** Sticky strategies and broadcasts wait until this time, so that all workers can reconnect to a new owner. */
+  /**
+   * Sticky strategies and broadcasts choose no worker before this time (monotonic clock). When the shard has a new
+   * owner, this gives all workers time to reconnect first.
+   */
   settledMs = 0;
   readonly #choices = new WeakMap<ReadyQueue, Choice>();
 

@@ -18,7 +18,10 @@ const { RunState, Overlap } = taskd;
 
 const fromUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Applies the records that create runs, and those that split and join them. `RunMachine` handles the rest. */
+/**
+ * Applies the records that create runs, and those that split a run into parts or join the parts. `RunMachine` applies
+ * all other records about runs.
+ */
 export class RunCreator {
   readonly #state: ShardState;
   readonly #machine: RunMachine;
@@ -48,7 +51,8 @@ export class RunCreator {
     if (key !== '' && this.#isDuplicate(record.offset, queues.app(fields.appId).idempotencyKeys?.find(key, appendMs))) {
       return false;
     }
-    // Don't store an overlong processor name: its run is refused, but stays in memory for some time.
+    // Don't store an overlong processor name. The run will be refused, but even a refused run stays in memory for some
+    // time, and would keep the name there.
     const isNamed = isRead && processor.end - processor.start <= nameLengthMax;
     const queue = isNamed
       ? queues.intern(fields.appId, value, processor.start, processor.end, isArtifact)
@@ -252,7 +256,10 @@ export class RunCreator {
     return row;
   }
 
-  /** Creates a run of the current version of `job`. The run takes over a reference to `queue`. */
+  /**
+   * Creates a run of the current version of `job`. The caller must have retained `queue`, and the run takes over that
+   * reference.
+   */
   #createOf(job: Job, queue: number, id: number, appendMs: number): number {
     const { runs, specs } = this.#state;
     specs.retain(job.spec);
@@ -280,7 +287,8 @@ export class RunCreator {
   }
 
   /**
-   * Creates a run with the settings and arguments of the run `model`. The new run takes over a reference to `queue`.
+   * Creates a run with the settings and arguments of the run in row `model`. The caller must have retained `queue`, and
+   * the new run takes over that reference.
    */
   #createLike(model: number, id: number, queue: number, appendMs: number): number {
     const { runs, specs, jobs, relations } = this.#state;

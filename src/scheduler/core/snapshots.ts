@@ -32,8 +32,8 @@ export interface RunSnapshot {
   /** Offset of the record that contains the arguments. `argumentsOf` extracts them. */
   readonly argumentsAt: number;
   /**
-   * Offset of the record that ended the run's last attempt (RunReport, LeaseLost, RunRefused …), or -1. That record
-   * contains the result and the error.
+   * Offset of the record that ended the run or its last attempt (RunReport, LeaseLost, RunRefused …), or -1. The run's
+   * result or error is read from that record.
    */
   readonly causeAt: number;
   /** What the run waits for, as text for users, or empty. */
@@ -64,10 +64,7 @@ export interface JobSnapshot {
   readonly paused: boolean;
   readonly nextFireMs: number | undefined;
   readonly fires: number;
-  /**
-   * Number of scheduled times that created no run, either because earlier runs hadn't ended or because the time was
-   * missed.
-   */
+  /** Total number of fires that created no run. `skippedByReason` has the count for each `SkipReason`. */
   readonly skipped: number;
   /** The reason for the most recent refusal of a change to the job, or empty. Cleared when a JobPut is accepted. */
   readonly refusal: string;
@@ -80,7 +77,7 @@ export interface JobSnapshot {
   readonly waitsFor: string;
 }
 
-/** The answer to a JobPut, JobPause, JobResume or JobDelete. */
+/** Says whether a client's change was accepted or refused. Examples of changes: JobPut, JobDelete, AppLimits. */
 export interface Verdict {
   readonly accepted: boolean;
   /** The `ErrorCode` of a refusal, or 0. */
@@ -90,9 +87,9 @@ export interface Verdict {
 
 export interface RunFilter {
   readonly appId: number;
-  /** Empty: runs in all states. */
+  /** Selects only runs in one of these states. If empty, the state doesn't matter. */
   readonly states: readonly taskd.RunState[];
-  /** Name of a job. Empty: runs of all jobs, and runs without a job. */
+  /** Selects only runs of the job with this name. If empty, runs of any job and runs without a job are selected. */
   readonly job: string;
   /** Selects only runs whose id is below this value. Undefined: start with the newest run. */
   readonly before: number | undefined;

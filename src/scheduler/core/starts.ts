@@ -11,17 +11,17 @@ import type { ShardState } from './shard-state.js';
  * a worker *announces* each start to the owner before it calls the processor. If the worker's process ends, leases
  * without an announcement are ended with LeaseReturned instead of LeaseLost.
  *
- * An announcement can get lost when the connection is reset. The owner would then assume that the run never started,
- * and lease it again. But a run that allows only one attempt must never start twice. So the lease of such a run is
- * *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun record, and gives permission
- * once the record is on disk. Later owners of the shard see this record too.
+ * An announcement can get lost when the connection is reset. If the owner relied on announcements alone, it could then
+ * lease a run again that has already started. But a run that allows only one attempt must never start twice. So the
+ * lease of such a run is *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun record,
+ * and gives permission once the record is on disk. Later owners of the shard see this record too.
  */
 export class Starts {
   readonly #state: ShardState;
   readonly #sessions: SessionTable;
   readonly #inFlight: DecisionsInFlight;
   readonly #effects: EffectQueue;
-  /** Guarded leases that workers want to start: run id → token. */
+  /** The guarded leases for which a worker has asked permission to start. Maps run id to lease token. */
   readonly requested: Map<number, number> = new Map<number, number>();
 
   constructor(state: ShardState, sessions: SessionTable, inFlight: DecisionsInFlight, effects: EffectQueue) {
@@ -43,7 +43,7 @@ export class Starts {
     this.#effects.add({ kind: 'begun', sessionId: session.info.sessionId, token: runs.lease.get(row) });
   }
 
-  /** True for a leased run whose start the worker has announced. The worker won't start it again. */
+  /** True if the worker has announced the start of this leased run. The worker won't start the same lease again. */
   isAnnounced(row: number): boolean {
     const { runs } = this.#state;
     const session = this.#sessions.at(runs.holder.get(row));
@@ -63,9 +63,11 @@ export class Starts {
   }
 
   /**
-   * Visits the runs that have left their ready queue but have not started. Either their lease is being written, or they
-   * wait at a worker. Users see these runs as READY. Also visits broadcasts that wait for their first worker.
-   * With `appId`, visits only the runs of that app.
+   * Calls `visit` for each run that is outside its ready queue, but has not started:
+   * - Runs whose lease is being written, and leased runs that wait at a worker. Users see both as READY.
+   * - Broadcasts that wait for their first worker.
+   *
+   * If `appId` is given, visits only the runs of that app.
    */
   eachUnstarted(appId: number | undefined, visit: (row: number) => void): void {
     const { runs, queues } = this.#state;
