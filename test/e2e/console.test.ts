@@ -283,7 +283,7 @@ async function searchHistory(t: Test, cluster: Cluster, client: TaskdClient): Pr
   });
   await page.getByLabel('Worker').focus();
   for (const key of ['Escape', 'j', 'Enter']) await page.keyboard.press(key);
-  await shown(page, 'only the beginning of these 20 kB');
+  await shown(page, 'Full size: 20 kB');
   t.ok(await button(page, 'Run again').isDisabled(), 'incomplete arguments are not submitted again');
 }
 
