@@ -178,3 +178,7 @@ t.test('random text is parsed or refused with a known error, and written duratio
     { seed, numRuns: 300 },
   );
 });
+
+t.test('a long period with a fraction is not mistaken for one finer than a millisecond', async (t) => {
+  t.equal(parsePeriod('365.1d'), 31_544_640_000);
+});

@@ -260,7 +260,7 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     metrics.gauge('delay_stuck_targets', help, () => this.stuck.count);
     metrics.counter(
       'delay_parked_total',
-      'Due records sent back to a higher delay level, because their target accepts no records',
+      'Due records sent back to a fixed-wait delay level, because their target accepts no records',
       () => this.parked,
     );
     this.lateness.register(metrics);

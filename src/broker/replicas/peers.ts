@@ -121,6 +121,7 @@ export class Peers implements LinkHost {
       else if (this.#logged.add(error.message))
         this.#runtime.logger.error({ reason: error.message }, 'another broker refused the connection');
     }
+    if (link.answer !== undefined && this.#refusals.size === 0) this.#logged.clear();
     if (link.answer !== undefined) this.#member?.set.connected();
     this.onMet();
   }
