@@ -8,13 +8,13 @@ const testDeadlineMs = 30_000;
 /** An active alarm. */
 export interface Alarm {
   /**
-   * For an app: `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`. For a scheduler: `stalled` or
-   * `unregistered`.
+   * The type of alarm. About an app: `dead`, `slow`, `skipped`, `noWorker`, `queueLength` or `queueAge`. About a
+   * scheduler: `stalled` or `unregistered`.
    */
   readonly kind: string;
   /** The scheduler's node id. Set only in an alarm about a scheduler. */
   readonly server?: string;
-  /** Empty in an alarm about a scheduler. */
+  /** The app's name. Empty in an alarm about a scheduler. */
   readonly app: string;
   /** The job's name, or empty. */
   readonly job: string;
@@ -30,9 +30,9 @@ export interface Alarm {
    * - Other kinds: when the oldest ready run was due.
    */
   readonly sinceMs: number;
-  /** The beginning of the run's error, or empty. */
+  /** Why the run failed, cut to 300 characters. Empty if there is no error. */
   readonly error: string;
-  /** The limit that was exceeded: milliseconds, or a number of runs. 0: none. */
+  /** The limit that was exceeded, in milliseconds or as a number of runs. 0 if the alarm involves no limit. */
   readonly limit: number;
   /** Number of ready runs when the alarm began. */
   readonly ready: number;
@@ -43,7 +43,7 @@ export interface AlarmReceiver {
   readonly name: string;
   /** Why the last message could not be delivered. Empty if delivery succeeded. */
   readonly error: string;
-  /** 0 if `error` is empty. */
+  /** When deliveries to this receiver began to fail. 0 if `error` is empty. */
   readonly failingSinceMs: number;
   /** Number of unsent notifications. Each one announces the start or end of an alarm. */
   readonly waiting: number;

@@ -13,7 +13,9 @@ export interface AppPlacement {
   readonly appId: number;
   /** The app's home shard. */
   readonly shard: number;
-  /** Set if the app uses extra shards, or if `apps.split` has pinned it to one shard. */
+  /**
+   * The shards that the app uses. Set only if it has extra shards, or if `apps.split(name, 1)` keeps it in one shard.
+   */
   readonly split?: AppSplit;
 }
 
@@ -34,8 +36,9 @@ export interface AttachedWorker {
   /** Current number of leases. */
   readonly leases: number;
   readonly processors: readonly string[];
-  /** `tags` and `zone` are each absent if the worker didn't set them. */
+  /** The worker's tags. Absent if it has none. */
   readonly tags?: readonly string[];
+  /** The worker's zone. Absent if it has none. */
   readonly zone?: string;
   /** The worker's address as the scheduler sees it. */
   readonly peer: string;
@@ -54,6 +57,7 @@ export interface AppStats {
   readonly submittedTotal: number;
   readonly succeededTotal: number;
   readonly failedAttemptsTotal: number;
+  /** Number of attempts whose worker disappeared. */
   readonly lostTotal: number;
   readonly cancelledTotal: number;
   readonly replayedTotal: number;
@@ -121,15 +125,16 @@ export class Apps {
     });
   }
 
-  /** Rejects with NOT_FOUND if the app has never been used. */
+  /** Returns the app's run counts and connected workers. Rejects with NOT_FOUND if the app has never been used. */
   async stats(appName: string): Promise<AppStats> {
     return this.#schedulers.using(appName, false, undefined, (app) => statsOf(this.#schedulers, app));
   }
 
   /**
-   * Spreads the app's new runs over `groups` shards, so that several schedulers share its work. The number of shards
-   * stays fixed until `merge` is called, so passing 1 prevents automatic splits. Resolves with the shards, home shard
-   * first. Rejects with CONFLICT if the app has limits.
+   * Spreads the app's new runs over several shards, so that several schedulers share its work. `groups` is the number
+   * of shards. It stays fixed until the next `split` or `merge`, so passing 1 prevents automatic splits. Resolves with
+   * the shards, home shard first. Rejects with CONFLICT if `groups` is above 1 and the app has limits (see
+   * `setLimits`).
    */
   async split(appName: string, groups: number): Promise<readonly number[]> {
     checkInteger(groups ?? null, 'groups', 1, appShardsMax);

@@ -15,8 +15,8 @@ import { type BatchHeader, bodyIsIntact, headerBytes, readHeader } from '../batc
 
 export interface BatchStreamEvents {
   /**
-   * A complete batch with valid CRCs. `bytes` is a view that is valid only until this callback returns. Return false to
-   * receive no more batches.
+   * Called for each complete batch with valid CRCs. `bytes` is a view that is valid only until this callback returns.
+   * Return false to receive no more batches.
    */
   batch(header: BatchHeader, bytes: Uint8Array): boolean;
   /**
@@ -26,7 +26,10 @@ export interface BatchStreamEvents {
   ending(nextOffset: number): void;
 }
 
-/** An idle buffer, kept for reuse. Allocating a buffer for each batch would take 10 % of a consumer's time. */
+/**
+ * An idle buffer, shared by all streams, for batches that span several parts. Allocating a buffer for each such batch
+ * would take 10 % of a consumer's time.
+ */
 let spare: ArrayBufferLike | undefined;
 const spareBytesMax = 2 * 1024 * 1024;
 
@@ -68,7 +71,7 @@ export class BatchStream {
     this.#events = events;
   }
 
-  /** What was wrong with the payload. All batches before the problem were delivered. */
+  /** What was wrong with the payload, or undefined if nothing was. All batches before the problem were delivered. */
   get problem(): string | undefined {
     return this.#problem;
   }
@@ -126,7 +129,7 @@ export class BatchStream {
     if (typeof header === 'string') return this.#break(header);
     const end = this.#done + header.length;
     if (end > this.#payloadBytes) return this.#break('short');
-    // Offsets in a log are contiguous.
+    // Offsets in a log are contiguous, so a batch that starts above the expected offset means that records are missing.
     if (header.baseOffset > this.#nextOffset) return this.#break('order');
     if (end === this.#payloadBytes) {
       this.#events.ending(Math.max(this.#nextOffset, header.baseOffset + header.recordCount));

@@ -16,8 +16,8 @@ interface Sample {
 /** Clock skew up to this value is ignored. */
 const agreeMs = 20;
 /**
- * Skew above this value means that one of the clocks is wrong and may be corrected at any moment. The broker's time
- * must then be sampled again.
+ * Skew above this value means that one of the clocks is wrong and could be corrected at any moment. With such a skew, a
+ * sample of the broker's time is trusted only for `freshMs`.
  */
 const doubtMs = 1_000;
 /** If the brokers' clock is ahead by more than this, `delayFrom` trusts the local clock instead. */
@@ -42,8 +42,8 @@ export class BrokerClock {
   }
 
   /**
-   * Records the broker's time from the response to a request sent at `askedMs` (monotonic). Older brokers don't send
-   * `brokerMs`.
+   * Records `brokerMs`, the broker's time in a response that has just arrived. `askedMs` is the local monotonic time at
+   * which the request was sent. Does nothing if `brokerMs` is missing, as it is from brokers of older releases.
    */
   heard(brokerMs: number | null | undefined, askedMs: number): void {
     if (!brokerMs) return;
@@ -60,7 +60,10 @@ export class BrokerClock {
     else this.#sample = { brokerMs, monoMs, errorMs };
   }
 
-  /** True if the skew exceeds `doubtMs` and the last sample is older than `freshMs`. */
+  /**
+   * True if the caller should get a new sample of the broker's time: the skew exceeds `doubtMs`, and the last sample is
+   * older than `freshMs`.
+   */
   get isDoubtful(): boolean {
     const now = this.now();
     if (this.#sample === undefined || now.monoMs - this.#sample.monoMs <= freshMs) return false;
@@ -78,8 +81,8 @@ export class BrokerClock {
   /**
    * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
    *
-   * If the brokers' clock is more than `aheadMsMax` ahead, local time is used instead. With broker time, if that
-   * clock were years ahead and then corrected, the record's due time would still be years away.
+   * If the brokers' clock is more than `aheadMsMax` ahead, returns local time instead. This protects against a broker
+   * clock that is years ahead and is later corrected: a due time based on that clock would then be years away.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

@@ -38,8 +38,8 @@ export interface ClientOptions {
   /** Identifies this client in broker logs and for quotas. Default: a random name. */
   readonly clientId?: string;
   /**
-   * Time limit for storing a submitted run or a change to a job or run, in milliseconds. Until then the client retries,
-   * for example while the broker's disk is full. Default 2 minutes.
+   * Time limit for storing a submitted run, or a change to a job or run, in milliseconds. The client retries within
+   * this limit, for example while the broker's disk is full. Default 2 minutes.
    */
   readonly deliveryTimeoutMs?: number;
   /**
@@ -61,7 +61,7 @@ const clientOptions: OptionNames<ClientOptions> = {
   codec: true,
 };
 
-/** `close` waits this long for unsent records, even if their delivery timeout is longer. */
+/** `close` waits at most this long for pending records to be stored, even if their delivery timeout is longer. */
 const closeWaitMs = 5_000;
 
 /** A registered instance of a service. */
@@ -84,7 +84,7 @@ export interface ClientNetwork extends SchedulerNetwork {
   /** Access to brokers for producers and consumers. */
   brokerNetwork(): BrokerNetwork;
   nodes(): Promise<readonly NodeInfo[]>;
-  /** Waits up to 5 seconds for submitted records, then closes all connections. */
+  /** Waits up to 5 seconds for pending records to be stored, then closes all connections. */
   close(): Promise<void>;
 }
 
@@ -150,7 +150,8 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   callerTo(address: Address): ReturnType<Connections['to']> {
-    // Watch for a hung broker, because the scheduler may share a process with a replicated broker.
+    // `address` is a scheduler's, but that scheduler might run in the process of a replicated broker. If that process
+    // hangs, the watch resets the connection, so that the call can be retried.
     this.#leading.watch();
     return this.#connections.to(address);
   }

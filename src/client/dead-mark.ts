@@ -1,6 +1,6 @@
 /**
  * Stored dead letters can't be modified, so their status is tracked by *marks*: extra records appended to the same
- * partition. Each mark changes the status of the dead letters that it lists:
+ * partition. They are unrelated to the marks of `log-mark.ts`. A mark changes the status of the dead letters it lists:
  * ```
  *   WAITING ── replaying ──► (in doubt) ── replayed ──► GONE          WAITING ── purged ──► GONE
  * ```
@@ -69,14 +69,16 @@ export interface OpenReplay {
 }
 
 /**
- * After this time a *replaying* mark no longer blocks other replays. By then, the replay that wrote it has ended or has
- * hit its delivery timeout.
+ * A *replaying* mark expires this long after it was written, and then no longer blocks other replays. By then, the
+ * replay that wrote it has ended or has hit its delivery timeout.
  */
 export const replayMs = 120_000;
 
-/** All marks of one partition. */
+/** The status of one partition's dead letters, built from the marks in that partition. */
 export class Marks {
+  /** Offsets of the dead letters that were replayed or purged. */
   readonly gone: Set<number> = new Set<number>();
+  /** Dead letters whose replay has begun but not finished, by offset. */
   readonly open: Map<number, OpenReplay> = new Map<number, OpenReplay>();
   /** All records below this offset were passed to `apply`. */
   readTo = 0;

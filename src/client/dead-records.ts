@@ -14,7 +14,7 @@ import { type BrokerNetwork, TopicProducer } from './topic-producer.js';
 export interface ReplayOptions {
   /** Maximum number of records replayed per second. Default 100. */
   readonly perSecond?: number;
-  /** True: returns the ids that would be replayed, without replaying them. */
+  /** If true, `replay` only returns the ids that it would replay. */
   readonly dryRun?: boolean;
 }
 
@@ -43,8 +43,8 @@ export class DeadRecords {
   }
 
   /**
-   * Dead letters that were neither replayed nor purged, oldest first. If there are more than `limit`, the newest ones
-   * are returned. `limit` defaults to 1,000 and is capped at 10,000.
+   * Returns the dead letters that were neither replayed nor purged. If there are more than `limit`, only the newest
+   * `limit` are kept. The result is sorted oldest first. `limit` defaults to 1,000 and is capped at 10,000.
    */
   async list(group: string, filter: DeadFilter = {}, limit = 1_000): Promise<readonly DeadRecord[]> {
     filter = snapshot(filter);
@@ -150,9 +150,9 @@ export class DeadRecords {
   }
 
   /**
-   * The group's dead-letter topics that match the filter. If the filter specifies no topic, the result is limited to
-   * topics that the client's token may read. Rejects with FORBIDDEN if the token may read none of the group's
-   * dead-letter topics.
+   * Returns the group's dead-letter topics that match the filter. If the filter has neither `topic` nor `ids`, topics
+   * that the client's token isn't allowed to read are left out. Rejects with FORBIDDEN if the token isn't allowed to
+   * read any of the group's dead-letter topics.
    */
   async #topics(group: string, filter: DeadFilter): Promise<DeadTopic[]> {
     checkName(group, 'the group');

@@ -65,7 +65,8 @@ export class DeadReplay {
       this.skipped.push({ id: letter.dead.id, why });
       return;
     }
-    // Skip a dead letter that another replay has claimed. Writing a mark for it would block later replays for longer.
+    // Skip a dead letter that another replay has claimed. If we wrote our own *replaying* mark anyway, the dead letter
+    // would stay blocked until that newer mark expired.
     const { clock } = this.#network.topics;
     const blockedMs = this.#topic.marks(letter.partition).blockedMs(letter.offset, clock.at(clock.now()));
     if (blockedMs > 0) {
@@ -78,7 +79,7 @@ export class DeadReplay {
     if ((waiting?.length ?? 1) >= Math.min(lettersMax, this.#perSecond)) await this.#replay(letter.partition);
   }
 
-  /** Replays the dead letters that are still waiting. */
+  /** Replays the dead letters that were passed to `add` and have not been replayed yet. */
   async flush(): Promise<void> {
     for (const partition of this.#waiting.keys()) await this.#replay(partition);
   }

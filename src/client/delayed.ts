@@ -21,7 +21,7 @@ export interface Delay {
   readonly deliverAtMs?: number;
   /** Delay in milliseconds from now. */
   readonly delayMs?: number;
-  /** A delay level of RocketMQ: its name ('1s' to '2h') or its number (1 to 18). */
+  /** One of RocketMQ's 18 fixed delays, by name ('1s' to '2h') or by number (1 to 18). */
   readonly delayLevel?: string | number;
 }
 
@@ -60,9 +60,10 @@ function levelMs(level: string | number): number {
 }
 
 /**
- * Stores a record in the internal topic of a delay level, where it waits until brokers deliver it to `target`. The
- * record is on disk when this resolves. It is delivered once, at `deliverAtMs`, unless it is cancelled with its
- * `delayedId`.
+ * Stores a delayed record in an internal topic, from which brokers later deliver it to `target`. `level` is one of the
+ * internal levels in `base/delay-level.ts`, not a value of the option `delayLevel`. `metadata` describes that level's
+ * topic. The record is on disk when this resolves. It is delivered once, at `deliverAtMs`, unless it is cancelled with
+ * the returned `delayedId`.
  *
  * The producer's delivery timeout, which limits the time for storing the record, starts at `sinceMs`. Rejects with the
  * errors of `Producer.send`, and with NOT_FOUND if the target topic does not exist.
@@ -90,16 +91,16 @@ export async function sendDelayed(
   };
 }
 
-/** The topic of a delay level. Brokers create it when it is first used. @internal */
+/** Returns the topic of an internal delay level. Asks a broker to create the topic if it is missing. @internal */
 export async function openLevel(topics: TopicDirectory, level: number, deadlineMs: number): Promise<TopicMetadata> {
   await topics.ask(openDelayLevel, { level }, deadlineMs);
   return topics.named(delayTopicName(level), deadlineMs);
 }
 
 /**
- * Resolves with true once the cancellation is on disk: the record will not be delivered. False means that there was
- * nothing to cancel: the record was delivered, is being delivered, was cancelled before, or never existed. Throws
- * INVALID for a malformed id.
+ * Cancels a delayed record. Resolves with true once the cancellation is on disk: the record will not be delivered.
+ * False means that there was nothing to cancel: the record was delivered, is being delivered, was cancelled before, or
+ * never existed. Rejects with INVALID for a malformed id.
  * @internal
  */
 export async function cancelDelivery(topics: TopicDirectory, id: string): Promise<boolean> {

@@ -23,16 +23,13 @@ export interface JobChange extends Resettable<RunPolicy & JobPolicy<number | Dat
   readonly cron?: string | null;
   readonly dialect?: Dialect | null;
   readonly zone?: string | null;
-  /** `attemptsMax` and `delaysMs` are separate settings: giving one keeps the other. */
+  /** The retry settings. If you give only one of `attemptsMax` and `delaysMs`, the other keeps its current value. */
   readonly retry?: { readonly [K in keyof Retry]?: Retry[K] | null } | null;
   readonly timeoutMs?: number | null;
   readonly priority?: number | null;
   /** Pauses or resumes the job, like `jobs.pause` and `jobs.resume`. Applied after the other settings. */
   readonly paused?: boolean;
-  /**
-   * The `version` of the job that you want to change. If the job has a different version, the call rejects with
-   * CONFLICT.
-   */
+  /** The `version` that you expect the job to have. If it has a different one, the call rejects with CONFLICT. */
   readonly expectedVersion?: number;
 }
 
@@ -63,8 +60,9 @@ const definitionNames: OptionNames<DefinitionChange> = {
 const changeNames: OptionNames<JobChange> = { ...definitionNames, paused: true, expectedVersion: true };
 
 /**
- * Splits a change into its parts. `definition` is undefined if the change leaves the job's definition untouched. Throws
- * INVALID for an unknown option. The result shares no objects with `change`, which the caller may reuse at once.
+ * Splits a change into `paused`, `expectedVersion` and the remaining settings (`definition`). `definition` is undefined
+ * if there are no such settings. Throws INVALID for an unknown option. The result shares no objects with `change`, so
+ * the caller can modify `change` as soon as this returns.
  */
 export function jobChange(
   change: JobChange,

@@ -14,7 +14,7 @@ export const skipReasons = ['overlap', 'missed', 'merged', 'clock'] as const;
 /** Consecutive fires that created no run. */
 export interface Skip {
   readonly reason: SkipReason;
-  /** Time of the first skipped fire. For 'merged', the time of the fire that they were merged into. */
+  /** Time of the first skipped fire. For 'merged', it is instead the time of the fire whose run replaces them. */
   readonly fireMs: number;
   readonly count: number;
 }
@@ -30,7 +30,10 @@ export interface Job extends RunPolicy, JobPolicy {
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
-  /** The artifact's digest, if the arguments are stored as one. In that case, only `jobs.get` fills in `arguments`. */
+  /**
+   * Set if the arguments are stored as an artifact: the digest of that artifact. The field `arguments` is then empty,
+   * except in a job returned by `jobs.get`.
+   */
   readonly argumentsArtifact?: string;
   readonly cron: string;
   /** Determines how the fields `cron` and `zone` are interpreted. */
@@ -45,19 +48,22 @@ export interface Job extends RunPolicy, JobPolicy {
   readonly nextFireMs?: number;
   readonly fires: number;
   readonly skipped: number;
-  /**
-   * `skips` lists the last 20 skips, oldest first. `skippedBy` counts the skipped fires by reason. Both are absent if
-   * no fire was skipped.
-   */
+  /** The last 20 skips, oldest first. Absent if no fire was skipped. */
   readonly skips?: readonly Skip[];
+  /** Number of skipped fires for each reason. Absent if no fire was skipped. */
   readonly skippedBy?: Readonly<Record<SkipReason, number>>;
   /** For a job with `after`: what its next fire waits for, as text. */
   readonly waitsFor?: string;
   /** Why the last change to the job was rejected. Empty if it was accepted. */
   readonly refusal: string;
-  /** What prevents the job from firing on its schedule, or empty. Being paused or having no schedule doesn't count. */
+  /**
+   * Why the job can't fire or make progress, or empty. Pausing a job, or giving it no schedule, doesn't set this field.
+   */
   readonly problem: string;
-  /** Usually empty. Set if an older release saved the job, and this release would reject it or read it differently. */
+  /**
+   * A warning about a job that an older release saved, if this release would reject the same definition or interpret it
+   * differently. Otherwise empty.
+   */
   readonly warning: string;
 }
 

@@ -12,7 +12,7 @@ import { mayBeStored } from './send-outcome.js';
  *
  * A log can be restored only while the broker is stopped, so a confirmation is valid until the broker restarts. The
  * broker picks a random `startId` at each start, and returns it with the confirmation. The produce request includes
- * this id, and the broker refuses the request if the id is out of date.
+ * this id. If the broker has restarted since, it refuses the request with NOT_READY, and the marks are checked again.
  */
 export class MarkGuard {
   /** Number of batches waiting for their marks to be checked. */
@@ -42,8 +42,9 @@ export class MarkGuard {
   }
 
   /**
-   * Handles a failed produce request by calling `fail` with the batch's error. For retriable errors, `fail` is called
-   * synchronously, because the send queue must see these errors in the order in which they arrived.
+   * Handles a failed produce request by calling `fail` with the batch's error. After FORBIDDEN, the marks are checked
+   * first. After any other error, `fail` is called synchronously, because the send queue must see retriable errors in
+   * the order in which they arrived.
    */
   refused(caller: Caller, marks: readonly LogMark[], error: unknown, fail: (error: unknown) => void): void {
     if (isTaskdError(error, ErrorCode.NOT_READY)) for (const mark of marks) mark.startId = undefined;
@@ -59,7 +60,10 @@ export class MarkGuard {
   }
 }
 
-/** Returns the `startId` shared by all marks, or undefined if the ids differ or a mark is unchecked. */
+/**
+ * Returns the `startId` shared by all marks, or 0 if there are no marks. Returns undefined if the ids differ or a mark
+ * is unchecked.
+ */
 function commonStart(marks: readonly LogMark[]): number | undefined {
   if (marks.length === 0) return 0;
   const { startId } = marks[0]!;
@@ -77,7 +81,8 @@ async function confirmedStart(caller: Caller, marks: readonly LogMark[]): Promis
       if (!(await confirmMarks(caller, unchecked.length > 0 ? unchecked : distinct))) throw dataReplaced();
     } catch (error) {
       if (!isTaskdError(error) || !mayBeStored(error)) throw error;
-      // The check's outcome is unknown, but the batch itself was never sent, so report NOT_SENT.
+      // This error would tell the caller that the batch might have been stored. But only the check was sent, not the
+      // batch, so report NOT_SENT.
       throw new TaskdError(ErrorCode.NOT_SENT, error.message, { retry: Retry.OTHER, cause: error });
     }
   }

@@ -23,8 +23,8 @@ export interface PayloadCodec {
   /** Throws if the bytes are not in this codec's format. */
   decode(bytes: Uint8Array): unknown;
   /**
-   * The module whose default export is this codec: `import.meta.url`, or an absolute path. Only needed for processors
-   * in threads and processes.
+   * Location of the module whose default export is this codec: that module's `import.meta.url`, or its absolute path.
+   * Only needed if a processor runs in its own thread or process.
    */
   readonly file?: string | URL;
 }
@@ -53,7 +53,7 @@ export function encodePayload(value: Payload, what: string, codec?: PayloadCodec
     const limit = `${what} have ${bytes.length} bytes; at most ${payloadBytesMax} are allowed`;
     throw new TaskdError(ErrorCode.TOO_LARGE, `${limit}: store the data as an artifact and pass its digest`);
   }
-  // Copy the caller's bytes, because they may be sent only after the caller has reused them.
+  // Copy the caller's bytes, because the caller might overwrite them before they are sent.
   return bytes === value ? Buffer.from(bytes) : bytes;
 }
 
@@ -121,7 +121,7 @@ export function payloadText(bytes: Uint8Array): string {
   return buffer.toString('utf8');
 }
 
-/** As `decodePayload` without a codec, for text from `payloadText`. */
+/** Parses text from `payloadText` as JSON. Empty text gives `undefined`. Throws INVALID if the text is not JSON. */
 export function parsePayload(text: string, what: string): unknown {
   if (text === '') return undefined;
   try {
@@ -132,7 +132,7 @@ export function parsePayload(text: string, what: string): unknown {
 }
 
 /**
- * The value of a run's result: `undefined` for an empty payload, and the bytes themselves if they can't be decoded.
+ * Decodes a run's result. Returns `undefined` for an empty payload, and the bytes themselves if they can't be decoded.
  */
 export function resultValue(result: Uint8Array, codec?: PayloadCodec): unknown {
   try {

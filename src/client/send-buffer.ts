@@ -12,18 +12,17 @@
  * ```
  *
  * At most `bytesMax` bytes are admitted, and at most `waitingBytesMax` are queued. So a program that never awaits its
- * sends gets BUSY instead of running out of memory. A call that is larger than `bytesMax` is admitted once the buffer
- * is empty.
+ * sends gets BUSY instead of running out of memory. A single call can exceed these limits: an empty buffer admits a
+ * call of any size, and an empty queue accepts a call of any size.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { BufferedCall } from './buffered-call.js';
 
-/**
- * The sends made between one flush (`whenOver`) and the next. `left` counts the sends that are still pending. The
- * callbacks in the field `over` run once this group and all earlier groups have finished.
- */
+/** The calls that arrived between one flush (`whenOver`) and the next. */
 export interface FlushGroup {
+  /** Number of these calls that are still pending. */
   left: number;
+  /** Callbacks to run once all calls in this group and in earlier groups have succeeded or failed. */
   readonly over: (() => void)[];
 }
 
@@ -39,7 +38,7 @@ export class SendBuffer {
   #bytes = 0;
   #waitingBytes = 0;
   #waiting: BufferedCall[] = [];
-  /** New calls join the last group. */
+  /** The flush groups, oldest first. New calls join the last group. */
   #groups: FlushGroup[] = [{ left: 0, over: [] }];
   #roomWaiters: (() => void)[] = [];
 
@@ -77,7 +76,9 @@ export class SendBuffer {
     }
   }
 
-  /** Frees the space of an admitted call. Call this once each of its records is stored or has failed. */
+  /**
+   * Frees the space of an admitted call. Use it once per call, after every record of that call is stored or has failed.
+   */
   leave(call: BufferedCall): void {
     this.#bytes -= call.bytes;
     let admitted = 0;
@@ -113,7 +114,7 @@ export class SendBuffer {
     }
   }
 
-  /** Calls `callback` once a new call would be admitted without waiting. The callback may run synchronously. */
+  /** Runs `callback` once the buffer is not full and no call is waiting. The callback might run synchronously. */
   whenRoom(callback: () => void): void {
     this.#roomWaiters.push(callback);
     this.#notifyRoom();

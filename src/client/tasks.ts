@@ -1,6 +1,7 @@
 /**
- * Types for a program's own processors. One map declares the arguments and result of each processor. `TaskdClient` and
- * `Worker` check names, arguments and results against that map at compile time; nothing here exists at run time.
+ * Types for a program's own processors. A *task map* is a type that maps each processor's name to a `Task`, which
+ * declares its arguments and result. `TaskdClient` and `Worker` check names, arguments and results against the task map
+ * at compile time. Nothing here exists at run time.
  */
 
 /** The arguments of a processor, and the result that it returns. */
@@ -9,7 +10,10 @@ export interface Task {
   readonly result: unknown;
 }
 
-/** Requires every entry of a map to be a `Task`. Written as a mapped type, so that an `interface` can be a map too. */
+/**
+ * Requires every entry of the task map `T` to be a `Task`. This is a mapped type rather than an index signature, so
+ * that `T` can be an `interface`.
+ */
 export type TaskMap<T> = { readonly [P in keyof T]: Task };
 
 /** The default if no map is given: any name, any arguments. */
@@ -55,12 +59,15 @@ type JsonObject<T> = {
 /** Wrap the task map `T` in this type when using a codec. Arguments and results then keep their declared types. */
 export type WithCodec<T> = { readonly [P in keyof T]: T[P] & { readonly hasCodec: true } };
 
-/** The type that arrives when a `V` is sent for task `K`: `V` itself if a codec is used, otherwise `Json<V>`. */
+/**
+ * The type that the receiver gets when a `V` is sent. `K` is an entry of the task map. The result is `V` itself if the
+ * map is wrapped in `WithCodec`, and otherwise `Json<V>`.
+ */
 export type Arriving<V, K> = K extends { readonly hasCodec: true } ? V : Json<V>;
 
 /**
- * The type of a result's value on the client. It is `unknown` if the processor returns bytes, because the client parses
- * any bytes that are valid JSON. Use `Run.result` to get the raw bytes.
+ * The type of a run's `value` on the client, if the processor returns `R`. For bytes it is `unknown`, because the
+ * client tries to decode them, and returns the bytes only if that fails. Use `Run.result` to get the raw bytes.
  */
 export type ResultValue<R, K = unknown> =
   IsAny<R> extends true ? unknown : R extends Uint8Array ? unknown : Arriving<R, K>;
@@ -73,8 +80,8 @@ export type ValueOf<T extends TaskMap<T>, P extends ProcessorName<T>> = [P] exte
 declare const processorOfRun: unique symbol;
 
 /**
- * The id of a run, `shard:offset`. Any string is accepted. An id from `submit` also carries the processor's name in its
- * type.
+ * The id of a run, `shard:offset`. Any string is assignable to this type. For an id from `submit`, `P` is the
+ * processor's name, from which `runs.result` infers the type of the result.
  */
 export type RunId<P extends string = string> = string & { readonly [processorOfRun]?: P };
 

@@ -1,11 +1,11 @@
 /**
  * The TLS certificate and key that the operator supplies as PEM files (`--tls-cert`, `--tls-key`). The files are
- * reloaded periodically, because programs such as certbot replace them. If a new certificate is unusable, a warning is
- * logged once and the old certificate stays in use.
+ * reloaded periodically, because programs such as certbot replace them. If a reload finds a new certificate that is
+ * unusable, expired or not yet valid, a warning is logged once and the old certificate stays in use.
  *
- * Startup fails only if the files are unusable. If the certificate has expired or is not yet valid, the server starts
- * with a warning, because the clock may be wrong after a boot. Refusing to start would also lock out clients that trust
- * the cluster's own certificate authority and never see this certificate.
+ * At startup, unusable files are an error, but a certificate that has expired or is not yet valid only causes a
+ * warning. One reason is that the clock may be wrong after a boot. The other is that the server also has a certificate
+ * from the cluster's certificate authority, and clients that use that one can still connect.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -14,7 +14,7 @@ import type { Logger } from '../../base/logger.js';
 import type { TlsIdentity } from '../../runtime/net.js';
 import { readPem } from '../../runtime/node/pem.js';
 
-/** Extended key usages: TLS server, any. */
+/** OIDs of the extended key usages that allow use by a server: "TLS server" and "any usage". */
 const serverUsages: readonly string[] = ['1.3.6.1.5.5.7.3.1', '2.5.29.37.0'];
 
 export interface CertificateFiles {
@@ -58,7 +58,10 @@ export class OwnCertificate {
     this.#warnIfClientsMayRefuse();
   }
 
-  /** `host` is the advertised host name, if any. Rejects with a `CertificateError`. */
+  /**
+   * Loads the files. Rejects with a `CertificateError` if they are unusable. `host` is the advertised host name, if
+   * any. A warning is logged if the certificate doesn't cover that name.
+   */
   static async open(
     files: CertificateFiles,
     host: string | undefined,

@@ -17,6 +17,7 @@ import { isEveryAddress } from './reachable.js';
 
 /** Interval between renewal checks. Kept short, because a clock correction can make a certificate expire suddenly. */
 const renewalCheckMs = 5_000;
+/** Interval between updates of the list of revoked tokens. */
 const refreshMs = 2_000;
 /** Interval for reloading the certificate and key that the operator supplied (`--tls-cert`, `--tls-key`). */
 const reloadMs = 20_000;
@@ -24,8 +25,8 @@ const dayMs = 86_400_000;
 /** Warn this long before a certificate expires. Certificates issued by taskd are normally renewed much earlier. */
 const warningMs = 14 * dayMs;
 /**
- * An operator's certificate may be so short-lived that `warningMs` would cause a warning before its routine renewal. So
- * warn only if, in addition, less than this fraction of the certificate's lifetime remains.
+ * The expiry warning for an operator's certificate has a second condition: less than this fraction of its lifetime
+ * remains. With `warningMs` alone, a short-lived certificate would cause a warning before each routine renewal.
  */
 const warningShare = 0.25;
 
@@ -81,7 +82,7 @@ export class Protection {
 
   /**
    * Stores a connection string for `taskctl` on this machine. The string lists this server and the name servers in
-   * `others`. Call this method before the server accepts connections.
+   * `others`. Does nothing for a `ClusterMember`. Call this method before the server accepts connections.
    */
   async inviteLocalAdmin({ host, port }: Address, others: readonly Address[] = []): Promise<void> {
     if (this.#cluster instanceof ClusterMember) return;

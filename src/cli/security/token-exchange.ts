@@ -2,11 +2,11 @@
  * Replicates the token list and the cluster's keys to the other brokers. In an *exchange*, two brokers merge their
  * token lists.
  *
- * - Each token command first exchanges lists with a majority. A change is acknowledged only after it has reached a
- *   majority. Any two majorities overlap, so each command sees all acknowledged changes.
- * - A broker without the keys has no list, and doesn't count towards a majority. It may have lost its disk, and some
- *   changes may now exist on only one other broker. So it gets the keys and the list only after all brokers have
- *   answered.
+ * - Each token command first exchanges lists with a majority of the brokers. A change is acknowledged only after it has
+ *   reached a majority. Any two majorities overlap, so each command sees all acknowledged changes.
+ * - A broker without the keys has no list, and doesn't count towards a majority. It might have lost its disk, and then
+ *   an acknowledged change might survive on just one other broker. The list that it gets must include that change. So a
+ *   broker sends the keys and its list only after all other brokers have answered an exchange.
  * - No request can fetch the keys, so a token is not enough to obtain them. A broker only pushes the keys, and only to
  *   the addresses in its own `--brokers`.
  */
@@ -65,8 +65,9 @@ export class TokenExchange implements TokenCopies {
   async repair(): Promise<void> {
     const exchangeAll = (): Promise<Outcome[]> => Promise.all(this.#others.map((other) => this.#exchange(other)));
     const first = await exchangeAll();
-    // If a broker has no keys, exchange again. It may have lost its disk during the first round, and the lists read
-    // before then may lack a change that was on that disk.
+    // If a broker has no keys, exchange with all brokers again. That broker might have lost its disk during the first
+    // round, just after it and a second broker stored a change. If we read the second broker's list before that change,
+    // we don't have the change yet.
     const outcomes = first.includes('keyless') && !first.some(isFailure) ? await exchangeAll() : first;
     if (!outcomes.some(isFailure)) {
       const keyless = this.#others.filter((_, i) => first[i] === 'keyless' && outcomes[i] === 'keyless');

@@ -1,6 +1,6 @@
 /**
- * Commits the progress of partitions. At most one request is in flight, covering all partitions that have advanced.
- * Calls to `commit` in the meantime are coalesced into the next request.
+ * Commits a group member's offsets. `commit` starts a *round*, which sends the offsets of all partitions that have
+ * advanced. Only one round runs at a time. All calls to `commit` during a round share the next round.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { commitPartitionsMax } from '../../base/limits.js';
@@ -14,7 +14,7 @@ import type { OpenPartition } from './open-partition.js';
 export interface Progress {
   readonly partition: OpenPartition;
   readonly offset: number;
-  /** Crash-detection marker, stored with the offset. See `crash-guard.ts`. */
+  /** Text that is stored with the offset, so that the next consumer can detect a crash. See `crash-guard.ts`. */
   readonly note?: string;
 }
 
@@ -63,7 +63,7 @@ export class Committer {
     return this.#following;
   }
 
-  /** Commits exactly these offsets. Rejects if the coordinator refuses any of them. */
+  /** Commits the given offsets at once, even if a round is running. Rejects if the coordinator refuses any of them. */
   async commitExactly(offsets: readonly Progress[], deadlineMs: number): Promise<void> {
     const [refused] = await this.#send(offsets, deadlineMs);
     if (refused !== undefined) throw refused;
@@ -88,7 +88,7 @@ export class Committer {
     if (moved.length > 0) await this.#send(moved, deadlineMs);
   }
 
-  /** Resolves with an error for each refused offset. */
+  /** Sends one commit request. Resolves with an error for each refused offset. */
   async #send(moved: readonly Progress[], deadlineMs: number): Promise<TaskdError[]> {
     const offsets = moved.map(({ partition: { topicId, partition }, offset, note = '' }) => {
       return { topicId, partition, offset, metadata: note };
@@ -99,8 +99,8 @@ export class Committer {
     try {
       answer = await this.#leaders.askCoordinator(this.#group, commitOffsets, request, deadlineMs);
     } catch (error) {
-      // If this member's epoch changed while the request was in flight, UNKNOWN_MEMBER refers to the old epoch. The
-      // error must then not trigger a rejoin.
+      // The event `unknown` makes the member rejoin its group. Skip it if the member's epoch changed while the request
+      // was in flight, because UNKNOWN_MEMBER then refers to the old epoch.
       const isOurs = memberEpoch === this.#events.epoch();
       if (isOurs && isTaskdError(error, ErrorCode.UNKNOWN_MEMBER)) this.#events.unknown();
       throw error;

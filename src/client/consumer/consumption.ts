@@ -28,6 +28,7 @@ export interface ConsumptionEvents {
   stopped(partition: OpenPartition, error: TaskdError): void;
   /** The partition and its topic no longer exist. Reading has ended. */
   gone(partition: OpenPartition): void;
+  /** Reports a problem that doesn't itself stop the consumer. */
   trouble(error: Error, partition: TopicPartition | undefined): void;
 }
 
@@ -114,11 +115,12 @@ export class Consumption {
   }
 
   /**
-   * Stops reading the partition. An offset can be committed only when all earlier records have been handled. So a
-   * queued record is still handled if the handler of a later record has already started. The other queued records are
-   * dropped. Resolves once all of the partition's handlers have finished.
+   * Stops reading the partition, and resolves once all of its handlers have finished.
    *
-   * After half of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
+   * A record can be committed only when all earlier records have been handled. So a queued record is still handled if
+   * the handler of a later record has already started. The other queued records are dropped.
+   *
+   * After 50 % of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
    */
   async drain(partition: OpenPartition, limitMs: number, cause: AbortCause): Promise<void> {
     const { work, reader } = partition;
@@ -156,8 +158,9 @@ export class Consumption {
   }
 
   /**
-   * Calls `trouble` if the partition is stalled: it is full, and all its queued records wait for an in-place retry.
-   * Each blocking record is reported only once.
+   * Calls `trouble` if the partition is stalled. That means that its reader has paused because too much is queued, and
+   * no queued record can start until a failed record is retried in place (without a retry topic). Each such failed
+   * record is reported only once.
    */
   #checkStall(partition: OpenPartition, work: PartitionWork<ConsumerRecord>): void {
     if (work.blocking.size === 0 || work.isStopped || partition.reader?.isFull !== true) return;

@@ -49,6 +49,7 @@ export interface BatchContext {
 export type RecordHandler = (record: ConsumerRecord, context: HandlerContext) => unknown;
 export type BatchHandler = (records: readonly ConsumerRecord[], context: BatchContext) => unknown;
 
+/** A handler's request to retry a record or to make it a dead letter. */
 export interface Ruling {
   readonly verdict: FailureAction;
   readonly reason: string;
@@ -66,7 +67,7 @@ export class Handling {
   /** The handler has settled, or the consumer no longer waits for it. */
   isOver = false;
   abortCause: AbortCause | undefined;
-  /** Timer of the handler's time limit; 0 if there is none. */
+  /** Id of the timer for the handler's time limit, or for the grace period after that limit. 0 if none was started. */
   timer = 0;
   wasReportedSlow = false;
   /** Records that the handler has passed to `retry` or `deadLetter`; undefined if there are none. */
@@ -79,7 +80,7 @@ export class Handling {
     this.startedMs = startedMs;
   }
 
-  /** Created lazily, because most handlers never read the signal. */
+  /** The handler's abort signal. Created lazily, because most handlers never read it. */
   get signal(): AbortSignal {
     if (this.#controller === undefined) {
       this.#controller = new AbortController();
@@ -106,7 +107,7 @@ export class Handling {
   }
 }
 
-/** The context of a `run` handler. */
+/** The context of a handler that was passed to the consumer's `run` method. */
 export class SingleContext extends SignalContext implements HandlerContext {
   readonly retry: HandlerContext['retry'];
   readonly deadLetter: HandlerContext['deadLetter'];
@@ -118,7 +119,7 @@ export class SingleContext extends SignalContext implements HandlerContext {
   }
 }
 
-/** The context of a `runBatch` handler. */
+/** The context of a handler that was passed to the consumer's `runBatch` method. */
 export class BatchHandlerContext extends SignalContext implements BatchContext {
   readonly retry: BatchContext['retry'];
   readonly deadLetter: BatchContext['deadLetter'];

@@ -32,7 +32,7 @@ export class RetryTopics {
   readonly #used = new Set<string>();
   readonly #ladders = new Map<string, { readonly delaysMs: readonly number[]; readonly askedMs: number }>();
 
-  /** `delaysMs` overrides the `retryDelaysMs` of the topics. */
+  /** If `delaysMs` is given, it is used instead of each topic's setting `retryDelaysMs`. */
   constructor(
     network: BrokerNetwork,
     producer: Pick<TopicProducer, 'send'>,
@@ -46,9 +46,10 @@ export class RetryTopics {
   }
 
   /**
-   * Copies the record to the retry topic for its next attempt, or to the dead-letter topic if no attempt remains. The
-   * copy is on disk when this resolves; only then may the original's offset be committed. Rejects with a `TaskdError`.
-   * The call may be retried, but a retry after OUTCOME_UNKNOWN may store a second copy.
+   * Copies the record to the retry topic for its next attempt. If `verdict` is 'dead' or no attempt remains, copies it
+   * to the dead-letter topic instead. The copy is on disk when this resolves. Don't commit the original's offset before
+   * then. Rejects with a `TaskdError`. Calling this method again after an error is allowed, but after OUTCOME_UNKNOWN
+   * it can store a second copy.
    */
   async storeFailed(record: ConsumerRecord, error: string, verdict: FailureAction): Promise<Moved> {
     const { clock } = this.#network.runtime;
@@ -77,8 +78,9 @@ export class RetryTopics {
       const nowMs = this.#network.runtime.clock.wallMs();
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
-    // The copy was rejected: with `failureHeader` added, it is too large or has too many headers. To keep the partition
-    // moving, store a dead letter, without the value if necessary.
+    // The copy was rejected: with `failureHeader` added, it is too large or has too many headers. Store a dead letter
+    // instead, so that the record doesn't block its partition. If the whole record doesn't fit there either, leave out
+    // its value and its original headers.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };
@@ -118,7 +120,8 @@ export class RetryTopics {
       try {
         await topics.ask(createTopic, request);
       } catch (error) {
-        // ALREADY_EXISTS is ignored. It only means that `origin` has gained partitions since `name` was created.
+        // ALREADY_EXISTS is ignored. With `ifAbsent`, it means that `name` exists with a different number of
+        // partitions, for example because `origin` has gained partitions since `name` was created.
         if (isTaskdError(error, ErrorCode.QUOTA) && partitions > 1) {
           // The limit on partitions is reached. A topic with one partition is enough to store the record.
           await topics.ask(createTopic, { ...request, partitions: 1 });
