@@ -83,13 +83,13 @@ export interface ControlWorld {
   readonly nowMs: number;
   /** The lines of standard input, with their original bytes. */
   lines(): AsyncIterable<string | Uint8Array>;
-  /** Rejects if no server answers. The time limit is short, because a person is waiting. */
+  /** Connects to the cluster. Rejects if no server answers within a time limit, which is short for interactive use. */
   connect(cluster: ClusterEntry): Promise<ControlClient>;
-  /** Connects only when the first request is made. */
+  /** Returns a client for the name servers. It connects only when the first request is made. */
   nameServers(cluster: ClusterEntry): NameServers;
-  /** Undefined if the output is not a terminal. */
+  /** The terminal, for its width and for live views. Undefined if the output is not a terminal. */
   readonly screen?: Screen | undefined;
-  /** For commands that need no server. */
+  /** The file system, for commands that work on local files and need no server. */
   readonly files: Files;
   /** Calls `callback` when the user stops the command. */
   onStop(callback: () => void): void;
@@ -123,7 +123,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   const { nowMs, onStop, screen } = world;
   const newOutput = (): Output => new Output(sink, program.opts<GlobalFlags>().json === true, screen?.columns);
   const failed = (output: Output, error: unknown): ExitCode => {
-    // Some commands detect a wrong flag only while they run.
+    // A command can throw a usage error while it runs. Rethrow it to the handler at the end of `control`.
     if (error instanceof CommanderError) throw error;
     output.failed(
       isTaskdError(error) ? error.codeName : 'INTERNAL',
@@ -191,7 +191,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   addExport(program, withSession);
 
   try {
-    // `--server` may be given twice. The last value wins, so that a user can override the one in a shell alias.
+    // Allow `--server` to be repeated. The last value wins, so that a user can override the one in a shell alias.
     checkFlags(program, argv, (option) => isGathering(option) || option.long === '--server');
     refuseEmpty(program);
     await program.parseAsync(argv as string[], { from: 'user' });
@@ -203,7 +203,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   return exitCode;
 }
 
-/** Returns Commander's error message as one line, and adds a remedy. */
+/** Returns Commander's error message as one line. Adds a remedy for some common mistakes. */
 function usageError(text: string): string {
   const line = withoutTokens(printable(text.replace(/^error: /, '').trim(), ' '));
   if (line.startsWith('unknown command')) return `${line}; see taskctl --help`;
@@ -215,9 +215,11 @@ function usageError(text: string): string {
 }
 
 /**
- * Rejects empty flag and argument values, which usually come from an unset shell variable. For example,
- * `--cron "$CRON"` could remove a job's schedule by accident. Only these values may be empty: the key and value of a
- * record, the group of a service, and flags that are empty by default.
+ * Makes `command` and its subcommands reject empty flag and argument values. These usually come from an unset shell
+ * variable. For example, `--cron "$CRON"` could remove a job's schedule by accident.
+ *
+ * The exceptions are flags and arguments that are named `key` or `value` (as for a record), are named `group` in a
+ * `taskctl ns` command, or are empty by default.
  */
 function refuseEmpty(command: Command): void {
   const isServices = command.parent?.name() === 'ns';
@@ -234,7 +236,10 @@ function refuseEmpty(command: Command): void {
   for (const each of command.commands) refuseEmpty(each);
 }
 
-/** Returns the cluster given by `--server`, falling back to TASKD_SERVER and then to the local cluster. */
+/**
+ * Returns the cluster to connect to. Uses the first of these that is set: `--server`, TASKD_SERVER, the local server's
+ * admin connection string, `defaultServer`.
+ */
 function clusterOf({ server }: GlobalFlags, { environment, adminString }: ControlWorld): ClusterEntry {
   const key = server === undefined ? 'TASKD_SERVER' : '--server';
   const given = server ?? environment['TASKD_SERVER'] ?? adminString ?? defaultServer;

@@ -38,7 +38,7 @@ import { roleNames } from './settings.js';
 import { AdminPortError, explainStart, readSettingsFile, ZeroCopyError } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
 
-/** If a stop takes longer than this, the process exits anyway. Data on disk is safe, as after a crash. */
+/** Time limit for a graceful stop. After it, the process exits anyway. That is safe: data on disk survives a crash. */
 const stopMsMax = 15_000;
 
 /**
@@ -126,6 +126,7 @@ export class Daemon {
           'this machine has no address that others can reach, so taskd uses 127.0.0.1: set --advertise',
         );
       }
+      // `early` is the list of replicated brokers, with this broker's position in it. Undefined without --brokers.
       const early = config.brokers === undefined ? undefined : brokerList(config.brokers, advertise ?? config.listen);
       const others = early?.addresses.filter((_, i) => i + 1 !== early.id) ?? [];
       const nodeId = config.nodeId ?? `${runtime.process.hostName}-${config.listen.port}`;
@@ -174,12 +175,18 @@ export class Daemon {
     );
   }
 
-  /** Sets up alarms. Starts the stall alarm early, so that it also covers the wait for Kafka or for a certificate. */
+  /**
+   * Returns the scheduler's alarm options, or undefined without --alarms.
+   *
+   * The stall alarm reports a scheduler that can't read or write its logs. For a scheduler without a broker in the same
+   * process, this method starts that alarm before the roles start. The alarm then also covers the wait for Kafka or for
+   * a certificate.
+   */
   #startAlarms(runtime: Runtime): AlarmOptions | undefined {
     const outlet = this.#alarms;
     if (outlet === undefined) return undefined;
     const { roles } = this.#config;
-    // No early stall alarm if this process has a broker: its log recovery may be slow, and is not a stall.
+    // If this process has a broker, don't start the stall alarm yet. It would mistake a slow log recovery for a stall.
     if (!roles.includes('scheduler') || roles.includes('broker')) return { outlet };
     const stall = new StallAlarm(runtime, outlet);
     stall.server = this.#config.nodeId ?? `${runtime.process.hostName}-${this.#config.listen.port}`;
@@ -187,7 +194,10 @@ export class Daemon {
     return { outlet, stall };
   }
 
-  /** The API is loaded on the first request, so that it doesn't delay startup. */
+  /**
+   * Returns the HTTP API, or undefined until the roles have started. Loads the API on the first request, so that
+   * loading doesn't delay startup.
+   */
   #openApi(): Promise<HttpApi> | undefined {
     const roles = this.#roles;
     if (roles === undefined) return undefined;
@@ -197,7 +207,10 @@ export class Daemon {
     return this.#api;
   }
 
-  /** Checks that the data folder matches the configured log (broker or Kafka). Waits for Kafka without a time limit. */
+  /**
+   * Checks that the data folder matches the configured log (broker or Kafka). If the log is Kafka, also connects to it,
+   * and waits without a time limit.
+   */
   async #chooseLog(runtime: Runtime): Promise<void> {
     const { kafka, roles, dataFolder } = this.#config;
     if (roles.includes('broker')) await checkBrokerFolder(runtime.files, dataFolder);
@@ -338,8 +351,8 @@ export class Daemon {
 }
 
 /**
- * Converts `minFreeShare` to bytes. If the data folder doesn't exist yet, reads the disk's size from the nearest parent
- * folder that exists.
+ * Returns the disk space options, with `minFreeShare` (a fraction of the disk's size) converted to `minFreeBytes`. If
+ * the data folder doesn't exist yet, reads the disk's size from the nearest parent folder that exists.
  */
 async function spaceOptions(files: Files, { space, minFreeShare, dataFolder }: DaemonConfig): Promise<SpaceOptions> {
   if (minFreeShare === undefined) return space;

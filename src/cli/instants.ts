@@ -13,8 +13,8 @@ const weekdays = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.spli
 
 const time = String.raw`(?<hour>\d{1,2}):(?<minute>\d{2})(?::(?<second>\d{2})(?:[.,](?<fraction>\d{1,9}))?)?(?: ?(?<half>[ap])\.?m\.?)?`;
 /**
- * `GMT+0100` is accepted, because JavaScript prints offsets in this form. `GMT+8` is not accepted, because it means
- * UTC-8 in POSIX.
+ * Matches an offset from UTC. `GMT+0100` is accepted, because JavaScript prints offsets in this form. `GMT+8` is not
+ * accepted, because it is ambiguous: most people mean 8 hours ahead of UTC, but in POSIX it means 8 hours behind.
  */
 const offset = String.raw`(?: ?(?<offset>Z|UTC|GMT(?:[+-]\d{4})?|[+-]\d{2}(?::?\d{2})?))?`;
 const monthAndDay = String.raw`(?:(?<weekday>[a-z]{3,9}),? )?(?:(?<day>\d{1,2}) (?<month>[a-z]{3,9})|(?<monthFirst>[a-z]{3,9}) (?<dayLast>\d{1,2}))`;
@@ -92,7 +92,7 @@ function fieldsFrom(groups: Readonly<Record<string, string | undefined>>): Field
   if (date.month === 0) return undefined;
   if (weekday !== undefined) {
     const midnight = new Date(Date.UTC(date.year, date.month - 1, date.day));
-    // If the date doesn't exist, `instantOf` reports that instead.
+    // Skip the weekday check for a date that doesn't exist, such as 30 February. `instantOf` rejects such a date.
     if (midnight.getUTCDate() === date.day && numberOf(weekdays, weekday) !== midnight.getUTCDay()) {
       throw new InvalidArgumentError(
         `${day} ${month} ${year} is a ${weekdays[midnight.getUTCDay()]}, not "${weekday}": correct the date or the weekday.`,
@@ -108,7 +108,7 @@ function fieldsFrom(groups: Readonly<Record<string, string | undefined>>): Field
   return { ...date, clock: [hours, Number(minute), Number(second), ms], offset };
 }
 
-/** Returns the index of an English name or of its first three letters; -1 if the name is unknown. */
+/** Returns the index in `names` of `typed`, which is a full name or its first three letters. -1 if none matches. */
 function numberOf(names: readonly string[], typed: string): number {
   const word = typed.toLowerCase();
   return names.findIndex((name) => [name, name.slice(0, 3)].some((each) => each.toLowerCase() === word));
@@ -156,9 +156,11 @@ function offsetMs(text: string): number {
 }
 
 /**
- * Checks that Node.js understands the time zone in TZ. `Date` silently falls back to UTC for an unknown zone. `Date`
- * also uses UTC for some abbreviations that `toLocaleString` accepts, so acceptance alone proves nothing. This check
- * therefore requires `Date` and `toLocaleString` to give the same local time.
+ * Throws unless `Date` uses the time zone that TZ names. `Date` silently falls back to UTC for a zone that it doesn't
+ * know.
+ *
+ * `toLocaleString` throws for an unknown zone, but that is not a sufficient test: it accepts some abbreviations for
+ * which `Date` still uses UTC. So this function also checks that both give the same local time, in January and in July.
  */
 function checkLocalZone(): void {
   const name = process.env['TZ']?.replace(/^:/, '');

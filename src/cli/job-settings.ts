@@ -1,6 +1,7 @@
 /**
- * The settings of jobs and runs as people write and read them. Flags, job files and text output all use this table. A
- * setting's key is its name in a job file, and its flag is that name with hyphens.
+ * Defines how the settings of jobs and runs are parsed and displayed. Flags, job files and text output all use the
+ * table `jobSettings`. A setting's key in the table is its name in a job file. Its flag is that name in kebab case:
+ * `afterEnd` becomes `--after-end`.
  */
 import { InvalidArgumentError } from 'commander';
 import { attemptsMax, priorityMax, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
@@ -26,25 +27,28 @@ import { parseChoice, parseCronText, parseSwitch, parseZone, plainText, undamage
 
 /** The syntax of a setting's value. */
 export interface Form {
-  /** The value in the help, such as `<duration>`. */
+  /** Stands for the value in the help text, such as `<duration>`. */
   readonly placeholder: string;
   parse(text: string): unknown;
   /** Only for lists: parses one entry of a YAML list. */
   parseEntry?(text: string): unknown;
   /** Builds the value, or an entry of the list, from a mapping in a job file. */
   fromFields?(fields: Readonly<Record<string, string>>): unknown;
-  /** Parses the numeric form that JSON output uses, such as `timeoutMs`. For a list, parses one entry. */
+  /**
+   * Parses the value as JSON output prints it: a plain number, such as the milliseconds in `timeoutMs`. Job files
+   * accept this form too. For a list, parses one entry.
+   */
   parsePrinted?(text: string): number;
   /** Formats the value for people. Default: `String`. */
   show?(value: never, nowMs: number): string;
 }
 
 export interface Setting extends Form {
-  /** The name in the client library, if it differs from the key. */
+  /** The setting's name in the client library, if it differs from its key in `jobSettings`. */
   readonly option?: string;
   /** Set if the setting exists only for jobs, or only for single runs. */
   readonly only?: 'job' | 'run';
-  /** The heading in the help. */
+  /** The heading under which the help text lists the setting. */
   readonly group: string;
   readonly help: string;
 }
@@ -65,7 +69,7 @@ function period(minMs: number, maxMs: number): Form {
 
 const instant: Form = { placeholder: '<instant>', parse: parseInstant, show: shownInstant };
 
-/** Accepts any text that is not empty, and leaves it unchanged. */
+/** Returns `text` unchanged. Throws if it is empty, or had bytes that are not UTF-8. */
 export function parseText(text: string): string {
   if (text === '') throw new InvalidArgumentError('it is empty, perhaps because a variable is unset: give a value.');
   return undamaged(text);
@@ -109,7 +113,9 @@ function checkFields(fields: object, expected: readonly string[], example: strin
   throw new InvalidArgumentError(`give exactly ${expected.join(' and ')}, as in ${example}.`);
 }
 
-/** Separates app and job. It is not a slash, because job names often contain slashes. */
+/**
+ * The separator in `APP::JOB`, a reference to a job of another app. A slash wouldn't work: job names often have one.
+ */
 const appSeparator = '::';
 
 function parseReference(text: string): JobReference {
@@ -218,7 +224,7 @@ export const jobSettings: Readonly<Record<string, Setting>> = {
 /** The keys of the settings that say when a job fires. A job has at most one of them. */
 export const scheduleNames: readonly string[] = ['cron', 'every', 'afterEnd', 'after'];
 
-/** The keys of the settings of a job, or of a single run. */
+/** Returns the keys of the settings that apply to `kind`: a job, or a single run. */
 export function settingNames(kind: 'job' | 'run'): string[] {
   return Object.keys(jobSettings).filter((name) => (jobSettings[name]!.only ?? kind) === kind);
 }
@@ -227,7 +233,10 @@ export function optionName(name: string): string {
   return jobSettings[name]!.option ?? name;
 }
 
-/** Converts parsed values, by key, to options of the client library. Ignores values that are not in `names`. */
+/**
+ * Converts parsed settings to options of the client library. `values` uses the keys of `jobSettings`. Only the keys in
+ * `names` are converted.
+ */
 export function clientOptions(values: object, names: readonly string[]): Record<string, unknown> {
   const options: Record<string, unknown> = {};
   for (const name of names) {

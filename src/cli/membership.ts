@@ -6,11 +6,12 @@
  *
  * A rival is a server with the same node id, or a second broker (see `rivals.ts`).
  *
- * A broker or an artifact server is never DISPLACED: it exits instead, because its data becomes outdated once another
- * server takes over. Such a server checks for rivals periodically, and before each re-registration (see
+ * An unreplicated broker or an artifact server is never DISPLACED: it exits instead, because its data becomes outdated
+ * once another server takes over. Such a server checks for rivals periodically, and before each re-registration (see
  * `precedence.ts`).
  *
- * If no name server answers, a role can start from the cached list of servers and register later.
+ * If no name server answers, a role checks the cached list of servers for rivals. If it finds none, it starts, and
+ * registers later.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
 import { artifactsService, brokerService, type Instance, type NewInstance } from '../discovery/instance.js';
@@ -26,7 +27,10 @@ import type { Rivals } from './rivals.js';
  * rival is listed.
  */
 const lookMs = 1_000;
-/** A server reaches the stage `settled` after this many consecutive checks while connected to a name server. */
+/**
+ * A server reaches the stage `settled` (see `precedence.ts`) after this many consecutive checks for rivals, all made
+ * while connected to a name server.
+ */
 const settlingLooks = 30;
 
 type RivalChecks = Omit<Rivals, 'refuseNameServers'>;
@@ -36,7 +40,7 @@ export class Membership {
   readonly #registry: Registry;
   readonly #rivals: RivalChecks;
   readonly #displaced = new Set<string>();
-  /** True if a list of other servers came from the discovery cache. */
+  /** True if `check` ran while no name server was connected, and so relied on the cached list of servers. */
   #usedCache = false;
   readonly #looks = new Map<string, Timer>();
   #isStopped = false;
@@ -54,7 +58,7 @@ export class Membership {
 
   /** Rejects with CONFLICT if this server conflicts with a running server. See `Rivals`. */
   async check(service: string): Promise<void> {
-    // The watch keeps the list of servers up to date, here and in the discovery cache.
+    // The callback is empty: the watch only keeps the registry client's list of servers and its cache up to date.
     this.#registry.watch(service, () => {});
     await this.#rivals.refuse(this.#registry, service);
     if (!this.#registry.isConnected) this.#usedCache = true;
@@ -62,7 +66,8 @@ export class Membership {
 
   /**
    * Registers a role that can have rivals. Call `check` first. If no name server answers, resolves immediately and
-   * registers the instance later. Until then, clients can use this server if they already know its address.
+   * registers the instance later. Until it is registered, only clients that already know this server's address can use
+   * it.
    */
   async enter(instance: NewInstance): Promise<void> {
     const { service } = instance;
@@ -78,7 +83,10 @@ export class Membership {
       .catch((error: Error) => this.#exit(error, hasData));
   }
 
-  /** Keeps the instance registered. Resolves when a name server has registered it. */
+  /**
+   * Registers the instance without checking for rivals first. If another process takes the node id, registers again
+   * after that process has gone. Resolves when a name server has accepted the first registration.
+   */
   register(instance: NewInstance): Promise<void> {
     const { registered } = this.#registry.register(instance, (error) => {
       // `#registerAgain` rejects only if this server is stopping, so ignore the rejection.
@@ -87,13 +95,16 @@ export class Membership {
     return registered;
   }
 
-  /** Call this before the registry is closed. */
+  /** Stops the periodic checks for rivals. Call this before the registry is closed. */
   stop(): void {
     this.#isStopped = true;
     for (const timer of this.#looks.values()) timer.cancel();
   }
 
-  /** Exits the process. If its data is outdated, uses `ExitCode.DATA`, so that service managers don't restart it. */
+  /**
+   * Exits the process. If a rival has made this server's data outdated, the exit code is `ExitCode.DATA`, so that
+   * service managers don't restart the server.
+   */
   #exit(error: Error, hasData: boolean): void {
     if (this.#isStopped) return;
     this.stop();

@@ -30,8 +30,8 @@ export async function appName(client: ControlClient, typed: string): Promise<str
 }
 
 /**
- * Checks the time zone of a job without a cron expression. The scheduler checks the zone only if the job has an
- * expression.
+ * Throws if `zone` is not a valid time zone. This is needed for jobs without a cron expression, because the scheduler
+ * doesn't check their zone.
  */
 export function checkZone(zone: string | undefined): void {
   if (zone !== undefined && zone !== '') planCron('@daily', zone, 'cron');
@@ -46,8 +46,11 @@ export async function processorName(client: ControlClient, app: string, typed: s
 }
 
 /**
- * Returns the app and name of an existing job. On macOS, a typed accent may be a separate character, but "jobs put"
- * stores names in composed form (NFC). So if no job has exactly the typed names, tries their composed form.
+ * Returns the app and job name under which a job is stored, or the given names if no job is found.
+ *
+ * The stored names can differ from the typed ones. On macOS, a typed accent can be a separate character, but "jobs put"
+ * stores names in composed form (NFC). So if no job has exactly the typed names, this function tries their composed
+ * form.
  */
 export async function jobNames(client: ControlClient, app: string, name: string): Promise<readonly [string, string]> {
   if (app === app.normalize('NFC') && name === name.normalize('NFC')) return [app, name];
@@ -58,8 +61,8 @@ export async function jobNames(client: ControlClient, app: string, name: string)
 /**
  * Looks up a job by its exact app and name, then by their NFC forms. Returns undefined if neither exists.
  *
- * FORBIDDEN is treated as not found. A command without permission thus fails at its main request, not at this lookup.
- * That error names the permission that the command really needs.
+ * FORBIDDEN is treated as not found, so that a command without permission fails at its main request, not at this
+ * lookup. The error from the main request names the permission that the command really needs.
  */
 export async function findJob(client: ControlClient, app: string, name: string): Promise<Job | undefined> {
   const composed = [app.normalize('NFC'), name.normalize('NFC')] as const;

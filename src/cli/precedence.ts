@@ -1,17 +1,22 @@
 /**
  * Decides which of two running brokers must stop. The same rule applies to two artifact servers.
  *
- * Each broker publishes its *stage*: `starting`, then `registered`, then `settled` (registered for 30 s). A broker
- * registers only if no other broker answers. The newer broker, which started later, has *replaced* the older one if:
+ * A broker goes through three *stages*: `starting`, `registered`, and `settled` (registered for 30 s). It publishes the
+ * last two in its registry entry. It registers only if no other broker answers.
  *
- * - it is `registered`, and both have the same cluster id, which means that one data folder is a copy of the other; or
- * - it is `settled`. The 30 s give the older broker time to register again, for example after the name servers restart.
- *   Otherwise a new broker with an empty folder could replace it.
+ * The *newer* broker is the one whose process started later. It has *replaced* the older broker in either of two cases:
  *
- * If the older broker was replaced, it stops. Otherwise the newer one stops.
+ * - The newer broker is `registered`, and both have the same cluster id. The same id means that one data folder is a
+ *   copy of the other.
+ * - The newer broker is `settled`, whatever its cluster id. The 30 s give the older broker time to register again, for
+ *   example after the name servers restart. Without this delay, a new broker with an empty folder could immediately
+ *   replace a healthy one.
  *
- * They never both stop, because both compare the same two start times, and stages only advance. The newer broker stops
- * only before it reaches the required stage. The older one stops only after the newer one has published that stage.
+ * If the older broker was replaced, it stops. Otherwise the newer broker stops.
+ *
+ * They never both stop. They agree on which is newer, because they compare the same two start times. The newer broker
+ * stops only before it has reached the stage at which it replaces the older one. The older broker stops only after the
+ * newer one has published that stage. And a broker never returns to an earlier stage.
  */
 import type { Instance } from '../discovery/instance.js';
 import type { ServerInfo } from '../rpc/connection.js';
@@ -21,8 +26,8 @@ export type Stage = 'starting' | 'registered' | 'settled';
 type Server = Pick<ServerInfo, 'nodeId' | 'incarnation' | 'clusterId'>;
 
 /**
- * Returns the registry metadata that publishes a stage. It includes the incarnation, because a registry entry can
- * outlive its process.
+ * Returns the registry metadata that publishes a stage. It includes the incarnation (the process's start time), so that
+ * readers can recognise an entry that an earlier process left behind.
  */
 export function stageMetadata({ incarnation }: Server, stage: Stage): Record<string, string> {
   return { started: String(incarnation), stage };
@@ -33,7 +38,11 @@ export function isEntryOf(server: Server, listed: Instance): boolean {
   return listed.instanceId === server.nodeId && listed.metadata['started'] === String(server.incarnation);
 }
 
-/** Returns the stage of `server`, which answers at the address of `listed`. Undefined if it publishes no stages. */
+/**
+ * Returns the stage of `server`, which is the process that answers at the address in the registry entry `listed`. If
+ * another process created the entry, `server` has not registered yet, so it is `starting`. Returns undefined if the
+ * entry has no stage metadata.
+ */
 export function stageOf(server: Server, listed: Instance): Stage | undefined {
   if (listed.metadata['started'] === undefined) return undefined;
   if (!isEntryOf(server, listed)) return 'starting';
@@ -46,7 +55,7 @@ export function isOlder(a: Server, b: Server): boolean {
 
 /** True if `self` must stop because of `other`. */
 export function givesWay(self: Server, stage: Stage, other: Server, otherStage: Stage | undefined): boolean {
-  // A server that is still starting stops by itself when it finds a registered one.
+  // If only `other` is still starting, `self` can stay: `other` stops when it finds that `self` is registered.
   if (otherStage === 'starting' && stage !== 'starting') return false;
   const replaces = (later: Stage | undefined): boolean =>
     later === 'settled' || (later === 'registered' && self.clusterId === other.clusterId);

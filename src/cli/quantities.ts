@@ -27,7 +27,8 @@ function toMs(text: string): number {
   if (/^\d+(?:\.\d+)?$/.test(plain)) {
     throw new InvalidArgumentError(`${plain} has no unit: write ${plain}s for seconds, or ${plain}ms.`);
   }
-  // 1.500h may mean 1.5 or 1500 hours. 1.500s is clear, because programs often print seconds with three decimals.
+  // Reject 1.500h: depending on the locale, it means 1.5 or 1500 hours. Accept 1.500s as 1.5 seconds, because programs
+  // often print seconds with three decimals.
   refuseUnclear(plain, /(?:^| )([1-9]\d{0,2}\.\d{3}) ?(?!s)[a-z]/i);
   const iso = isoDuration.exec(plain);
   const parts: (readonly [amount: string, unit: number])[] = [];
@@ -139,6 +140,7 @@ export function parseRate(text: string): number {
 /** Parses `5%` to 0.05. */
 export function parsePercentage(text: string): number {
   const plain = plainText(text);
+  // A percentage has no thousands separator, so pass a pattern that matches no number. Only commas are rejected.
   refuseUnclear(plain, /$^/);
   const match = /^(\d{1,3}(?:\.\d+)?) ?%$/.exec(plain);
   const share = match === null ? Number.NaN : Number(match[1]) / 100;
@@ -146,7 +148,7 @@ export function parsePercentage(text: string): number {
   throw new InvalidArgumentError('a percentage must be 0% to 100%.');
 }
 
-/** Parses a size, or a share of the disk. */
+/** Parses a size such as `2GiB` to bytes, or a percentage of the disk such as `5%` to `{ share: 0.05 }`. */
 export function parseShareOrBytes(text: string): number | { readonly share: number } {
   const plain = plainText(text);
   if (plain.includes('%')) return { share: parsePercentage(plain) };

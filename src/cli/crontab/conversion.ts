@@ -1,4 +1,4 @@
-/** Turns each line of some crontabs into a job and a script. */
+/** Converts each command line of the given crontabs into a job, and a script that the job runs. */
 import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
 import { planCron } from '../../timer/cron-plan.js';
@@ -17,9 +17,9 @@ export interface Crontab {
   /** Undefined for standard input. */
   readonly path: string | undefined;
   readonly text: string;
-  /** The user who runs every line. Undefined if the crontab has a user column. */
+  /** The user as whom all of the crontab's commands run. Undefined if each line names its user in a user column. */
   readonly owner: string | undefined;
-  /** True if all users may read the crontab, so that its scripts need not be secret. */
+  /** True if all users can read the crontab. In that case, its scripts can be readable by all users too. */
   readonly isPublic: boolean;
 }
 
@@ -50,8 +50,10 @@ interface Item {
 }
 
 /**
- * Mimics cron, which lets runs overlap and skips the times at which its machine was off. `queueMax` is small because
- * taskd queues runs while the worker is offline, and they all start together when it reconnects.
+ * The policy of imported jobs. As in cron, runs can overlap, and fires that were missed during downtime are skipped.
+ *
+ * Unlike cron, taskd queues runs while the worker is offline, and they all start together when the worker reconnects.
+ * The small `queueMax` limits that burst.
  */
 const policy = { overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 } as const;
 const randomDelayMinutesMax = 1_440;
@@ -94,7 +96,7 @@ function fileOf({ path }: Crontab): string {
   return path ?? 'standard input';
 }
 
-/** Keeps only characters that need no quotes in a shell or a crontab. */
+/** Converts `text` to a word for a file name, using only characters that need no quotes in a shell or a crontab. */
 export function fileWord(text: string, lengthMax: number): string {
   return text
     .replace(/[^\w.-]+/g, '-')
@@ -151,7 +153,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
     );
   }
   let { cron } = translation;
-  // Called only for validation: throws if the date doesn't exist.
+  // Called only for validation. It throws for a date that doesn't exist, such as 30 February.
   planCron(cron, zone, 'cron');
   if (differsAtClockChanges(cron, zone, options.nowMs)) {
     const listed = withListedTimes(cron);

@@ -25,8 +25,8 @@ export interface CrontabFlags {
 
 const crontabBytesMax = 256 * 1024;
 /**
- * The job settings that an import overwrites. These are the settings from the crontab line, plus the non-cron
- * schedules, which would conflict with the line's cron expression.
+ * The settings that an import overwrites or removes when it replaces a job. It overwrites those that it derives from
+ * the crontab line and the flags. It removes those that would conflict with them, such as a non-cron schedule.
  */
 const lineSettings: ReadonlySet<string> = new Set([
   ...['processor', 'arguments', 'argumentsArtifact', 'worker', 'paused', 'cron', 'zone', 'dialect', 'jitterMs'],
@@ -87,7 +87,7 @@ export class CrontabImport {
     return [...this.#scripts].flatMap(([{ refusal }, script]) => (refusal === undefined ? [script] : []));
   }
 
-  /** Returns a user, other than the current one, who must run one of the new scripts. */
+  /** If any new script runs as a user other than the current one, returns the first such user. */
   #otherUser(): string | undefined {
     return this.#validScripts().find(({ user }) => user !== this.#machine.user)?.user;
   }
@@ -106,8 +106,8 @@ export class CrontabImport {
    * names no longer match a line.
    *
    * A line's job name can change when other lines with the same program are added or removed. The line would then run
-   * twice, under the old and the new name. With --replace, this method returns the old jobs, which the caller must
-   * pause. Without --replace, it refuses the line.
+   * twice, under the old and the new name. To prevent that, this method refuses the line. With --replace, it accepts
+   * the line and returns the old job instead. The caller must pause the returned jobs.
    */
   reconcile(existing: readonly Job[]): Job[] {
     const drafts = new Map(this.plan.drafts.map((draft) => [draft.name, draft]));
@@ -138,7 +138,7 @@ export class CrontabImport {
 
   #warnOfLeftover({ name, paused }: Job, isSuperseded: boolean): void {
     const start = `${this.app}/${name} is from an earlier import, and no longer matches any crontab line`;
-    // The old script may still be needed: a crontab written by `taskctl export` calls it.
+    // The old job's script is still needed if a crontab line calls it, as the lines written by `taskctl export` do.
     const path = join(this.#folder.path, scriptNameOf(name));
     const isCalled = [...this.#scripts.values()].some(({ text }) => text.includes(path));
     const removal = `delete it with "taskctl jobs rm", ${isCalled ? 'but keep its script, because a crontab line still calls it' : 'and delete its script'}`;
@@ -150,12 +150,14 @@ export class CrontabImport {
   }
 
   /**
-   * The command that starts a worker for all scripts in the folder, or undefined if there are none. The users come from
-   * the scripts and not from the server's jobs, because a client could add a job for root.
+   * Returns the command that starts a worker for all scripts in the folder, or undefined if there are no scripts.
+   *
+   * The command lists the users as whom the worker may run scripts. That list is read from the scripts, not from the
+   * jobs on the server. Otherwise a client could get root into the list by adding a job that runs as root.
    */
   workerCommand(): string | undefined {
     const users = [...new Set([...this.#folder.users, ...this.#validScripts().map(({ user }) => user)])].sort();
-    // The first user is the default for runs that don't specify one, so put root last.
+    // Put root last, because the first user becomes the default (`--user`) for runs that don't specify one.
     const [first, ...others] = [...users.filter((user) => user !== 'root'), ...users.filter((user) => user === 'root')];
     if (first === undefined) return undefined;
     const flags = [
@@ -169,7 +171,10 @@ export class CrontabImport {
   }
 }
 
-/** Keeps the settings of the replaced job that a crontab can't express, such as a timeout or a concurrency limit. */
+/**
+ * Copies into the draft all settings of the existing job `before` that are not in `lineSettings`, such as a timeout or
+ * a concurrency limit.
+ */
 function keepSettings({ job }: Draft, before: Job): void {
   const kept = Object.entries(definitionOf(before)).filter(([name]) => !lineSettings.has(name));
   for (const name of Object.keys(job)) if (!lineSettings.has(name)) Reflect.deleteProperty(job, name);
@@ -202,7 +207,8 @@ function readCrontab(path: string, { system, user }: CrontabFlags, machine: Mach
   if (file !== undefined && (resolve(path) === '/etc/crontab' || isInCronD(path))) {
     throw new InvalidArgumentError(`${path} has a column for the user: give --system`);
   }
-  // Require --user if the crontab may belong to another user, so that its commands don't run as root by mistake.
+  // If the crontab might belong to a user other than root, require --user. Otherwise that user's commands could run as
+  // root by mistake.
   if (user === undefined && machine.isRoot && (machine.isSudo || (file?.uid ?? 0) !== 0)) {
     throw new InvalidArgumentError(`${name} may belong to a user other than root: specify the user with --user`);
   }

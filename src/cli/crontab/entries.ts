@@ -1,4 +1,7 @@
-/** Splits a crontab into entries, by the rules of Debian's cron. The options of cronie are accepted too. */
+/**
+ * Splits a crontab into entries, by the rules of Debian's cron. Also accepts the extensions of cronie, the cron of Red
+ * Hat and Fedora.
+ */
 import { Refusal } from '../import/row.js';
 
 /** A line that is not empty, not a comment and not a variable. */
@@ -22,8 +25,9 @@ export interface Entry {
   readonly hasDoubleBackslash: boolean;
 }
 
-/** Limits for a crontab's variables. They are needed because each script gets a copy of all variables. */
+/** Maximum number of variables that apply to a line. A limit is needed because each script gets a copy of them all. */
 export const variablesMax = 200;
+/** Maximum total length of those variables, in characters. */
 export const variablesLengthMax = 16_384;
 
 /** Thrown for a line that cron itself would reject. */
@@ -40,7 +44,7 @@ export function linesOf(crontab: string): Line[] {
       lines.push({ number: at + 1, text, variables });
       continue;
     }
-    // Over the limit, all later lines are refused anyway, so don't spend time copying more variables.
+    // Once there are too many variables, the import refuses all later lines, so don't collect any more variables.
     if (variables.size > variablesMax) continue;
     if (lines.at(-1)?.variables === variables) variables = new Map(variables);
     variables.set(...variable);

@@ -7,10 +7,13 @@ import { promisify } from 'node:util';
 import { blockBytes } from '../../runtime/node/shared-folders.js';
 import type { DiskProblem, DiskReading, SyncReading } from './readings.js';
 
-/** The probe is small, so that it doesn't slow down a server on the same disk: at most 200 KiB, one write at a time. */
+/**
+ * Size of one test write. The probe makes one write at a time, and writes at most 200 KiB in total, so that it doesn't
+ * slow down a server on the same disk.
+ */
 const writeBytes = 4_096;
 const writesMax = 50;
-/** A slow disk gets fewer writes, but enough for a median. */
+/** Minimum number of writes, needed for a median. On a slow disk, they are made even if they overrun `sampleMs`. */
 const writesMin = 5;
 /** The file system counts as stalled if the probe overruns its planned duration (`sampleMs`) by this much. */
 const stallMs = 15_000;
@@ -28,14 +31,17 @@ const fileSystems: ReadonlyMap<number, string> = new Map([
   [0x6573_5546, 'fuse'],
 ]);
 
-/** Node.js has no constant for this flag. It creates a file without a name, which disappears even after `kill -9`. */
+/**
+ * Linux's flag for creating a file without a name. Such a file disappears when the process ends, even by `kill -9`.
+ * Node.js has no constant for the flag.
+ */
 const O_TMPFILE = 0o20_000_000 | fs.constants.O_DIRECTORY;
 /**
  * File systems on which the probe uses an unnamed file. The others get a named file: btrfs, for example, skips most of
  * a sync for an unnamed file, and would look too fast.
  */
 const withUnnamedFile: ReadonlySet<string | undefined> = new Set(['ext2/3/4', 'xfs']);
-/** taskd's logs write with O_DSYNC, too. */
+/** O_DSYNC makes each write wait until its data is durable. taskd's logs use the same flag. */
 const writeFlags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 
@@ -74,8 +80,8 @@ async function examine(dataFolder: string, sampleMs: number): Promise<DiskReadin
 }
 
 /**
- * Finds `path` or its nearest existing parent. If access is denied, rejects instead of trying the parent, which may be
- * on another disk.
+ * Finds the folder `path` or, if it doesn't exist, its nearest existing parent. If access is denied, rejects instead of
+ * trying the parent, because the parent could be on another disk.
  */
 async function nearestFolder(path: string): Promise<string | DiskProblem> {
   try {
@@ -87,7 +93,7 @@ async function nearestFolder(path: string): Promise<string | DiskProblem> {
   }
 }
 
-/** Appends to a temporary file in `folder`. The writes are spread over `sampleMs`. */
+/** Measures how long durable appends to a temporary file in `folder` take. The appends are spread over `sampleMs`. */
 export async function measureSyncs(
   folder: string,
   fileSystem: string | undefined,
@@ -135,8 +141,8 @@ function unnamedFile(folder: string): TemporaryFile | undefined {
 }
 
 /**
- * Creates a file that is removed even if a signal or an error ends the process. A leftover file would make taskd refuse
- * a new data folder.
+ * Creates a temporary file that is removed even if a signal or an error ends the process. If the file were left in an
+ * otherwise empty folder, taskd would refuse to use that folder as a new data folder.
  */
 function namedFile(folder: string): TemporaryFile {
   const path = join(folder, `.taskd-doctor-${randomBytes(6).toString('hex')}`);
@@ -150,7 +156,7 @@ function namedFile(folder: string): TemporaryFile {
     for (const signal of stopSignals) process.off(signal, stop);
     process.off('exit', unlink);
   };
-  // Listen first and open synchronously, so that the file never exists without the handlers.
+  // Install the cleanup handlers first, and open synchronously, so that the file never exists without the handlers.
   for (const signal of stopSignals) process.on(signal, stop);
   process.on('exit', unlink);
   try {

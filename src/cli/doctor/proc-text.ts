@@ -88,15 +88,17 @@ function hostText(hex: string, byteOrder: 'LE' | 'BE'): string {
 }
 
 /**
- * Returns the cgroup of a process for one controller, and its visible ancestors, outermost first. `memberships` is
- * /proc/PID/cgroup, and `mounts` is /proc/self/mountinfo. Returns undefined if the cgroup is not mounted here.
+ * Returns the cgroup that a process belongs to for `controller` (such as `memory`), and the cgroup's visible ancestors,
+ * outermost first. Returns undefined if the cgroup is not mounted here.
+ *
+ * `memberships` is the text of /proc/PID/cgroup, and `mounts` is the text of /proc/self/mountinfo.
  */
 export function locateCgroups(memberships: Text, mounts: Text, controller: string): Cgroup[] | undefined {
   const lines = Array.from((memberships ?? '').matchAll(/^\d+:([^:\n]*):(\/.*)$/gm), ([, controllers, path]) => ({
     controllers: controllers!,
     path: path!,
   }));
-  // A system may use both versions. A controller then belongs to version 2 only if no version 1 hierarchy has it.
+  // A system can use cgroup v1 and v2 together. A controller then belongs to v2 only if no v1 hierarchy has it.
   const line =
     lines.find(({ controllers }) => controllers.split(',').includes(controller)) ??
     lines.find(({ controllers }) => controllers === '');

@@ -8,9 +8,15 @@ import type { Cgroup, CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readin
 const MIB = 2 ** 20;
 /** Descriptors for everything except incoming connections: segment files, and connections to other servers. */
 const otherFiles = 4_000;
-/** The kernel's bound for the clock's error grows to this value while no time service corrects the clock. */
+/**
+ * The kernel keeps an upper bound for the clock's error. If no time service corrects the clock, the bound grows until
+ * it reaches this value.
+ */
 const unsynchronisedMs = 16_000;
-/** Room for new threads and child processes. Without --pid, the doctor's own thread count approximates taskd's. */
+/**
+ * Number of tasks (threads and processes) that must remain free below a cgroup's limit. Without --pid, the tasks in use
+ * include the doctor's own threads, which stand in for those of taskd.
+ */
 const spareTasks = 32;
 
 const openFiles: Check = {
@@ -20,7 +26,8 @@ const openFiles: Check = {
     'connections nor open files.',
   run({ fileLimit, openFiles: open, sysctls }, { connections, pid }) {
     if (fileLimit === undefined) return unavailable();
-    // Check the soft limit. Node.js raises it as far as possible at startup, both in the doctor and in taskd.
+    // Check the soft limit. Node.js raises it as far as possible at startup, so the doctor sees the same limit that
+    // taskd would get.
     const { soft, hard } = fileLimit;
     const needed = connections + otherFiles;
     const inUse = open === undefined ? '' : `, ${count(open)} in use`;
@@ -28,7 +35,7 @@ const openFiles: Check = {
     const isEnough = (limit: number): boolean => limit >= needed && (open ?? 0) <= 0.8 * limit;
     if (isEnough(soft)) return ok(found);
     const ample = Math.max(65_536, 2 * soft);
-    // Stay within the hard limit if that is enough, because raising it needs a capability that containers lack.
+    // If the hard limit is high enough, stay within it. Raising it needs a capability that containers usually lack.
     const wanted = isEnough(hard) ? Math.min(ample, hard) : ample;
     // Don't lower the hard limit: only root could raise it again.
     const newHard = Number.isFinite(hard) ? Math.max(hard, wanted) : 'unlimited';
@@ -71,7 +78,8 @@ const clock: Check = {
     'A clock without a time service drifts.',
   run({ clockErrorMs }) {
     if (clockErrorMs === undefined) return unavailable();
-    // Don't rely on the kernel's STA_UNSYNC flag: a time service may set it to keep the hardware clock unchanged.
+    // Use the error bound, not the kernel's STA_UNSYNC flag. A working time service can leave that flag set, to stop
+    // the kernel from updating the hardware clock.
     if (clockErrorMs < unsynchronisedMs) return ok(`synchronised; the error is at most ${duration(clockErrorMs)}`);
     return fix('the kernel reports that no time service synchronises the clock', {
       commands: ['timedatectl set-ntp true'],
@@ -82,7 +90,10 @@ const clock: Check = {
   },
 };
 
-/** Checks each cgroup with a limit, because the limits of all ancestors apply too. */
+/**
+ * Checks each of `levels`, and combines the results that have the worst status. `levels` are the cgroups that limit the
+ * process: its own cgroup and that cgroup's ancestors, if they have a limit.
+ */
 function checkLevels<T extends Cgroup>(levels: readonly T[] | undefined, check: (level: T) => Result): Result {
   if (levels === undefined) return unavailable();
   const results = levels.map((level) => {
@@ -99,8 +110,9 @@ function checkLevels<T extends Cgroup>(levels: readonly T[] | undefined, check: 
 }
 
 /**
- * Returns the commands that change a cgroup's limits. For a systemd unit, they set `properties` with systemctl, because
- * systemd would overwrite a direct change. For other cgroups, they write to `files`.
+ * Returns the commands that change a cgroup's limits. For a systemd unit, the command sets `properties` with systemctl,
+ * because systemd would overwrite a direct change. For other cgroups, the commands write the values in `files` to the
+ * cgroup's files, and the advice names `flag`, the equivalent container setting.
  */
 function setLimits(
   { folder }: Cgroup,
@@ -133,7 +145,7 @@ function checkMemory(level: MemoryCgroup, { memoryBytes, sampleMs }: Load): Resu
     properties.map((pair) => pair.join('=')).join(' '),
     level.version === 2
       ? { ...raised('memory.max', maxBytes), ...raised('memory.high', highBytes) }
-      : // The kernel refuses a memory limit above the limit for memory and swap together.
+      : // Raise the limit for memory plus swap (memsw) first. The kernel refuses a memory limit above it.
         { ...raised('memory.memsw.limit_in_bytes', withSwapBytes), ...raised('memory.limit_in_bytes', maxBytes) },
     `--memory ${mib}m with Docker, or resources.limits.memory in Kubernetes`,
   );

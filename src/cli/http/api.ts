@@ -22,7 +22,7 @@ const noQuery: z.ZodType = z.strictObject({});
 const challenge = { 'www-authenticate': 'Bearer' };
 
 export interface ApiOptions {
-  /** Undefined if the cluster has no tokens. */
+  /** Checks the tokens of requests. Undefined if the cluster has no tokens. */
   readonly access: AccessControl | undefined;
   /** Creates a client with the rights of the token. */
   connect(token: string | undefined): ApiClient;
@@ -53,7 +53,7 @@ export class HttpApi {
     this.#workers = new HttpWorkers(options.createDriver, options.workerSilentMs);
   }
 
-  /** Never rejects. */
+  /** Handles one request. Never rejects: errors are sent as HTTP responses. */
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const gone = new AbortController();
     response.once('close', () => gone.abort());
@@ -69,7 +69,7 @@ export class HttpApi {
     }
   }
 
-  /** Refuses further requests. */
+  /** Refuses further requests, then closes the HTTP workers and the clients of the cluster. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#workers.close();
@@ -139,12 +139,12 @@ function queryOf(text: string): Record<string, string> {
   return Object.fromEntries(query);
 }
 
-/** Numbers that JavaScript can't represent exactly are preserved as text. */
+/** Parses a JSON number. If a JavaScript number can't represent it exactly, keeps its text in a `LosslessNumber`. */
 const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text) : new LosslessNumber(text));
 
 /**
- * Preserves the original text of numbers in the body's `arguments`, `items` and `result`. In most languages, 10.0 and
- * 10 have different types.
+ * Preserves the original text of numbers in the body's `arguments`, `items` and `result`. Otherwise 10.0 would become
+ * 10, which has a different type in most other languages.
  */
 function keepPayloadNumbers(body: unknown, text: string): void {
   if (typeof body !== 'object' || body === null) return;
@@ -154,8 +154,8 @@ function keepPayloadNumbers(body: unknown, text: string): void {
 }
 
 /**
- * An oversized body is read and discarded up to this size. Some clients, such as Java's, don't read the response until
- * they have sent the whole body.
+ * If a body exceeds `bodyBytesMax`, the server still reads and discards it, up to this size, before it responds. Some
+ * clients, such as Java's, don't read the response until they have sent the whole body.
  */
 const discardedBytesMax = 64 * 1024 * 1024;
 
@@ -191,7 +191,7 @@ async function readBody(request: IncomingMessage): Promise<unknown> {
 
 function send(response: ServerResponse, status: number, body: unknown): void {
   if (response.headersSent) {
-    // An event stream has ended.
+    // The response was an event stream, whose events were already sent. Just end it.
     response.end();
     return;
   }

@@ -35,11 +35,13 @@ export interface HttpFailure {
 }
 
 /**
- * A worker that takes runs over HTTP. The server runs a `WorkerDriver` on its behalf. The driver's processors just wait
- * for the HTTP worker's reports.
+ * The server's proxy for an *HTTP worker*, which is an external program that takes runs over HTTP. The proxy runs a
+ * `WorkerDriver` on that program's behalf. The driver's processors just wait for the HTTP worker's reports.
  *
  * The driver starts runs only while the HTTP worker is polling, which means that a call of `take` is pending. Until a
  * run starts, it has not used an attempt. So it can still be reassigned, even if it allows only one attempt.
+ *
+ * The states of a run:
  *
  * ```
  *            poll                 answer of the poll             report
@@ -50,7 +52,7 @@ export interface HttpFailure {
 export class HttpWorker {
   readonly id: string;
   readonly #driver: WorkerDriver;
-  /** By lease token. */
+  /** The runs that have started and have not been reported or lost, by lease token. */
   readonly #runs = new Map<number, HeldRun>();
   #poll: { end(): void } | undefined;
   #lostWhy: string | undefined;
@@ -105,7 +107,7 @@ export class HttpWorker {
     return runs;
   }
 
-  /** The lease tokens of runs that the worker should stop because they were cancelled or timed out. */
+  /** Returns the lease tokens of the runs that were cancelled or have timed out. The worker should stop these runs. */
   stopped(): number[] {
     return [...this.#runs].filter(([, { context }]) => context.signal.aborted).map(([token]) => token);
   }
@@ -116,7 +118,10 @@ export class HttpWorker {
     else context.progress(progress, text);
   }
 
-  /** This method and `failed` resolve once the report is on disk, or reject with OUTCOME_UNKNOWN after a timeout. */
+  /**
+   * Reports that a run has succeeded. Resolves once the report is on disk. Rejects with OUTCOME_UNKNOWN if that takes
+   * longer than `storeMsMax`.
+   */
   succeeded(token: number, result: Uint8Array): Promise<void> {
     const run = this.#requireRun(token);
     this.#runs.delete(token);
@@ -124,6 +129,7 @@ export class HttpWorker {
     return this.#stored(run);
   }
 
+  /** Reports that an attempt has failed. Resolves and rejects like `succeeded`. */
   failed(token: number, { error, isFinal, retryAfterMs }: HttpFailure): Promise<void> {
     const run = this.#requireRun(token);
     this.#runs.delete(token);

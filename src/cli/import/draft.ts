@@ -1,5 +1,6 @@
 /**
- * A draft is a job that is being imported from another scheduler. It also lists how the job's behaviour will differ.
+ * A draft is a job that is being imported from another scheduler. The draft also lists how the job will behave
+ * differently in taskd.
  */
 import { InvalidArgumentError } from 'commander';
 import { isTaskdError } from '../../base/errors.js';
@@ -9,7 +10,7 @@ import { planCron } from '../../timer/cron-plan.js';
 import { Refusal } from './row.js';
 
 export interface ImportOptions {
-  /** The name of the file in messages. */
+  /** The name of the imported file, for use in messages. */
   readonly file: string;
   readonly app?: string | undefined;
   readonly zone?: string | undefined;
@@ -33,7 +34,9 @@ type Settings = { -readonly [Name in keyof JobDefinition]: JobDefinition[Name] }
 const dayMs = 86_400_000;
 /** XXL-JOB and PowerJob retry after about this long. */
 const retryDelayMs = 10_000;
-/** Leaves room for a suffix within the limit of 128 bytes. */
+/**
+ * Maximum size of an imported name. It leaves room to add a suffix, such as `-2`, within the name limit of 128 bytes.
+ */
 const nameBytesMax = 100;
 
 export class Draft {
@@ -41,15 +44,18 @@ export class Draft {
   readonly source: string;
   readonly app: string;
   name: string;
-  /** Starts with one attempt, because none of the other schedulers retries by default. */
+  /** The job's settings. Initially they allow one attempt, because none of the other schedulers retries by default. */
   readonly job: Settings = { processor: '', retry: { attemptsMax: 1 } };
   readonly after: Draft[] = [];
-  /** Drafts with the same value here come from one job with several triggers. They must not run at the same time. */
+  /**
+   * Set if one job of the other scheduler became several drafts that must not run at the same time. All those drafts
+   * point to the same one of them, whose name becomes their concurrency key.
+   */
   exclusiveWith: Draft | undefined;
-  /** True: the job is paused even with --active. */
+  /** True if the job is imported as paused even with --active. */
   staysPaused = false;
   readonly differences: Finding[] = [];
-  /** Set if the job is not imported. */
+  /** The reason why the job is not imported, and the remedy. Undefined if the job can be imported. */
   refusal: Finding | undefined;
 
   constructor(source: string, app: string, name: string) {
@@ -59,7 +65,8 @@ export class Draft {
   }
 
   /**
-   * Runs one step of the conversion, unless an earlier step has failed. If the step fails, only this job is refused.
+   * Runs one step of the conversion, unless this draft is already refused. If the step throws a `Refusal` or a
+   * `TaskdError`, this draft is refused, and the import of the other jobs continues.
    */
   attempt(step: () => void): this {
     try {
@@ -84,8 +91,8 @@ export class Draft {
 
   /** Sets a cron expression in the dialect of Quartz. */
   setCron(cron: string, zone: string, nowMs: number): void {
-    // Check the year first, because `planCron` rejects years that are long past. Such a job is still imported: the old
-    // scheduler keeps it too, and can run it on request.
+    // Check the expression's year first, because `planCron` rejects years that are long past. Such a job is still
+    // imported, without a schedule, because the other scheduler also keeps it and can run it on request.
     const year = Number(cron.split(/\s+/)[6]);
     const isOld = year >= 1970 && year < new Date(nowMs - dayMs).getUTCFullYear();
     if (isOld || planCron(cron, zone, 'quartz').next(nowMs) === undefined) this.dropEndedSchedule();
@@ -121,14 +128,17 @@ export class Draft {
     else if (ms > 0) this.job.timeoutMs = ms;
   }
 
-  /** For a job whose code is stored in the other scheduler. The code is not imported, so the job stays paused. */
+  /**
+   * Sets the processor of a job whose code is stored in the other scheduler. The code is not imported, so the job stays
+   * paused.
+   */
   setScript(processor: string, language: string): void {
     this.job.processor = processor;
     this.hold(`its code (${language}) is not imported`, `move the code into a processor named ${processor}`);
   }
 }
 
-/** Removes the characters that are not allowed in names, and truncates the name. */
+/** Makes `text` usable as a name: replaces forbidden characters with spaces, and truncates it to `nameBytesMax`. */
 export function plainName(text: string): string {
   const invisible = /[\s\p{Cc}\p{Cf}\p{Cs}\u115f\u1160\u3164\uffa0]+|\u034f/gu;
   const plain = newNameProblem(text) === '' ? text : text.replace(invisible, ' ').trim().normalize('NFC');
@@ -137,8 +147,8 @@ export function plainName(text: string): string {
 }
 
 /**
- * Returns the time zone of the old scheduler's server, from --zone. The export doesn't contain the zone, and a wrong
- * guess would shift the fire times.
+ * Returns the time zone of the other scheduler's server, from --zone. Throws if --zone is missing: the imported file
+ * doesn't contain the zone, and a wrong guess would shift the fire times.
  */
 export function serverZone({ zone, file }: ImportOptions): string {
   if (zone !== undefined) return zone;
@@ -154,7 +164,7 @@ export function appOf({ app, file }: ImportOptions, named: string | undefined): 
   throw new InvalidArgumentError(`${file} doesn't name the app of each job: name one with --app`);
 }
 
-/** Warns if a JSON file is only one page of a list. */
+/** Returns a warning if a JSON file has only `count` of `total` jobs, because it is one page of a paginated list. */
 export function pageWarnings(count: number, total: number): string[] {
   return total > count ? [`the file has only ${count} of ${total} jobs: export the other pages too`] : [];
 }

@@ -1,12 +1,13 @@
 /**
  * Moves a stopped cluster between a broker's data folder and Kafka.
  *
- * Each log is copied from its start offset. The cleaner trims the logs, so little obsolete data is copied. Every record
- * keeps its offset and its append time. So ids, versions and lease tokens stay valid, and new ones are higher.
+ * Each log is copied from its start offset. That includes little obsolete data, because the scheduler's cleaner has
+ * already trimmed the logs. Every record keeps its offset and its append time. Ids, versions and lease tokens are
+ * derived from these, so the existing ones stay valid, and those created after the move are higher.
  *
  * The cluster's *phase* is stored in Kafka, and servers on Kafka run only in the phase `open`. A broker runs only if
- * its folder has no *mark* (see folder-mark.ts). The following order ensures that only one side can run at a time, and
- * that an interrupted move can be repeated:
+ * its folder has no *mark*, which is the file `on-kafka` (see folder-mark.ts). The following order ensures that the
+ * cluster never runs on both the broker and Kafka, and that an interrupted move can be repeated:
  * - To Kafka: enter the phase `importing`, copy, verify, write the mark, enter the phase `open`.
  * - From Kafka: write the mark, enter the phase `exporting`, copy, verify, enter the phase `exported`, remove the mark.
  */
@@ -33,7 +34,7 @@ import { StoppedBroker } from './stopped-broker.js';
 
 export interface MoveOptions {
   readonly folder: string;
-  /** The folder with the cluster's keys. Default: the subfolder `security` of `folder`, if it has them. */
+  /** The folder with the cluster's keys. Default: `security` inside `folder`, if that subfolder contains the keys. */
   readonly keysFolder: string | undefined;
   readonly history: HistoryOptions;
   /** Prints a line of progress. */
@@ -156,7 +157,8 @@ export async function moveFromKafka(cluster: KafkaCluster, options: MoveOptions)
       await markOnKafka(files, folder, cluster);
       await cluster.write({ kind: 'exporting', folder: broker.clusterId });
       try {
-        // Wait for `freshMs`. After that, even a server that was paused or cut off can no longer acknowledge writes.
+        // A server acknowledges writes only for `freshMs` after it last saw the phase `open`. Wait that long, so that
+        // even a server that was paused or cut off can no longer acknowledge writes.
         await new Promise<void>((resolve) => clock.timer(freshMs, resolve));
         await cluster.refresh();
         if (keys !== undefined) await restoreKeys(cluster, keys, folder);
@@ -199,8 +201,8 @@ async function copyFromKafka(
   for (const name of ['history', kafkaHistoryName]) {
     if (await files.exists(`${folder}/${name}`)) await files.removeFolder(`${folder}/${name}`);
   }
-  // Build the history files now. They must exist before the broker starts, because it keeps only the latest runs in the
-  // topic.
+  // Build the history files from the history topic now, before the broker starts. The broker keeps only the latest runs
+  // in that topic, so it could delete older runs before they reach the files.
   for (const log of await broker.logs(historyTopicName))
     await (await HistoryStore.open(runtime, `${folder}/history`, log, history)).stop();
 }
@@ -209,7 +211,10 @@ async function keysOf({ files }: Runtime, { folder, keysFolder }: MoveOptions): 
   return keysFolder ?? ((await files.exists(`${folder}/security/authority.pem`)) ? `${folder}/security` : undefined);
 }
 
-/** Returns undefined if the cluster has no keys. */
+/**
+ * Reads the cluster's keys, which the move will write to the data folder. Rejects if they are missing, or if the data
+ * folder has different keys. Returns undefined if the cluster doesn't use keys.
+ */
 async function keysToRestore(cluster: KafkaCluster, options: MoveOptions): Promise<SharedKeys | undefined> {
   if (cluster.records.authority === undefined) return undefined;
   const keysFolder = await keysOf(cluster.client.runtime, options);
@@ -239,7 +244,7 @@ async function restoreKeys({ records }: KafkaCluster, keys: SharedKeys, dataFold
   await (await TokenFile.open(folder)).save([...records.tokens.values()] as IssuedToken[]);
 }
 
-/** Compares all records of both sides, and the state that a scheduler loads from each. */
+/** Verifies the copy. Compares all its records with the original's, and the state that a scheduler loads from each. */
 async function check(runtime: Runtime, moved: readonly Moved[], say: MoveOptions['say']): Promise<void> {
   const differs = (what: string): TaskdError =>
     new TaskdError(

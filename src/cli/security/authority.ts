@@ -9,16 +9,18 @@ import { keyHash } from '../../runtime/node/tls-client.js';
 const dayMs = 86_400_000;
 const authorityDays = 3_650;
 /**
- * Fixed start of the CA certificate's validity. The CA can't be replaced, so it must be valid even if the clock was
- * wrong at creation. The certificate expires ten years after its creation, but no earlier than ten years after this
- * date.
+ * The time from which the CA certificate is valid. The certificate expires ten years after its creation, or ten years
+ * after this time if that is later.
+ *
+ * The time is fixed so that a wrong clock at creation can't make the certificate invalid. That matters because the CA
+ * can't be replaced.
  */
 const authorityFromMs = Date.UTC(2026, 0, 1);
 const serverDays = 90;
 /** A server's certificate is replaced when it expires in less than this many days. */
 const renewDays = 30;
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-/** Extended key usage: a TLS server. */
+/** The OID of the extended key usage "TLS server authentication". */
 const serverUsage = '1.3.6.1.5.5.7.3.1';
 
 type X509 = typeof import('@peculiar/x509');
@@ -111,8 +113,8 @@ export function validToMs(pem: string): number {
 }
 
 /**
- * True if the certificate expires within `renewDays`. Also true if it has more time left than a new certificate would,
- * which means that the issuer's clock was ahead.
+ * True if the certificate expires within `renewDays`. Also true if it has more time left than a newly issued
+ * certificate would have. That happens if the issuer's clock was ahead when it issued the certificate.
  */
 export function isRenewalDue(pem: string, nowMs: number): boolean {
   const leftDays = (validToMs(pem) - nowMs) / dayMs;

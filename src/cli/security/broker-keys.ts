@@ -2,8 +2,8 @@
  * Manages the keys and tokens of a replicated broker. Each replicated broker eventually becomes a *keeper*: it has the
  * cluster's private keys and the token list in its `security` folder. Until then it is a *member* (see member.ts).
  *
- * The keys and tokens are not stored in a Raft log, for two reasons. Brokers need certificates and tokens before they
- * can reach each other, and a log can be fetched and exported.
+ * The keys and tokens are not stored in a Raft log, for two reasons. First, brokers need certificates and tokens before
+ * they can reach each other. Second, a log can be fetched and exported, which would expose the private keys.
  *
  * ```
  * empty folder ──joins with a node token──▶ member ──another broker sends the keys──▶ keeper
@@ -36,7 +36,10 @@ export interface BrokerKeysOptions {
 
 export class BrokerKeys {
   readonly access: TokenCheck;
-  /** The token changes when the keys arrive. From then on, this broker doesn't depend on the token in `--join`. */
+  /**
+   * The credentials with which this broker connects to other servers. A member uses the token from `--join`. When the
+   * keys arrive, the broker replaces that token with one that it issues itself.
+   */
   readonly credentials: Omit<Credentials, 'token'> & { token: string };
   identity: TlsIdentity;
   readonly #runtime: Runtime;
@@ -47,7 +50,10 @@ export class BrokerKeys {
   #connections: Connections | undefined;
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
-  /** Prevents a member's operations from running while received keys are being stored. Both write `token-key.pem`. */
+  /**
+   * The end of the queue of `#inTurn`. The queue keeps a member's `renewed` and `refresh` from running while
+   * `#becomeKeeper` stores the received keys. `renewed` and `#becomeKeeper` both write `token-key.pem`.
+   */
   #turn: Promise<unknown> = Promise.resolve();
   #isStopped = false;
 
@@ -69,7 +75,10 @@ export class BrokerKeys {
     return this.#keeper !== undefined;
   }
 
-  /** Replaces this server's certificate if it expires soon. Returns the certificate if it has changed. */
+  /**
+   * Replaces this server's certificate if it expires soon. Returns the current certificate and key if they have changed
+   * since the last call, by a renewal or because this broker became a keeper. Otherwise returns undefined.
+   */
   async renewed(): Promise<TlsIdentity | undefined> {
     await this.#inTurn(() => this.#cluster.renewed());
     if (this.identity === this.#cluster.identity) return undefined;

@@ -26,7 +26,7 @@ export interface ClusterKeys {
   readonly tokenKey: string;
 }
 
-/** The other brokers' copies of the list of tokens. */
+/** Keeps this server's token list in sync with the copies on the other replicated brokers. */
 export interface TokenCopies {
   /** Fetches the other copies. Resolves once this server's list has all acknowledged changes. */
   gather(): Promise<void>;
@@ -79,7 +79,10 @@ export class ClusterKeeper {
     this.#applyRevocations();
   }
 
-  /** Opens the keys in the data folder, or creates them. `access` is given if the server already checks tokens. */
+  /**
+   * Opens the keys in the data folder, or creates them if there are none. A member that becomes a keeper passes its
+   * existing token checker as `access`, and the keeper reuses it.
+   */
   static async open(
     dataFolder: string,
     now: () => number,
@@ -161,7 +164,7 @@ export class ClusterKeeper {
     return this.identity;
   }
 
-  /** Applies the revocations that are now due. */
+  /** Applies and saves the revocations whose time has come. A revocation can be scheduled for a later time. */
   async refresh(): Promise<void> {
     this.#applyRevocations();
     await this.tokens.settle(this.#now());
@@ -178,7 +181,10 @@ export class ClusterKeeper {
     return formatConnectionString({ servers: [servers].flat(), credentials: { ...this.credentials, token } });
   }
 
-  /** Stores a connection string for `taskctl` on this machine. If that fails, the earlier string stays valid. */
+  /**
+   * Writes an admin connection string to the file `security/admin`, for `taskctl` on this machine. If the write fails,
+   * only logs a warning: a string that an earlier start wrote there is still valid.
+   */
   async inviteLocalAdmin(server: Address, others: readonly Address[] = []): Promise<void> {
     const { token } = await this.#issuer.issue('local administrator', ['admin'], this.#now());
     const text = formatConnectionString({ servers: [server, ...others], credentials: { ...this.credentials, token } });
@@ -267,7 +273,7 @@ export function answer<T>(call: ServerCall<T>, work: Promise<T>): void {
   );
 }
 
-/** Returns the name used as the issuer (`iss`) of the cluster's tokens. */
+/** Returns the cluster's name, which is the issuer (`iss`) of its tokens. `authority` is the hash of the CA's key. */
 function clusterName(authority: string): string {
   return authority.slice(-16);
 }

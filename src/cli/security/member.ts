@@ -1,9 +1,10 @@
 /**
  * A *member* is a server that joins an existing cluster, using a token with the `node` right. The member gets its
- * certificate from a server with the cluster's keys (a keeper), and polls a keeper for revoked tokens every few seconds.
+ * certificate from a server with the cluster's keys (a keeper). It also polls a keeper for revoked tokens every few
+ * seconds.
  *
- * While no keeper can be reached and verified, the member keeps using its last certificate and revocation
- * list. If the member has a data folder, both survive a restart.
+ * If no keeper can be reached, or none passes the TLS verification, the member keeps using its last certificate and
+ * revocation list. If the member has a data folder, both survive a restart.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -21,6 +22,7 @@ import { TokenCheck } from './tokens.js';
 const dialMs = 3_000;
 const retryMs = 1_000;
 
+/** What a member has after joining: its TLS identity, the cluster's name, and the public key that verifies tokens. */
 export interface Admission {
   readonly identity: TlsIdentity;
   readonly cluster: string;
@@ -56,9 +58,13 @@ export class ClusterMember {
   }
 
   /**
-   * Joins the cluster. If no keeper answers, falls back to the certificate stored by an earlier start. If no certificate
-   * is stored, retries until a keeper answers. Rejects if the token is refused, or if the keeper can't be verified and no
-   * certificate of that cluster is stored. Without `dataFolder`, the certificate is not stored.
+   * Joins the cluster by asking a keeper for a certificate. Stores the certificate in `dataFolder`, if that is given.
+   *
+   * - If no keeper answers, uses the certificate stored by an earlier start. If there is none, retries until a keeper
+   *   answers.
+   * - If the keeper fails the TLS verification, uses the stored certificate. Rejects if there is none, or if it belongs
+   *   to another cluster.
+   * - If the keeper refuses the token, rejects.
    */
   static async join(
     runtime: Runtime,
@@ -129,11 +135,11 @@ export class ClusterMember {
 
   /**
    * Updates the list of revoked tokens. Rejects if no keeper can be reached. If a keeper refuses this server's own
-   * token, this server stops accepting all tokens, because it could never update the list again.
+   * token, this server can no longer learn of revocations. It then refuses every token, until a later update succeeds.
    */
   async refresh(): Promise<void> {
-    // A keeper that is cut off from the others may lack some revocations. So rotate through the keepers, and never
-    // remove an entry from the list.
+    // A keeper that is cut off from the others can lack some revocations. So start each poll with a different keeper,
+    // and only ever add entries to this server's list.
     const { servers } = this.#entry;
     const first = this.#polls++ % servers.length;
     const entry = { servers: [...servers.slice(first), ...servers.slice(0, first)], credentials: this.credentials };
@@ -154,7 +160,7 @@ export class ClusterMember {
   }
 }
 
-/** False if the connection string pins a CA, and the admission's certificate was issued by a different CA. */
+/** True unless the connection string pins a CA by its hash, and a different CA issued the admission's certificate. */
 function isOfCluster({ identity }: Admission, { authority }: Credentials): boolean {
   return !authority?.startsWith('sha256:') || authority === authorityHash(identity.certificate);
 }
@@ -193,7 +199,8 @@ async function callKeeper<Q, A, QIn, AIn>(
       }
     } catch (error) {
       if (isTokenRefused(error)) throw error;
-      // Try the other addresses too. If none works, a certificate problem is the most useful error to report.
+      // Continue with the next address, and remember one error to report if all fail. Prefer a failed TLS verification,
+      // which is the most useful. UNKNOWN_METHOD is the least useful: it only means that the server is not a keeper.
       if (isUnverifiedServer(failure)) continue;
       if (!isTaskdError(error, ErrorCode.UNKNOWN_METHOD) || failure === undefined) failure = error;
     }
