@@ -1,23 +1,24 @@
 /**
- * The index file of a full segment, with about one entry for each 4 KiB of batches. All integers big-endian.
+ * The format of a segment's index file. The index maps offsets and append times to byte positions in the segment, with
+ * about one entry for each 4 KiB of batches. Every segment except the last can have one. All integers are big-endian.
  *
  * ```
  *  0 u32 crc             CRC-32 of bytes 4 to the end
  *  4 u32 magic           "TKI1"
  *  8 u32 entries
- * 12 u32 salt            of the replica (see replica-state.ts)
+ * 12 u32 salt            random number that identifies this copy of the partition (see replica-state.ts)
  * 16 u64 segmentBase
- * 24 u64 end             one past the segment's last record
+ * 24 u64 end             offset after the segment's last record
  * 32 u64 firstTimestamp  of the first batch
  * 40 u64 lastTimestamp   of the last batch
- * 48 u32 bytes           of the batches in the segment
- * 52 u32 lastPosition    of the last batch
+ * 48 u32 bytes           total size of the batches in the segment
+ * 52 u32 lastPosition    byte position of the last batch
  * 56 u64 0
  * 64 entries, ascending: u32 offset - segmentBase, u32 position, u64 append timestamp
  * ```
  *
- * The index only saves time, so it is never synced. A loaded index is compared with its segment. A missing or
- * mismatched index is rebuilt from the segment.
+ * The file is never synced, because it can be rebuilt from the segment. It is rebuilt if it is missing, or if a check
+ * after loading shows that it doesn't match the segment.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';

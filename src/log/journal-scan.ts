@@ -3,9 +3,9 @@ import { type JournalRecord, journalAlignment, readJournalRecord } from './journ
 import type { ReplicaState } from './replica-state.js';
 
 /**
- * A generation of the state journal (see state-journal.ts): a snapshot of the whole state, followed by flushes. A flush
- * is a group of records that are written and synced together. A generation is complete once its whole snapshot is on
- * disk.
+ * The contents of one file of the state journal (see state-journal.ts). A *generation* begins with a snapshot of the
+ * state of all replicas. Later changes follow in *flushes*: groups of records that are written and synced together. A
+ * generation is *complete* once its whole snapshot is on disk.
  */
 export interface JournalGeneration {
   readonly generation: number;
@@ -21,17 +21,19 @@ export interface JournalReading {
   /** Index of the file that holds the newest complete generation. */
   readonly file: number;
   readonly newest: JournalGeneration;
-  /** The highest generation number in both files, even if that generation is incomplete. */
+  /** The highest generation number found in either file, even if that generation is incomplete. */
   readonly highest: number;
 }
 
 /**
- * Reads both files of a journal and returns the newest complete generation, ignoring any torn flush at its end. If a
- * synced record is lost, the journal can't be trusted. In that case, returns a description of the damage.
+ * Reads both files of a journal and returns the newest complete generation. Ignores a final flush that is *torn*: only
+ * partly written, because of a crash. Returns a description of the damage instead if a synced record is lost, because
+ * the journal can't be trusted then.
  *
- * A bad record was either torn by a crash or damaged later. The two cases can be told apart, because a flush is written
- * only after the previous flush is synced:
- * - If a later flush exists, the bad record was synced and has been damaged since. This also applies to a bad snapshot.
+ * Either an unreadable record is torn, or it was synced and damaged later. A flush is written only after the previous
+ * flush is synced, so the two cases can be told apart:
+ * - If a later flush exists, the record was synced and has been damaged since. The same applies to a record of the
+ *   snapshot.
  * - If no later flush exists, the record is treated as torn.
  *
  * Damage in the older generation doesn't matter if the newer generation is complete, because each generation contains

@@ -1,6 +1,7 @@
 /**
- * Repairs a log that has lost records, according to the operator's `Decision`. No byte is deleted. If a repair removes
- * a whole segment from the log, the segment's file gets the suffix `.cut`.
+ * Repairs a log that has lost records. A repair records the lost offsets as gaps, as the operator's `Decision` says. It
+ * deletes no data from disk. If it removes a whole segment from the log, it renames the segment's file with the suffix
+ * `.cut`.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Files } from '../runtime/files.js';
@@ -10,13 +11,18 @@ import { Gaps } from './gaps.js';
 import { readGaps, writeGaps } from './gaps-file.js';
 import { segmentBase, segmentName } from './segment.js';
 
-/** `keep`: the log loses only its unreadable records. `cut`: the log also loses all records after the first gap. */
+/**
+ * The operator's choice of what happens to the readable records after the first gap.
+ * - `keep`: they stay in the log, which loses only its unreadable records.
+ * - `cut`: they are removed from the log too.
+ */
 export type Decision = 'keep' | 'cut';
 
 /**
- * Number of offsets that a repair skips when the end of the log is lost. Offsets must never be reused, but the repair
- * can't know which offset was acknowledged last. The state journal records the synced end every second, so at most one
- * second of offsets is unknown. No log receives a million records per second, so skipping a million offsets is enough.
+ * Number of offsets that a repair skips if the log's last records are lost. Offsets must never be reused, but the
+ * repair can't know how many records were acknowledged. The state journal saves the log's synced end offset every
+ * second, so only the records of the last second are unaccounted for. No log receives a million records per second, so
+ * skipping a million offsets is enough.
  */
 export const unknownEndOffsets = 1_000_000;
 
@@ -28,7 +34,10 @@ export interface RepairPlan {
   readonly leftOut: readonly string[];
 }
 
-/** Throws INVALID when there is nothing to repair, or when a repair can't help. */
+/**
+ * Computes what a repair must do, without changing any file. Throws INVALID if there is nothing to repair, or if the
+ * log can't be repaired.
+ */
 export function planRepair(examination: Examination, decision: Decision): RepairPlan {
   const { faults, problem, segments, state, end } = examination;
   if (problem !== undefined) throw new TaskdError(ErrorCode.INVALID, `this log can't be repaired: ${problem}`);

@@ -53,7 +53,7 @@ export class SegmentIndexes {
     });
   }
 
-  /** Rebuilds a wrong index from the segment's batches. */
+  /** Discards an index that has proved wrong, and rebuilds it from the batches. Does nothing for the last segment. */
   rebuild(segment: Segment, handle: FileHandle): Promise<void> {
     return this.#once(segment, async () => {
       const next = this.#after(segment);
@@ -86,8 +86,8 @@ export class SegmentIndexes {
   }
 
   /**
-   * Writes the index of a full segment to its file. If that fails, the index is built again when it is needed. Does
-   * nothing if the index is incomplete or the segment has lost records.
+   * Writes the segment's index to its file. Does nothing if this is the log's last segment, if the index is incomplete,
+   * or if the segment has lost records. A failed write is only logged, because the index can be built again.
    */
   async store(segment: Segment): Promise<void> {
     const next = this.#after(segment);
@@ -146,8 +146,9 @@ export class SegmentIndexes {
   }
 
   /**
-   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. The file of a full
-   * segment may have zeros after its last batch.
+   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. After a start,
+   * `segment.end` of an older segment is the size of its file, which can include zeros after the last batch. This
+   * method then corrects `segment.end`.
    */
   async #build(segment: Segment, handle: FileHandle, next: Segment | undefined): Promise<void> {
     const limit = segment.indexedFrom;

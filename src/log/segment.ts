@@ -28,27 +28,30 @@ export class Segment {
   handle: FileHandle | undefined;
   /** Bytes of all batches in this segment, including those that aren't on disk yet. */
   end: number;
-  /** Bytes of batches that are on disk. Readers stay below this. */
+  /** Bytes of the batches that are synced to disk. Readers don't read past this position. */
   synced: number;
-  /** Size of the file: batches and zeros. */
+  /** Size of the file in bytes, including the preallocated zeros. */
   size: number;
   index: SparseIndex = new SparseIndex();
   /** The index covers only the batches from this byte position on, so 0 means that the index is complete. */
   indexedFrom: number;
-  /** The index is also stored in a file. */
+  /** True if the index is stored in its own file (see index-file.ts). */
   isIndexStored = false;
-  /** The index was loaded from its file, so it may be wrong. It is rebuilt if a read finds a mismatch. */
+  /**
+   * True if the index was loaded from its file, not built from the batches. A loaded index can be wrong. It is rebuilt
+   * if a read finds that it doesn't match the segment.
+   */
   isIndexLoaded = false;
   firstTimestampMs: number | undefined;
   /** Append time of the last batch, if known. */
   lastTimestampMs: number | undefined;
-  /** When this process last wrote to the segment, by the monotonic clock. */
+  /** Monotonic time at which this process last synced new batches to the segment. */
   syncedAtMs: number = Number.NEGATIVE_INFINITY;
   /** Position of the last batch; meaningless in an empty segment. */
   lastPosition = 0;
   /** If true, the next batch begins a new segment, even if this segment has room. */
   isFull = false;
-  /** The file exists. A new segment is only in memory until its first write. */
+  /** True if the segment's file exists. A new segment is only in memory until its first write. */
   isOnDisk: boolean;
   #references = 0;
   #onUnused: (() => void) | undefined;
@@ -86,7 +89,10 @@ export class Segment {
     if (this.#references === 0) this.#onUnused?.();
   }
 
-  /** Runs the callback as soon as the segment has no references. Do not call `acquire` after `retire`. */
+  /**
+   * Call this when the segment is removed from the log. Calls `unused` as soon as the segment has no references. Do not
+   * call `acquire` after `retire`.
+   */
   retire(unused: () => void): void {
     this.#onUnused = unused;
     if (this.#references === 0) unused();

@@ -1,6 +1,6 @@
 /**
- * The file of a snapshot. A snapshot is the state that was derived from all records below an offset, saved so that
- * taskd need not reread those records at startup. This code doesn't interpret the content. All integers are big-endian.
+ * Reads and writes snapshot files. A snapshot contains state that was computed from all records below an offset. With
+ * it, taskd need not reread those records at startup. This code doesn't interpret the state. Integers are big-endian.
  *
  * ```
  *  0 u32 crc      CRC-32 of bytes 4 to the end
@@ -8,8 +8,8 @@
  *  8 u32 length   of the content
  * 12 u32 salt     of the replica; a file with a different salt is ignored
  * 16 u64 end      the snapshot covers the records below this offset
- * 24 u64 base     of the segment in which `end` lies
- * 32 u32 position of the batch that begins with `end`, in that segment; 0: not known
+ * 24 u64 base     base offset of the segment that contains offset `end`
+ * 32 u32 position byte position in that segment of the batch that begins at `end`; 0 if unknown
  * 36 u32 0
  * 40 content
  * ```
@@ -28,7 +28,10 @@ import { readRange } from './segment-scan.js';
 
 const magic = 0x544b_5331;
 const headBytes = 40;
-/** Larger files are ignored. For comparison, a snapshot with 100,000 producers takes about 25 MiB. */
+/**
+ * Maximum size of a snapshot's content. A larger snapshot is ignored when it is read. For comparison, the state of
+ * 100,000 producers takes about 25 MiB.
+ */
 export const snapshotBytesMax: number = 64 * 1024 * 1024;
 const namePattern = /^(\d{20})\.snapshot$/;
 

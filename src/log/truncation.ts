@@ -1,14 +1,15 @@
 /**
- * Truncates the files of a log. A crash at any step loses no batch below the new end.
+ * Truncates the files of a log. A crash at any step loses no batch below the new end offset. `truncateFiles` performs
+ * steps 2 and 3; its callers perform the others.
  *
  * 1. Store the new end in the state journal (`truncationEnd`), and sync the journal.
  * 2. Remove the later segments, newest first. Sync the folder after each one.
  * 3. Truncate the last remaining segment and sync it.
  * 4. Remove `truncationEnd` from the journal. Only after this step may batches be appended.
  *
- * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. A power loss during
- * truncation can leave zeros in the middle of a file. Without `truncationEnd`, recovery could mistake those zeros for
- * damage.
+ * If a crash interrupts these steps, the next start finds `truncationEnd` and truncates again. Step 1 is needed because
+ * a power loss during truncation can leave zeros in the middle of a file. Without `truncationEnd`, recovery could
+ * mistake those zeros for damage.
  */
 import { assert } from '../base/errors.js';
 import { type BatchHeader, headerBytes, readHeader } from '../batch/header.js';
@@ -25,7 +26,7 @@ export interface TruncationPoint {
   readonly position: number;
   /** Position of the segment's last remaining batch; 0 if the segment becomes empty. */
   readonly lastPosition: number;
-  /** Header of that batch; undefined if the segment becomes empty. */
+  /** Header of the segment's last remaining batch; undefined if the segment becomes empty. */
   readonly lastHeader: BatchHeader | undefined;
 }
 

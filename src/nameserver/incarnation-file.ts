@@ -4,9 +4,9 @@
  *
  *     taskd name server
  *     incarnation 1764136000123
- *     check 89abcdef             CRC-32 of everything above
+ *     check 89abcdef             CRC-32 of the two lines above
  *
- * A new incarnation overwrites the older slot. So if the write is interrupted, the newer slot is still intact.
+ * A new incarnation overwrites the slot with the older number. If that write is interrupted, the other slot is intact.
  * Overwriting works even if the disk is full, because the file doesn't grow.
  */
 import { crc32 } from '../base/crc32.js';
@@ -34,8 +34,8 @@ export class IncarnationFile {
   }
 
   /**
-   * Reads the file `incarnation` in this folder. Resolves with undefined if the file is damaged. Rejects with a
-   * `FileError` if it can't be read.
+   * Reads the file `incarnation` in `folder`. If the file is missing, `newest` is 0. Resolves with undefined if the
+   * file is damaged. Rejects with a `FileError` if reading fails.
    */
   static async open(files: Files, folder: string): Promise<IncarnationFile | undefined> {
     const bytes = await readFile(files, `${folder}/incarnation`, slots * slotBytes);
@@ -57,8 +57,8 @@ export class IncarnationFile {
   }
 
   /**
-   * Resolves when the incarnation is durable. After a rejection, the file may contain this incarnation or the previous
-   * one.
+   * Writes the incarnation, and resolves when it is durable. After a rejection, the file might contain either this
+   * incarnation or the previous one.
    */
   store(incarnation: number): Promise<void> {
     const stored = this.#storing.then(() => this.#write(incarnation));
@@ -84,8 +84,8 @@ export class IncarnationFile {
     } finally {
       await handle.close();
     }
-    // Until a store has succeeded, always sync the folder too. A failed attempt may have created the file without
-    // syncing its directory entry.
+    // Also sync the folder while no incarnation is stored yet, even if the file already existed. An earlier, failed
+    // write might have created the file without syncing its directory entry.
     if (this.#newest === 0) await this.#files.syncFolder(this.#folder);
     this.#slot = slot;
     this.#newest = incarnation;

@@ -3,11 +3,12 @@
  * overrides that operators have set. After a restart, the name server gets everything else from clients and from other
  * name servers.
  *
- * Format of the file `overrides`: the CRC-32 of all following bytes (u32), the magic number "TKO1" (u32), and a message
- * `Overrides`. Each change replaces the whole file.
+ * Format of the file `overrides`: the CRC-32 of all following bytes (u32), the magic number "TKO1" (u32), and the
+ * protobuf message `Overrides`. Each change replaces the whole file.
  *
- * A damaged file is renamed to `NAME.damaged`, and the name server starts without it. This is safe because the other
- * name servers have the overrides. They also report this server's old incarnation, so that it can choose a higher one.
+ * If either file is damaged, it is renamed to `NAME.damaged`, and the name server starts without it. This is safe
+ * because the other name servers have the overrides too. They also report this server's previous incarnation, so that
+ * this server can choose a higher one.
  *
  * If the folder exists, a name server starts even on a full disk.
  */
@@ -66,7 +67,8 @@ export class NodeFolder {
       await syncParents(files, path);
       const incarnation = await openIncarnation(files, logger, path);
       const folder = new NodeFolder(files, path, lock, incarnation, await readOverrides(files, logger, path));
-      // Write now, so that the start fails if the folder isn't writable.
+      // Rewrite the stored incarnation, so that the start fails if the folder isn't writable. A full disk doesn't fail
+      // the start.
       await folder.storeIncarnation(incarnation.newest).catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.STORAGE_FULL)) throw error;
       });
@@ -150,7 +152,7 @@ export function decodeOverrides(bytes: Uint8Array): Override[] | undefined {
   }
 }
 
-/** Converts an error of the file system into one that says what to do. */
+/** Converts a `FileError` into a `TaskdError` that tells the operator what to do. Returns other errors unchanged. */
 function explain(error: unknown, path: string): unknown {
   if (!(error instanceof FileError)) return error;
   if (error.code === 'LOCKED') {

@@ -1,7 +1,7 @@
 /**
- * Serves watch streams, enforces the limits on watchers, and batches events. A change is sent at the end of the current
- * turn if no events were sent in the last 20 ms. Otherwise it is sent 20 ms after the previous events, together with
- * any later changes.
+ * Serves watch streams, which tell clients about changes in the registry. Also enforces the limits on watchers, and
+ * batches events. If no events were sent in the last 20 ms, a change is sent at the end of the current turn of the
+ * event loop. Otherwise it is sent 20 ms after the previous events, together with all changes up to then.
  */
 
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -63,7 +63,7 @@ export class WatchService {
     this.#armCatchUp();
   }
 
-  /** Call this after every change for which watchers may need an event. */
+  /** Schedules the sending of pending events. Call this after every change that could concern a watcher. */
   flushSoon(): void {
     if (this.#isFlushDue || this.#isStopped || !(this.#watches.isDirty || this.#watches.hasUncovered)) return;
     this.#isFlushDue = true;
@@ -73,9 +73,9 @@ export class WatchService {
   }
 
   /**
-   * Starts sending the initial instance list to watchers that have finished waiting. A watcher waits if its client has
-   * seen newer data than this node. The wait ends when this node has caught up, or after `behindMs`. Call this method
-   * at every tick of the name server.
+   * Sends the list of instances to watchers that have finished waiting. A watcher waits if its client has seen newer
+   * data than this node has. It gets its list when this node has caught up. If that takes longer than `behindMs`, it
+   * gets a list anyway, and a new list later. Call this method at every tick of the name server.
    */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;

@@ -5,17 +5,21 @@
  *  probing ──an append is accepted──▶ streaming ──an append is rejected, or the follower has restarted──▶ probing
  * ```
  *
- * - *probing*: the leader sends one empty append at a time, to find the offset up to which both logs match. If the
- *   leader has already trimmed that offset, it tells the follower to discard its log and continue at the leader's log
- *   start.
- * - *streaming*: the leader sends entries without waiting for replies, up to `inFlightMax` appends.
+ * Each follower is in one of these two states. An *append* is Raft's AppendEntries message.
+ * - *probing*: the leader sends one empty append at a time, to find the offset up to which both logs match. If that
+ *   offset is below the start of the leader's log, the leader tells the follower to discard its log and continue at
+ *   that start.
+ * - *streaming*: the leader sends entries without waiting for replies, with at most `inFlightMax` appends in flight.
  */
 import type { Accepted, Body, Entry, Rejected } from './messages.js';
 import type { RaftLog } from './raft-log.js';
 
 const inFlightMax = 8;
 
-/** Returns some entries from `offset` on, including unsynced ones. May return none if they aren't in memory yet. */
+/**
+ * Returns some entries from `offset` on, including unsynced ones. The result can be empty if the entries must first be
+ * read from disk.
+ */
 export type ReadEntries<T> = (offset: number) => readonly Entry<T>[];
 
 interface Follower {
@@ -28,8 +32,11 @@ interface Follower {
   inFlight: number[];
   /** True if the follower has replied since the last quorum check. */
   hasReplied: boolean;
-  /** See `Append.boot`. -1 until the first reply. */
+  /**
+   * The highest `boot` in the follower's replies. It increases when the follower restarts. -1 until the first reply.
+   */
   boot: number;
+  /** The leader's log end when it first saw this `boot` (see `Append.endAtBoot`). */
   endAtBoot: number;
 }
 
@@ -58,7 +65,10 @@ export class Leadership<T> {
     this.membershipChanged();
   }
 
-  /** True once an entry of this term is committed. Until then, the leader's `committedEnd` may be too low. */
+  /**
+   * True once an entry of this term is committed. Until then, the leader's `committedEnd` can be lower than what
+   * earlier leaders have committed.
+   */
   get isEstablished(): boolean {
     return this.#log.termAt(this.#log.committedEnd) === this.#term;
   }
@@ -127,7 +137,10 @@ export class Leadership<T> {
     if (follower !== undefined) follower.hasReplied = true;
   }
 
-  /** True if a majority of the voters has replied since the last call. */
+  /**
+   * True if a majority of the voters has replied since the last call of this method. The leader always counts as having
+   * replied.
+   */
   checkQuorum(): boolean {
     const { voters } = this.#log.membership;
     const replied = voters.filter((replica) => replica === this.#self || this.#followers.get(replica)!.hasReplied);
@@ -139,8 +152,8 @@ export class Leadership<T> {
     const { voters } = this.#log.membership;
     const ends = voters.map((replica) => this.matchedEnd(replica)).sort((a, b) => b - a);
     const majorityEnd = ends[Math.floor(ends.length / 2)]!;
-    // Commit only up to an entry of the current term. An entry of an earlier term can be overwritten even if a majority
-    // has it, so it is only committed together with a later entry.
+    // Commit only if the last entry that a majority has is from the current term. An entry of an earlier term can be
+    // overwritten even if a majority has it. Such an entry is committed only together with an entry of this term.
     if (this.#log.termAt(majorityEnd) === this.#term) this.#log.commit(majorityEnd);
   }
 

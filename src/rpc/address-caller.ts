@@ -1,8 +1,8 @@
 /**
- * Calls one address, over a connection that is opened on demand.
+ * Makes RPC calls to one server address, over a connection that is opened on demand.
  *
- * Without a connection, calls are queued. They are sent when the next dial succeeds. They fail with NOT_SENT if this
- * dial fails, or if their deadline passes first.
+ * While there is no connection, calls are queued until the next dial (connection attempt). If that dial succeeds, they
+ * are sent. They fail with NOT_SENT if it fails, or if their deadline passes first.
  *
  * A server sends GOAWAY to stop new calls on a connection. The old connection then finishes its calls in flight,
  * and new calls use a new connection.
@@ -51,7 +51,7 @@ export class AddressCaller implements Caller {
   #connectedMs = 0;
   /** Why the last dial failed. Undefined after a successful one. */
   #dialError: Error | undefined;
-  /** See `abandon`. */
+  /** Until this monotonic time, new calls fail immediately (see `abandon`). */
   #abandonedUntilMs = Number.NEGATIVE_INFINITY;
   #retry: Timer | undefined;
   #sweep: Timer | undefined;
@@ -120,12 +120,16 @@ export class AddressCaller implements Caller {
     };
   }
 
-  /** One callback per queued stream. It binds the stream's handle to the connection on which the stream is opened. */
+  /**
+   * One callback per queued stream, called when the stream is sent. From then on, the `ClientStream` that `open`
+   * returned forwards `credit` and `cancel` to that connection.
+   */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
   /**
-   * Resets the connections and fails all calls. Use this when the server is unresponsive. The next dial would probably
-   * hang too. So new calls fail immediately, until a dial succeeds or `dialTimeoutMs` has passed.
+   * Resets the connections and fails all calls. Use this when the server is unresponsive. New calls then fail
+   * immediately, because they would probably wait for a dial that hangs too. That ends when a dial succeeds, or after
+   * `dialTimeoutMs`.
    */
   abandon(): void {
     this.#abandonedUntilMs = this.#runtime.clock.monotonicMs() + dialTimeoutMs;

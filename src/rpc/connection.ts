@@ -20,7 +20,10 @@ export interface ClientIdentity {
   readonly clientId: string;
   /** `client`, `worker`, `broker`, `scheduler`, `nameserver`, or a name chosen by the user. */
   readonly kind: string;
-  /** Required by servers that are reachable from other hosts. Without credentials, the connection is not encrypted. */
+  /**
+   * The token and TLS settings. A server that is reachable from other hosts requires them. If they are omitted, the
+   * connection is not encrypted.
+   */
   readonly credentials?: Credentials | undefined;
 }
 
@@ -95,7 +98,7 @@ export class RpcConnection implements OwnConnection {
     return this.#correlator.isOpen;
   }
 
-  /** True once the server has sent GOAWAY to refuse new calls. They fail with DRAINING; calls in flight continue. */
+  /** True once the server has sent GOAWAY. New calls then fail with DRAINING, and calls in flight continue. */
   get isDraining(): boolean {
     return this.#correlator.isDraining;
   }
@@ -110,7 +113,7 @@ export class RpcConnection implements OwnConnection {
     return this.#correlator.queued;
   }
 
-  /** Number of reads from the socket. A change shows that the server has sent data. */
+  /** Number of reads from the socket so far. If it has increased, the server has sent data. */
   get reads(): number {
     return this.#heartbeat.reads;
   }
@@ -163,7 +166,7 @@ export class RpcConnection implements OwnConnection {
     this.#correlator.submit(call);
   }
 
-  /** The handle of a submitted stream. */
+  /** Returns the object that grants credit to, or cancels, a stream that was passed to `submit`. */
   streamOf(call: PendingCall): ClientStream {
     const correlator = this.#correlator;
     return {
@@ -207,7 +210,7 @@ function notSent(address: Address, error: Error): TaskdError {
   });
 }
 
-/** Shared by all connections of a process. */
+/** The ticker and the statistics that all outgoing connections of a process share. */
 export interface DialShare {
   readonly ticker: Ticker;
   readonly stats: RpcStats;

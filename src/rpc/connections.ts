@@ -9,8 +9,8 @@ import { MetServers, type StrangerTest } from './met-servers.js';
 import { RpcStats } from './stats.js';
 
 /**
- * Calls with large answers use a separate `bulk` connection, so that a 16 MiB fetch never delays a heartbeat or a small
- * call.
+ * Selects one of the two shared connections to an address. Calls with large answers use `bulk`, so that a 16 MiB fetch
+ * never delays a heartbeat or a small call on the `calls` connection.
  */
 export type ConnectionKind = 'calls' | 'bulk';
 
@@ -36,9 +36,9 @@ export class Connections {
   }
 
   /**
-   * Returns the shared caller for an address and kind. It connects on the first call. It reconnects with a random
-   * backoff if the connection is lost or the server asks it to leave (GOAWAY). A call that could not be sent rejects
-   * with NOT_SENT.
+   * Returns the shared caller for an address and kind. The caller connects when the first RPC is made. It reconnects
+   * after a random backoff if the connection is lost or the server asks it to disconnect (GOAWAY). An RPC that could
+   * not be sent rejects with NOT_SENT.
    */
   to(address: Address, kind: ConnectionKind = 'calls'): Caller {
     const key = `${kind} ${formatAddress(address)}`;
@@ -52,22 +52,26 @@ export class Connections {
   }
 
   /**
-   * Sets the check that runs when a shared connection finds a new node id at a known address. The check rejects servers
-   * of other clusters. It isn't used with TLS, where the certificate proves cluster membership.
+   * Sets the check for *strangers*: servers of another cluster. The check runs when a shared connection is opened, if
+   * the server's node id differs from the last one seen at that address. A connection to a stranger is closed. With
+   * TLS, this method does nothing, because the certificate proves that the server belongs to the cluster.
    */
   refuseStrangers(isStranger: StrangerTest): void {
     if (this.#self.credentials === undefined) this.#met.isStranger = isStranger;
   }
 
-  /** Returns the `ServerInfo` from the hello handshake with `address`, or undefined if there is no connection. */
+  /**
+   * Returns the `ServerInfo` from the hello handshake of the shared `calls` connection to `address`. Returns undefined
+   * if that connection isn't open.
+   */
   serverAt(address: Address): ServerInfo | undefined {
     const connections = this.#callers.get(`calls ${formatAddress(address)}`)?.connections ?? [];
     return [...connections].at(-1)?.server;
   }
 
   /**
-   * Returns how often the shared connections to `address` have received data. If two calls return the same count, the
-   * server was silent in between. Returns undefined if no call or stream is waiting for that server.
+   * Returns the number of socket reads on the shared connections to `address`. If this method returns the same number
+   * twice, the server was silent in between. Returns undefined if no RPC or stream is waiting for that server.
    */
   readsWhileWaiting(address: Address): number | undefined {
     const callers = this.#callersOf(address);
@@ -98,7 +102,7 @@ export class Connections {
     return connection;
   }
 
-  /** Closes all connections. All waiting calls have failed when the promise resolves. */
+  /** Closes all connections. By the time the promise resolves, all pending calls have failed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const caller of this.#callers.values()) caller.close();

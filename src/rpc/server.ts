@@ -25,7 +25,7 @@ import { UnreadBudget } from './unread-budget.js';
 
 export type { NodeIdentity } from './hello-server.js';
 
-/** Minimum interval between wrong-protocol warnings for the same host. */
+/** Minimum interval between two warnings that the same host doesn't speak taskd's protocol. */
 const wrongProtocolLogMs = 60_000;
 /** Maximum number of hosts for which the time of the last wrong-protocol warning is remembered. */
 const guessPeersMax = 1_024;
@@ -105,9 +105,9 @@ export class RpcServer implements ServiceRegistry {
   }
 
   /**
-   * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port. A
-   * server without access control may listen only on loopback, and rejects other addresses with INVALID.
-   * `allowsUnauthenticated` lifts this restriction.
+   * Starts listening, and resolves with the address. If the port is 0, the operating system chooses a free port.
+   * Rejects with INVALID if the server has no access control and `address` isn't a loopback address, unless
+   * `allowsUnauthenticated` is true.
    */
   async listen(address: Address, allowsUnauthenticated: boolean = false): Promise<Address> {
     if (this.#access === undefined && !allowsUnauthenticated && !isLoopback(address.host)) {
@@ -230,8 +230,8 @@ export class RpcServer implements ServiceRegistry {
   }
 
   /**
-   * Enforces `preHelloConnectionsMax`. Closes the oldest pending connection of the host that has the most pending
-   * connections.
+   * Limits the pending connections (those without a complete hello) to `preHelloConnectionsMax`. Above the limit, finds
+   * the host with the most pending connections, and closes its oldest one.
    */
   #makeRoom(): void {
     if (this.#pending.size <= preHelloConnectionsMax) return;

@@ -4,14 +4,14 @@ import type { InstanceTable, KnownInstance } from './instance-table.js';
 export const ghostsMax = 200_000;
 
 /**
- * A ghost is a claim (a registration of an instance) that is no longer in any name server's log, but stays visible for
- * a while. A claim becomes a ghost in two cases:
+ * Tracks the ghosts on this name server (this "node"). A *ghost* is a claim (a registration of an instance) that is no
+ * longer in any name server's log, but stays visible to clients for a while. A claim becomes a ghost in two cases:
  * - The name server that held the claim has restarted.
- * - A newer claim has replaced it, but may not have arrived at this node yet.
+ * - A newer claim has replaced it, and this node has not necessarily received the newer claim yet.
  *
  * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`
- * in ../README.md). This applies even if the new claim is hidden from clients. Otherwise the stale ghost would reappear
- * when the hidden claim's name server restarts and drops that claim.
+ * in ../README.md). This applies even if that claim is hidden from clients because its name server is down. The hidden
+ * claim disappears when its name server restarts, and a ghost that had been kept would then become visible again.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;
@@ -28,8 +28,11 @@ export class Ghosts {
   }
 
   /**
-   * Keeps a claim visible until `untilMs`. Does nothing if a claim, ghost or tombstone with the same version or a
-   * higher one is known.
+   * Makes a claim a ghost until `untilMs`. `liveMs` is the current time; both are in live time (see live-time.ts). Does
+   * nothing in these cases:
+   * - A claim, ghost or tombstone with the same version or a higher one is known.
+   * - The claim is older than the instance's floor (see `raiseFloor`).
+   * - `untilMs` has passed, or the number of ghosts would exceed `ghostsMax`.
    */
   add(instance: KnownInstance, claim: InstanceClaim, owner: string, untilMs: number, liveMs: number): void {
     const { ghost, ghostFloor, tombstone } = instance;
@@ -46,9 +49,9 @@ export class Ghosts {
   }
 
   /**
-   * Prevents claims older than `version` from becoming ghosts. A newer registration has replaced those claims, so they
-   * must not reappear (rule `ghostHigh`). If a name server restarts while its claims are hidden from clients, call this
-   * for each hidden claim.
+   * Raises the instance's *floor* to the version of this claim. Claims below the floor can't become ghosts: a newer
+   * registration has replaced them, so they must not reappear (rule `ghostHigh`). If a name server restarts while its
+   * claims are hidden from clients, call this for each hidden claim.
    */
   raiseFloor(instance: KnownInstance, { version }: InstanceClaim): void {
     const { ghostFloor } = instance;
@@ -72,8 +75,8 @@ export class Ghosts {
   }
 
   /**
-   * Yields the instances whose ghosts may be sent to peers. A ghost is sent only if it is visible on this node (rule
-   * `ghostShown`).
+   * Yields the instances whose ghosts belong in a snapshot for a peer. These are the ghosts that clients can see on
+   * this node (rule `ghostShown`).
    */
   *toSend(liveMs: number): Iterable<KnownInstance> {
     for (const instance of this.#withGhost) {

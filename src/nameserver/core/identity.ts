@@ -5,9 +5,11 @@ import type { OwnerLog } from './owner-log.js';
 import { allPeers, type PeerMessage, type RegistryEffect } from './registry-effect.js';
 
 /**
- * The identity of this node: its id, its incarnation (a number that increases with each start), and a random number,
- * `boot`, that distinguishes processes with the same id. A new incarnation is higher than all earlier ones that the
- * peers know. If another live process has the same id, one of the two must stop.
+ * The identity of this name server (this "node"). It has three parts:
+ * - `nodeId`: the node's id. If another live process has the same id, one of the two must stop.
+ * - `incarnation`: a number that increases with each start. It is chosen above every incarnation of this node that the
+ *   peers report.
+ * - `boot`: a random number that distinguishes processes with the same id.
  */
 export class Identity {
   readonly nodeId: string;
@@ -41,9 +43,9 @@ export class Identity {
   }
 
   /**
-   * Chooses this process's first incarnation; call it repeatedly. It asks the peers for this node's earlier
-   * incarnations, and picks a higher one once they have answered or `askMs` has passed. After that, it does nothing. If
-   * `wallMs` is 0, the caller doesn't know the time, and no incarnation is chosen.
+   * Chooses this process's first incarnation. Call this method repeatedly. It asks the peers for this node's earlier
+   * incarnations, and picks a higher one once they have answered or `askMs` has passed. Later calls do nothing. Pass 0
+   * as `wallMs` if the wall-clock time isn't available. Such a call can ask the peers, but never picks the incarnation.
    */
   start(wallMs: number): void {
     if (!this.#incarnation.isAsking) return;
@@ -57,8 +59,8 @@ export class Identity {
   }
 
   /**
-   * Call this when the incarnation is durable. Renumbers the entries of this node's change log, starting at 1. Returns
-   * false if a higher incarnation was chosen in the meantime.
+   * Call this when the incarnation is durable. Starts using it, and renumbers the entries of this node's change log
+   * from 1. If a higher incarnation was chosen in the meantime, does nothing and returns false.
    */
   stored(incarnation: number): boolean {
     if (!this.#incarnation.stored(incarnation)) return false;
@@ -81,8 +83,9 @@ export class Identity {
   }
 
   /**
-   * Handles a frame whose sender has this node's id. The sender is either this process itself, or another process with
-   * the same id. If two processes share an id, the one with the lower incarnation stops.
+   * Handles a frame whose sender has this node's id. Ignores the frame if this process sent it. Otherwise two processes
+   * share an id, and the one with the lower incarnation stops. If the incarnations are equal, the one with the lower
+   * `boot` stops.
    */
   checkDuplicate({ boot, incarnation }: PeerMessage): void {
     if (boot === this.boot || this.incarnation === 0) return;

@@ -14,7 +14,7 @@ export const instancesMax = 200_000;
  * and requests them again later.
  */
 const entriesMax: number = 2 * instancesMax;
-/** Maximum number of owners whose logs are kept, including this node. */
+/** Maximum number of name servers whose logs this node keeps, including itself. */
 export const ownersMax = 32;
 
 /** A tombstone as received from a peer. */
@@ -33,11 +33,13 @@ export interface LogState {
 }
 
 /**
- * Holds one log per name server. That server is the log's *owner*. ../README.md explains the other terms and the named
+ * Holds the registry's change logs, one per name server ("node"). The node that writes a log is its *owner*. A log has
+ * one *entry* for each instance that is registered at its owner. ../README.md explains the other terms and the named
  * rules.
  *
  * Change a log only through this class. Its methods also call `InstanceTable.touch` for each changed instance, so that
- * clients see the change. Only `OwnerLog.renumber` may be called directly, because it changes nothing that clients see.
+ * clients see the change. The exception is `OwnerLog.renumber`: it changes nothing that clients see, so you can call it
+ * directly.
  */
 export class LogTable {
   readonly own: OwnerLog;
@@ -106,7 +108,10 @@ export class LogTable {
     this.#logs.delete(owner);
   }
 
-  /** Applies the next change of a log. Returns false if there are too many entries. */
+  /**
+   * Applies the next change of a log. Returns false, and changes nothing, if the change is a `put` in a peer's log and
+   * `entriesMax` has been reached.
+   */
   apply(log: OwnerLog, change: Change, liveMs: number): boolean {
     const size = log.entries.size;
     if (change.kind === 'put') {
@@ -124,8 +129,9 @@ export class LogTable {
   }
 
   /**
-   * Begins a new, empty incarnation of a log. The old claims become *ghosts*, which stay visible to clients for a grace
-   * period (rule `incGrace`).
+   * Empties a log because its owner has a new incarnation. The old claims become *ghosts*, which stay visible to
+   * clients for a grace period (rule `incGrace`). If the log is hidden from clients, its claims don't become ghosts
+   * (rule `ghostHigh`).
    */
   restart(log: OwnerLog, incarnation: number, liveMs: number): void {
     this.#tombstones.keep(log);

@@ -36,7 +36,7 @@ export class OwnInstances {
     return this.#sessions.size;
   }
 
-  /** Instances for which `resolveConflict` must be called again regularly. */
+  /** The instances whose conflict is still in its grace period. Call `resolveConflict` regularly for each of them. */
   get contested(): Iterable<KnownInstance> {
     return this.#notifiedMs.keys();
   }
@@ -85,7 +85,8 @@ export class OwnInstances {
   }
 
   /**
-   * Handles a client's heartbeat. Returns the session's superseded claims, and how many instances the session holds.
+   * Handles a client's heartbeat. Returns how many instances the session holds, and which of its claims were superseded
+   * by a newer claim or a tombstone.
    */
   beat(sessionId: number): { superseded: readonly SupersededClaim[]; held: number } {
     const session = this.#sessions.get(sessionId);
@@ -121,8 +122,9 @@ export class OwnInstances {
   }
 
   /**
-   * Ends this node's claim on the instance if a tombstone or a claim with a higher version supersedes it. The client
-   * learns of this in the answer to its next beat (rule `superseded`).
+   * Ends this node's claim on the instance if a tombstone or a higher claim supersedes it. In one case, described
+   * below, a grace period comes first. The answer to the client's next beat reports that its claim is superseded (rule
+   * `superseded`).
    */
   resolveConflict(instance: KnownInstance): void {
     const { session, tombstone } = instance;
@@ -137,15 +139,15 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // A claim at another name server can win a tie between equal versions. Our client reacts only to versions above its
-    // own, so report `counter + 1` in that case.
+    // If two claims have equal versions, the claim at the other name server can win. But our client reacts only to a
+    // version above its own. So in a tie, report the client's version with `counter + 1`.
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));
     const isSeen = !isEnded && (best.claim.version !== claimed || !best.log.hides(best));
-    // Ending our claim hides the instance, unless a visible claim replaces it. If there is no replacement and another
-    // client process caused the conflict, wait. Our client then has time to register with a higher version (rule
-    // `tombWait`).
+    // `isSeen` is true if clients can see the claim that replaces ours. If there is no such claim, ending ours makes
+    // the instance disappear. In that case, wait if a different client process caused the conflict, so that our client
+    // has time to register with a higher version (rule `tombWait`).
     if (!isSeen && by.incarnation !== version.incarnation && this.#hasTimeToReact(instance)) return;
     this.#end(instance, version, isEnded ? undefined : by);
   }

@@ -1,17 +1,18 @@
 import type { taskd } from '../../wire/generated/messages.js';
 
-/** A frame between name servers. The core fills in the sender. */
+/** A frame that one name server sends to another. The core sets the fields that identify the sender. */
 export type PeerMessage = taskd.PeerFrame.$Properties;
 
 /**
- * What the driver must do. It must perform effects in the order in which the core returns them.
+ * An action that `RegistryCore` (the core) asks the name server to perform. The core does no I/O itself. Effects must
+ * be performed in the order in which the core returns them.
  *
  * - `changed`: an instance appeared, changed or disappeared in the clients' view. Tell the watchers of its service.
- * - `send`: send the frame to the peer named in `to`, or to all peers. If a link is down, drop the frame, because the
- *   peer will ask for the changes that it missed. If the dropped frame was for a single peer, also call the core's
- *   `unsent`.
- * - `store`: make the incarnation durable, and then call `incarnationStored`. The core doesn't use the incarnation
- *   before this call.
+ * - `send`: send the frame to the peer named in `to`, or to every peer if `to` is `allPeers`. If a peer isn't
+ *   connected, drop its frame: the peer will ask for the changes that it missed. If `to` named that single peer, also
+ *   call the core's `unsent`.
+ * - `store`: make the incarnation durable, and then call the core's `incarnationStored`. The core doesn't use the
+ *   incarnation before this call.
  * - `end`: close the session's connection, so that its client registers again.
  * - `state`: one of the flags `isReady`, `isCold`, `isComplete` and `isFrozen` changed (see `viewState`). Tell all
  *   watchers.

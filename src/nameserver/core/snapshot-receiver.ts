@@ -6,12 +6,16 @@ import { windowChunks } from './snapshot-sender.js';
 import { tombstonesMax } from './tombstones.js';
 
 /**
- * A *pull* is a request to a peer for the missing part of a name server's change log. The peer answers with the
- * changes, or with a snapshot in chunks. A pull that has made no progress for this long can be retried with any peer.
+ * After this long without progress, a pull can be sent again, to the same peer or to another one. A *pull* is a
+ * request to a peer for the missing part of a name server's change log. The peer answers with the changes, or with a
+ * snapshot in chunks.
  */
 export const pullMs = 1_000;
 
-/** The contents of a snapshot: either a change log, or what a peer remembers from before this node restarted. */
+/**
+ * The contents of a received snapshot. A snapshot contains either the state of one change log, or the *remains*: the
+ * claims that this node held before it restarted, plus the sending peer's ghosts and tombstones.
+ */
 export interface ReceivedState {
   readonly incarnation: number;
   readonly sequence: number;
@@ -35,8 +39,10 @@ interface PullProgress {
 }
 
 /**
- * What to do after a chunk. `none`: nothing. `more`: ask for the next chunks, beginning with number `chunk`. `whole`:
- * the snapshot is complete, so apply its state.
+ * What the caller of `take` must do next.
+ * - `none`: nothing.
+ * - `more`: ask for the next chunks, beginning with number `chunk`.
+ * - `whole`: the snapshot is complete, so apply its state.
  */
 export type ChunkOutcome =
   | { readonly kind: 'none' }
@@ -53,11 +59,11 @@ export class SnapshotReceiver {
   readonly #pulls = new Map<string, PullProgress>();
 
   /**
-   * Call this before you pull a log. Returns true if the pull must be sent, and false if an earlier pull of the same
-   * log is still making progress.
+   * Registers a pull of `log` from the peer `from` and returns true; the caller must then send the pull. Returns false
+   * if an earlier pull of the same log began or made progress within the last `pullMs`.
    *
    * `floor` is the lowest incarnation of the log that this node accepts now. If `floor` has risen since the earlier
-   * pull, the answer to that pull may be rejected as too old. In that case, a new pull is allowed immediately.
+   * pull, this node might have to reject that pull's answer as too old. So a new pull is allowed immediately.
    */
   mayPull(log: string, from: string, liveMs: number, floor: number): boolean {
     const pull = this.#pulls.get(log);
@@ -71,15 +77,16 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Forgets the pulls that were sent to the peer `from`, because they may not have arrived. These pulls can then be
-   * retried with any peer.
+   * Forgets the pulls that were sent to the peer `from`, so that they can be retried with any peer. Call this when
+   * those pulls might have been lost.
    */
   forget(from: string): void {
     for (const [log, pull] of this.#pulls) if (pull.from === from) this.#pulls.delete(log);
   }
 
   /**
-   * Call this when changes of a log have arrived from a peer. If they answer a pull, ends the pull and returns true.
+   * Call this when changes of `log` arrive from the peer `from`. If a pull of that log from that peer is in flight,
+   * ends the pull and returns true.
    */
   answered(log: string, from: string): boolean {
     return this.#pulls.get(log)?.from === from && this.#pulls.delete(log);
@@ -128,7 +135,10 @@ export class SnapshotReceiver {
     return pull.nextChunk % windowChunks === 0 ? { kind: 'more', snapshot, chunk: pull.nextChunk } : none;
   }
 
-  /** Snapshots that stopped arriving, each with the number of the next chunk to ask for. */
+  /**
+   * Yields the snapshots that have received no chunk for `pullMs`, each with the number of the next chunk to ask for.
+   * Also drops the pulls that have made no progress for `5 * pullMs`.
+   */
   *stalled(liveMs: number): Iterable<{ log: string; from: string; snapshot: number; chunk: number }> {
     for (const [log, pull] of this.#pulls) {
       const idleMs = liveMs - pull.progressMs;

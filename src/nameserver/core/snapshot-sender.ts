@@ -17,13 +17,13 @@ interface OutgoingSnapshot {
   readonly id: number;
   readonly to: string;
   readonly head: taskd.SnapshotChunk.$Properties;
-  /** The log's entries when the snapshot began. Entries are immutable, so later changes don't affect them. */
+  /** The log's entries when the snapshot began. Later changes to the log don't affect them: entries are immutable. */
   readonly entries: readonly LogEntry[];
   readonly tombstones: readonly KnownInstance[];
   readonly ghosts: readonly { readonly instance: KnownInstance; readonly ghost: Ghost }[];
   /**
-   * The start index of each chunk, kept for resending. Indexes treat `entries`, `tombstones` and `ghosts` as one
-   * concatenated list.
+   * For each chunk, the index of its first item, so that the chunk can be sent again. The index counts through
+   * `entries`, `tombstones` and `ghosts` as if they were one list.
    */
   readonly begins: number[];
   usedMs: number;
@@ -49,7 +49,10 @@ export class SnapshotSender {
     this.#ghosts = ghosts;
   }
 
-  /** Begins a snapshot of a log and returns the first chunks. `hiddenMark`: see `Owners.hiddenMark`. */
+  /**
+   * Begins a snapshot of a log and returns the first chunks. `hiddenMark` tells the receiver which of the log's claims
+   * to hide from clients (see `Owners.hiddenMark`).
+   */
   begin(to: string, log: OwnerLog, hiddenMark: number, liveMs: number): taskd.SnapshotChunk.$Properties[] {
     const { owner, incarnation, sequence } = log;
     const head = { owner, incarnation, sequence, hiddenMark };
@@ -57,8 +60,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Begins a snapshot for the node `to`, which has restarted. The snapshot contains the claims that `to` held before
-   * the restart, plus all ghosts and tombstones.
+   * Begins a snapshot of the *remains* for the node `to`, which has restarted, and returns the first chunks. The
+   * remains are the claims that `to` held before the restart, plus this node's ghosts and tombstones.
    */
   beginRemains(to: string, log: OwnerLog | undefined, liveMs: number): taskd.SnapshotChunk.$Properties[] {
     // Send only claims that are visible on this node. The others have ended (rule `ghostShown` in ../README.md).
