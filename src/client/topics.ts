@@ -24,7 +24,7 @@ export interface TopicInfo {
   readonly internal: boolean;
   /** The effective settings, defaults included. */
   readonly config: FullTopicConfig;
-  /** The settings that were set for this topic. All others have their defaults. */
+  /** Only the settings that were given explicitly for this topic. The other settings have their default values. */
   readonly configured: TopicConfig;
 }
 
@@ -57,8 +57,8 @@ export interface TopicOptions extends TopicConfig {
 /** Settings to change. `null` resets a setting to its default. */
 export type TopicChange = { readonly [S in TopicSetting]?: TopicConfig[S] | null } & {
   /**
-   * The new number of partitions; it can only grow. Existing records are not moved, so later records with the same key
-   * may go to another partition.
+   * The new number of partitions, which can only grow. Existing records are not moved. After the change, a new record
+   * can go to a different partition than the existing records with the same key.
    */
   readonly partitions?: number;
 };
@@ -111,8 +111,9 @@ export class Topics {
   }
 
   /**
-   * Takes effect immediately, even for existing records. Rejects with NOT_FOUND for an unknown topic, with INVALID for
-   * an invalid change, and with FORBIDDEN for taskd's own topics.
+   * Changes a topic's settings or its number of partitions. New settings apply immediately, even to existing records.
+   * Rejects with NOT_FOUND for an unknown topic, with INVALID for an invalid change, and with FORBIDDEN for taskd's own
+   * topics.
    */
   async alter(name: string, change: TopicChange): Promise<TopicInfo> {
     checkName(name, 'the topic');
@@ -140,8 +141,8 @@ export class Topics {
 }
 
 /**
- * Validates numbers on the client. Encoding the request silently rounds or truncates invalid numbers, so the broker
- * would never see that they were invalid.
+ * Throws INVALID for an invalid setting or number of partitions. The client must check these itself: the request's
+ * encoder silently rounds or truncates invalid numbers, so the broker can't detect them.
  */
 function check(config: TopicConfig, partitions: number | undefined): void {
   if (partitions !== undefined && !(Number.isSafeInteger(partitions) && partitions >= 1 && partitions < 2 ** 32)) {

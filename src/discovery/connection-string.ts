@@ -8,8 +8,8 @@
  * - a file path: the authorities in that PEM file
  * - `system` (the default): the authorities that Node.js trusts
  *
- * The last two forms are for operators who supply their own server certificates. Those certificates must match the host
- * name.
+ * A file path or `system` is for operators who supply their own server certificates. With these two forms, a server's
+ * certificate must match its host name.
  */
 import { withoutTokens } from '../base/secrets.js';
 import type { Credentials } from '../runtime/net.js';
@@ -72,7 +72,7 @@ export function parseConnectionString(text: string): ClusterEntry | string {
   }
   // Require a dot or a slash, so that a hash without its `sha256:` prefix is not mistaken for a file path.
   const [, file] = /^ca=((?!sha256:).*[./\\].*)$/i.exec([query, ...more].join('?')) ?? [];
-  // The path appears in error messages, so it must not contain a token.
+  // Refuse a path that contains a token, because error messages show the path and would reveal the token.
   if (/taskd:\/\/|eyJ[\w-]*\.[\w-]+\./.test(file ?? ''))
     return 'the path after ca= contains a token: was it pasted twice?';
   if (file !== undefined) return { servers, credentials: { token, authority: file } };

@@ -19,7 +19,10 @@ interface Update {
 export class InstanceContent {
   #current: InstanceFields;
   #accepted: InstanceFields | undefined;
-  /** The fields sent in the last request. They include the first `#sentCount` entries of `#updates`. */
+  /**
+   * The fields as they were sent in the last request. The first `#sentCount` entries of `#updates` were already applied
+   * to them.
+   */
   #sent: InstanceFields;
   #sentCount = 0;
   #updates: Update[] = [];
@@ -42,7 +45,7 @@ export class InstanceContent {
     return new Promise((resolve, reject) => this.#updates.push({ changes, resolve, reject }));
   }
 
-  /** Call this when a request with the current content is sent. */
+  /** Call this when a request sends `current` to a name server. */
   sent(): void {
     this.#sent = this.#current;
     this.#sentCount = this.#updates.length;
@@ -55,8 +58,9 @@ export class InstanceContent {
   }
 
   /**
-   * Call this when a name server has refused the last request permanently. Rolls back the updates in that request.
-   * Returns false if there is nothing to roll back, which means that the registration itself was refused.
+   * Call this when a name server has refused the last request permanently. Rolls back the updates in that request, and
+   * rejects their promises. Returns false if no earlier request was accepted, or if this request contained no updates.
+   * In both cases, the registration itself was refused.
    */
   refused(error: Error): boolean {
     const accepted = this.#accepted;
@@ -66,7 +70,7 @@ export class InstanceContent {
     return true;
   }
 
-  /** Call this when the instance is no longer registered. */
+  /** Call this when the instance is no longer registered. Rejects all pending updates. */
   end(error: Error): void {
     for (const { reject } of this.#updates.splice(0)) reject(error);
   }

@@ -4,21 +4,26 @@ import { taskd } from '../wire/generated/messages.js';
 
 /** The namespace of taskd's own services, and the default for all other services. */
 export const defaultNamespace = 'taskd';
-/** taskd's own services. Each process is one instance, and its instance id is the node id. */
+/**
+ * The next four constants name taskd's own services. A process registers one instance of each service that it provides,
+ * and uses its node id as the instance id.
+ */
 export const nameServerService = 'taskd.nameserver';
 export const brokerService = 'taskd.broker';
 export const schedulerService = 'taskd.scheduler';
 export const artifactsService = 'taskd.artifacts';
 /**
- * Metadata key for the cluster id of a server that runs on Kafka. On Kafka, each scheduler also registers as a broker.
+ * Metadata key that is present if a server's cluster runs on Kafka. The value is `KafkaCluster.id`. On Kafka, each
+ * scheduler also registers as a broker, so this key distinguishes it from a real broker.
  */
 export const kafkaKey = 'kafka';
 /** Metadata key under which a replicated broker lists the addresses of all brokers, separated by commas. */
 export const brokersKey = 'brokers';
 
 /**
- * Returns the `--brokers` addresses from the metadata of the registered brokers. During a rolling change of that
- * option, returns the union of the old and new lists. Empty for a single broker, and on Kafka.
+ * Returns the `--brokers` addresses from the metadata of the registered brokers. While the brokers are restarted one by
+ * one with a new `--brokers` list, the result is the union of the old and new lists. The result is empty for a broker
+ * without replication, and on Kafka.
  */
 export function listedBrokers(registered: readonly Pick<Instance, 'metadata'>[]): Address[] {
   const texts = new Set(registered.flatMap(({ metadata }) => metadata[brokersKey]?.split(',') ?? []));

@@ -16,8 +16,8 @@ export interface OutlierOptions {
 }
 
 /**
- * Once `shareMax` is reached, the error threshold is multiplied by this factor. A dead candidate still reaches the
- * higher threshold, but an overloaded candidate doesn't, because some of its calls succeed.
+ * Once `shareMax` is reached, an ejection requires `patience` × `errorsInRow` consecutive failures. A dead candidate
+ * still reaches that number. An overloaded candidate is unlikely to, because each successful call resets its count.
  */
 const patience = 4;
 
@@ -30,18 +30,18 @@ export const outlierDefaults: OutlierOptions = {
 
 interface History {
   errorsInRow: number;
-  /** Number of ejections. It decreases over time. */
+  /** Number of ejections so far. The next ejection first subtracts one for each `ejectionMs` since `untilMs`. */
   ejections: number;
-  /** End of the last ejection. */
+  /** When the current ejection will end, or when the last one ended. */
   untilMs: number;
   isEjected: boolean;
 }
 
 /**
- * Ejects candidates that keep failing, as Envoy's outlier detection does after consecutive errors. Pure. States of a
- * candidate:
+ * Ejects candidates that keep failing, as Envoy's outlier detection does after consecutive errors. Pure. A candidate is
+ * either IN (takes part in load balancing) or OUT (ejected). With the default options:
  *
- *   IN ──5 errors in a row──▶ OUT ──30 s × number of ejections, at most 300 s──▶ IN, without errors
+ *   IN ──5 errors in a row──▶ OUT ──30 s × number of ejections, at most 300 s──▶ IN, error count reset to 0
  *
  * Once a tenth of the candidates (at least one) are OUT, ejecting another takes 20 errors in a row. Results that arrive
  * while a candidate is OUT are ignored. For every 30 s that a candidate is IN, its number of ejections decreases by

@@ -22,14 +22,14 @@ const incarnationsMax = 8;
 /**
  * The position that a watch has seen in each owner's log. Pure.
  *
- * When the watch moves to another name server, it sends these positions. The new name server waits briefly for its
- * copies of the logs to reach these positions. If they don't, it answers that it is *behind* the watch (rule `vector`
- * in src/nameserver/README.md).
+ * A *watch* is a client's subscription to changes in the registry. When the watch moves to another name server, it
+ * sends these positions. The new name server waits briefly for its copies of the logs to reach them. If the copies
+ * don't catch up in time, the server answers that it is *behind* the watch (rule `vector` in src/nameserver/README.md).
  */
 export class Revision {
   /**
-   * The positions of each owner, sorted by incarnation. The owner whose position changed last is at the end of the map.
-   * If there are too many positions, the owners at the beginning are dropped.
+   * The positions of each owner, sorted by incarnation. The map is ordered by when each owner last advanced, oldest
+   * first. If there are more than `positionsMax` positions, the owners at the start of the map are dropped.
    */
   #positions = new Map<string, readonly OwnerPosition[]>();
 
@@ -40,8 +40,8 @@ export class Revision {
   /**
    * Merges in the positions from a name server's response. Normally, only each owner's newest position is kept.
    *
-   * `isBehind` means that the name server is missing changes that this watch has already seen. Those changes may belong
-   * to an owner's earlier incarnations, so the positions for those incarnations are kept too.
+   * `isBehind` means that the name server lacks changes that this watch has already seen. The missing changes could be
+   * from an earlier incarnation of an owner. So in that case, the positions of earlier incarnations are kept too.
    */
   merge(positions: Iterable<OwnerPosition>, isBehind = false): void {
     for (const position of positions) {

@@ -4,8 +4,8 @@ import type { Random } from '../runtime/random.js';
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
 /**
- * A session that ends within this time counts as short. Each consecutive short session after the first doubles the
- * upper bound of the backoff.
+ * A session (a connection to a name server) that ends within this time counts as short. Each consecutive short session
+ * after the first doubles the upper bound of the backoff.
  */
 const shortSessionMs = 10_000;
 /** A server that has failed within this time is tried after the others. */
@@ -19,14 +19,16 @@ export interface ServerTry {
 }
 
 /**
- * Decides which name server to try next, and when. Pure. In each round, every server is tried once.
+ * Decides which name server to try next, and when. Pure. In each *round*, every server is tried at most once. The
+ * methods are called in these sequences:
  *
- *   next ─▶ failed ─▶ next ─▶ … ─▶ failed: all failed, the next round waits longer
- *             next ─▶ reached ─▶ lost ─▶ next: a new round
+ *   next ─▶ failed ─▶ next ─▶ … ─▶ failed    all servers have failed; a new round begins, with longer waits
+ *   next ─▶ reached ─▶ lost                  a session was opened and has ended; a new round begins
  *
- * Each round has a random order, so that clients spread over the servers when they start and when a server fails.
- * Servers that failed recently come later, and the server of the last session comes last. Each wait is a random time
- * between 0 and an upper bound (full jitter), so that the clients of a failed server don't all reconnect at once.
+ * Each round has a random order, so that clients spread over the servers when the clients start and when a server
+ * fails. Servers that failed recently come later in the round, and the server whose session has just ended comes last.
+ * Each wait is a random time between 0 and an upper bound (full jitter), so that the clients of a failed server don't
+ * all reconnect at once.
  */
 export class ServerOrder {
   readonly #count: number;

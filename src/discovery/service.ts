@@ -47,16 +47,16 @@ export class Service {
   }
 
   /**
-   * Chooses an instance to call. Returns undefined if no instance may be called now. Report the result of the call with
-   * `done`.
+   * Chooses an instance to call. Returns undefined if there is no instance, or none is allowed to get calls now. Report
+   * the result of the call with `done`.
    */
   pick(key?: string): Instance | undefined {
     return this.#balancer.pick(key, candidatesOf(this.#instances))?.instance;
   }
 
   /**
-   * Returns all instances to call. With the picker `broadcast`, these are all instances that may be called. With other
-   * pickers, this is only the instance that `pick` would return.
+   * Returns the instances to send one call to. The picker `broadcast` chooses every instance that is allowed to get
+   * calls. Other pickers choose only the instance that `pick` would return.
    */
   pickAll(key?: string): readonly Instance[] {
     return this.#balancer.pickAll(key, candidatesOf(this.#instances)).map(({ instance }) => instance);

@@ -11,21 +11,24 @@ interface Entry {
  * The instance list of one watch, which is a client's subscription to changes in the registry. Pure. While no name
  * server answers, the list stays as it is.
  *
- * A name server may send an incomplete list. This happens if it has just started, can't reach its peers, or is
- * *behind*. A server is behind if it lacks changes that this watch has already seen. An incomplete list only adds and
- * changes instances. A complete list also removes the instances that are missing from it (rule `complete` of
- * src/nameserver/README.md).
+ * When a watch opens, the name server sends a list of instances. This list can be incomplete if the server has just
+ * started, can't reach its peers, or is *behind*. A server is behind if it lacks changes that this watch has already
+ * seen. An incomplete list only adds and changes instances. A complete list also removes the instances that are missing
+ * from it (rule `complete` of src/nameserver/README.md).
  *
- * After the list, the name server sends events with changed and removed instances. If the server is behind, the watch
- * ignores its removals, because those instances may have registered again in the meantime. The watch also ignores that
- * server's version of an instance if the list already has a newer one.
+ * After the list, the name server sends events with changed and removed instances. While the server is behind, the
+ * watch ignores the removals in these events, because a removed instance could have registered again since. While
+ * the server is behind, the watch also ignores a changed instance if the list already has a newer version of it.
  */
 export class WatchView {
   readonly #entries = new Map<string, Entry>();
   readonly #revision = new Revision();
-  /** Collects a full list that arrives in several events. */
+  /**
+   * Collects the parts of a list that the server sends in several events. The first of these events has `full` set. A
+   * `full` list is not necessarily complete.
+   */
   #incoming: { readonly entries: Map<string, Entry>; isComplete: boolean } | undefined;
-  /** Keys whose instances differ from those in `#list`. */
+  /** Keys of the instances that were added, changed or removed since `#list` was built. */
   readonly #changed = new Set<string>();
   #list: readonly Instance[] | undefined;
   /** The keys of the list, in its order. */
@@ -41,7 +44,10 @@ export class WatchView {
     return this.#revision.positions;
   }
 
-  /** Starts with a list from the cache file. Returns false if a newer list is known already. */
+  /**
+   * Sets the initial list, which comes from the cache file. If the watch already has a list, does nothing and returns
+   * false.
+   */
   seed(instances: readonly Instance[]): boolean {
     if (this.#list !== undefined) return false;
     for (const instance of instances) this.#set({ instance, counter: 0 }, false);
@@ -107,8 +113,8 @@ export class WatchView {
   }
 
   /**
-   * Merges the changes into the last list, which is already sorted, to avoid re-sorting a long list for a few changes.
-   * Returns false if nothing has changed.
+   * Builds a new `#list`. Merges the changes into the previous list, which is sorted, so that a few changes do not
+   * require sorting a long list again. Returns false if nothing has changed.
    */
   #publish(): boolean {
     if (this.#list !== undefined && this.#changed.size === 0) return false;

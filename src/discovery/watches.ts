@@ -5,7 +5,8 @@
  *   CLOSED ──up──▶ OPEN ──down──▶ CLOSED until the next `up`
  *   OPEN ──stream ended with a temporary error──▶ CLOSED ──1 to 2 s──▶ OPEN
  *   OPEN ──INVALID──▶ refused permanently
- *   OPEN ──QUOTA──▶ CLOSED: reports the error to the listeners once, then tries again as above
+ *   OPEN ──QUOTA, and `makeRoom` closes another watch──▶ CLOSED ──immediately──▶ OPEN
+ *   OPEN ──QUOTA otherwise──▶ CLOSED ──1 to 2 s──▶ OPEN; the listeners get the error only the first time
  *
  * Each watched service has one stream, which all its listeners share. When the connection is lost, the watch keeps its
  * last list of instances. On reconnect, the watch tells the new name server which changes it has already seen, so
@@ -26,7 +27,10 @@ import { targetKey, type WatchTarget } from './watch-target.js';
 import { WatchView } from './watch-view.js';
 
 const creditPushes = 16;
-/** Delay before a watch is reopened on the same connection after a temporary error. */
+/**
+ * Minimum delay before a watch is reopened on the same connection after a temporary error. The actual delay is random,
+ * up to twice this long.
+ */
 const againMs = 1_000;
 
 export interface Watch {
@@ -48,7 +52,7 @@ interface WatchEntry {
   stream: ClientStream | undefined;
   /** Number of the current stream. Events of earlier streams are ignored. */
   streamNumber: number;
-  /** The error with which a name server refused the watch. Cleared when a list arrives. */
+  /** The error with which a name server refused the watch. Cleared when the next event arrives. */
   refusal: TaskdError | undefined;
 }
 
@@ -64,7 +68,8 @@ export class Watches {
   #isCacheInUse = false;
 
   /**
-   * `session` returns this process's session with a name server. Its events arrive here through `up` and `down`.
+   * `session` returns this process's session with a name server. When that session connects or disconnects, `up` or
+   * `down` must be called.
    *
    * `makeRoom` is called when a name server refuses a watch because there are too many watches. The callback closes
    * another watch, or returns false if it can't close any.
@@ -173,7 +178,8 @@ export class Watches {
       this.#cache?.put(watched.target, watched.view.list!);
       this.#callListeners(watched);
     }
-    // Do this last, because it may end the session.
+    // A *frozen* name server can't reach most of its peers, so try to move to another one. Do this last, because it can
+    // end the session.
     if (event.state?.frozen === true) session.leaveIfPossible(connection);
   }
 
@@ -204,7 +210,8 @@ export class Watches {
       }
       if (watched.refusal === undefined) this.#refuseAll(watched, error);
     }
-    // If the connection is gone, all watches are opened again on the next one.
+    // Reopen the watch after a delay, but only if the connection is still the same. On a new connection, `up` reopens
+    // all watches.
     const { clock, random, logger } = this.#runtime;
     logger.debug({ service, reason: error?.message }, 'a watch ended');
     clock.timer(againMs * (1 + random.unit()), () => {

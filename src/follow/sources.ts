@@ -1,6 +1,7 @@
 /**
- * Holds a follower's *sources*, by group. A source is the content of one log file, tracked across renames (see
- * source.ts). Limits the number of open files, and tracks which sources must be saved.
+ * Holds a follower's *sources*, by *group*. A source is the content of one log file, tracked across renames (see
+ * source.ts). A group is a live log file together with its rotated files (see listing.ts). Also limits the number of
+ * open files, and tracks which sources must be saved.
  */
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
@@ -29,7 +30,7 @@ export interface Loss {
 type Place = Pick<FileInfo, 'path' | 'inode' | 'modifiedMs'>;
 
 export class Sources {
-  /** The sources of each group, in the order of their numbers. */
+  /** The sources of each group, sorted by `SavedSource.number`, which is the order in which they are read. */
   readonly groups: Map<string, Source[]> = new Map<string, Source[]>();
   /** Sources with an open file, the least recently used first. */
   readonly open: Set<Source> = new Set<Source>();
@@ -37,7 +38,7 @@ export class Sources {
    * The changed sources, by number. The value is undefined for a removed source. The caller saves and clears this map.
    */
   readonly changes: Map<number, SavedSource | undefined> = new Map<number, SavedSource | undefined>();
-  /** The caller reports and clears this list. */
+  /** Losses that have not been reported yet. The caller reports them and clears this list. */
   readonly losses: Loss[] = [];
   truncations = 0;
   readonly #clock: Clock;
@@ -75,7 +76,7 @@ export class Sources {
     this.changes.set(source.saved.number, undefined);
   }
 
-  /** Moves a source to the group in which its rotated files will be listed. */
+  /** Moves a source to another group. Call this when its file is now listed in that group. */
   move(source: Source, group: string): void {
     this.#remove(source);
     source.saved.group = group;
@@ -84,7 +85,10 @@ export class Sources {
     this.changed(source);
   }
 
-  /** Call this if the source's file now holds different content, or can't be found. */
+  /**
+   * Separates a source from its file, and closes the file. Pass `truncated` if the file now holds different content,
+   * and `missing` if it can't be found.
+   */
   detach(source: Source, state: 'truncated' | 'missing'): void {
     const { saved } = source;
     if (state === 'truncated') saved.inode = '';
@@ -99,7 +103,7 @@ export class Sources {
     this.#leaveFile(source, 'gone');
   }
 
-  /** Reports the unread bytes after the position `size` as lost. */
+  /** Shortens the source to `size` bytes, and reports the unread bytes beyond that size as lost. */
   lose(source: Source, size: number, why: string): void {
     const { saved } = source;
     const bytes = saved.isCopy ? 0 : saved.size - (saved.unused ?? 0) - Math.max(size, saved.offset);
@@ -118,7 +122,7 @@ export class Sources {
 
   /**
    * Attaches an open file to a source. If too many files are open, closes another one, preferably one that is fully
-   * read.
+   * read. Never closes a file whose path is unknown, because it couldn't be opened again.
    */
   keep(source: Source, file: LogFile): void {
     source.file = file;
@@ -137,14 +141,17 @@ export class Sources {
     this.open.delete(source);
   }
 
-  /** Returns undefined if the file is no longer at its path, and 'incomplete' for a gzip file that ends early. */
+  /**
+   * Opens a plain or gzip file. Returns undefined if the file is no longer at its path, and 'incomplete' for a gzip
+   * file that ends early.
+   */
   async openFile(place: Place): Promise<LogFile | 'incomplete' | undefined> {
     if (!isGzip(place.path)) return openPlain(place);
     const key = `${place.inode} ${place.modifiedMs}`;
     const summary = this.#summaries.get(key) ?? (await summarizeGzip(place));
     if (summary === undefined) return undefined;
-    // Don't cache 'incomplete' for a file that was just modified. The rest may still be written without changing the
-    // mtime.
+    // Don't cache 'incomplete' for a file that was modified in the last second. The writer could finish the file so
+    // quickly that its mtime, and therefore the cache key, stays the same.
     if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
     if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
     return summary === 'incomplete' ? summary : openGzip(place, summary);

@@ -7,11 +7,13 @@
  * ```
  * u8  "T"
  * u8  format, 1
- * u8  class of the batch; 255: fillers, which only take up offsets
+ * u8  class of the batch; 255 for a batch of fillers
  * u64 append time, only in batches that were copied from another log
  * ```
  *
- * Readers skip fillers. They also skip any Kafka batch that taskd didn't write.
+ * A *filler* is an empty record that only uses up an offset. When a log with gaps is copied to Kafka, fillers take the
+ * place of the missing records, so that later records keep their offsets. Readers skip fillers. They also skip any
+ * Kafka batch that taskd didn't write.
  */
 import { compressionsAlgorithmsByBitmask, crc32c } from '@platformatic/kafka';
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.js';
@@ -62,7 +64,8 @@ export interface Sequence {
 
 /** Encodes `batches` as one Kafka batch. None of them may be empty. */
 export function encodeBatches(batches: readonly NewBatch[], sequence: Sequence | undefined, wallMs: number): Buffer {
-  // Kafka's overhead per record, excluding key and value, is at most 4 + 1 + 1 + 4 + 1 + 4 + 1 = 16 bytes.
+  // Kafka adds at most 16 bytes per record: length (4), attributes (1), timestamp delta (1), offset delta (4), key
+  // length (1), value length (4) and header count (1). Each taskd batch also has one key of at most 11 bytes.
   let size = At.RECORDS;
   for (const { records } of batches) for (const record of records) size += 16 + recordLength(record);
   const bytes = Buffer.allocUnsafe(size + 11 * batches.length);
@@ -118,8 +121,9 @@ export interface Decoded {
 }
 
 /**
- * Decodes the records of a fetch, and adds `base` to their offsets. Ignores an incomplete batch at the end. The result
- * shares no memory with `bytes`. Throws DATA_LOSS for a damaged batch, and UNSUPPORTED_VERSION for a newer format.
+ * Decodes the records of a fetch. Adds `base` to Kafka's offsets to get taskd's offsets (see `KafkaPartition.base`).
+ * Ignores an incomplete batch at the end. The result shares no memory with `bytes`. Throws DATA_LOSS for a damaged
+ * batch, and UNSUPPORTED_VERSION for a newer format.
  */
 export function decodeBatches(bytes: Uint8Array, base: number): Decoded {
   const batches: CommittedBatch[] = [];
@@ -186,8 +190,8 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
     if (isFirst) {
       if (bytes[at + 1] !== format) throw newerFormat(bytes[at + 1]!);
       const batchClass = bytes[at + 2] as BatchClass | typeof fillerClass;
-      // With LogAppendTime, Kafka stores the append time in the batch header, and doesn't change the records'
-      // timestamps.
+      // An 11-byte key contains the append time. Otherwise read it from the Kafka batch's header: with the topic
+      // setting LogAppendTime, Kafka stores the append time there, and doesn't change the records' timestamps.
       const appendTimestampMs = readU64(bytes, keyBytes === 3 ? At.MAX_TIMESTAMP : at + 3) ?? 0;
       if (batchClass === fillerClass) records = undefined;
       else into.push({ baseOffset: baseOffset + i, appendTimestampMs, batchClass, records: (records = []) });
@@ -214,7 +218,7 @@ function newerFormat(found: number): TaskdError {
   return new TaskdError(ErrorCode.UNSUPPORTED_VERSION, message);
 }
 
-/** Kafka's varints are zigzag-encoded. These two functions only handle numbers from 0 to 2^30. */
+/** Writes a varint in Kafka's zigzag encoding, and returns the position after it. `value` must be from 0 to 2^30. */
 function writeVarint(into: Uint8Array, at: number, value: number): number {
   let rest = value * 2;
   for (; rest >= 128; rest >>>= 7) into[at++] = (rest & 0x7f) | 0x80;
@@ -222,6 +226,7 @@ function writeVarint(into: Uint8Array, at: number, value: number): number {
   return at;
 }
 
+/** The number of bytes that `writeVarint` writes for `value`, which must be from 0 to 2^30. */
 function varintBytes(value: number): number {
   let bytes = 1;
   for (let rest = value * 2; rest >= 128; rest >>>= 7) bytes++;

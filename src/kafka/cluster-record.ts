@@ -1,6 +1,10 @@
 /**
- * The state in the topic `PREFIX.cluster`: which Kafka topics belong to the cluster, and its certificate authority and
+ * The state that is stored in the Kafka topic `PREFIX.cluster`, where PREFIX is the prefix of this cluster's topic
+ * names. It says which Kafka topics belong to the cluster, and identifies the cluster's certificate authority and
  * tokens. Pure. The values of the records are JSON. The topic holds no secrets, and is never trimmed.
+ *
+ * The cluster also has a *phase*, which tracks `taskd move` into and out of Kafka. Each arrow is labelled with the kind
+ * of record that changes the phase. `reopened` aborts an export: it leads from `exporting` back to `open`.
  *
  * ```
  * new ──created──────────────────────▶ open ──exporting──▶ exporting ──exported──▶ exported
@@ -13,16 +17,19 @@ export type Phase = 'new' | 'importing' | 'open' | 'exporting' | 'exported';
 
 /** A Kafka topic that belongs to the cluster. */
 export interface OwnTopic {
-  /** taskd's name of the topic, such as `taskd.jobs`, whatever the prefix is. */
+  /**
+   * The name by which taskd knows the topic, such as `taskd.jobs`. Unlike the name in Kafka, it doesn't depend on the
+   * prefix.
+   */
   readonly name: string;
   readonly uuid: string;
   /** The topic id that taskd's clients use. */
   readonly topicId: number;
-  /** For each partition, see `KafkaPartition.base`. */
+  /** For each partition, the number to add to Kafka's offsets to get taskd's offsets. See `KafkaPartition.base`. */
   readonly bases: readonly number[];
 }
 
-/** The fields of an issued token that this file uses. */
+/** The subset of `IssuedToken`'s fields that this file uses. */
 export interface TokenEntry {
   readonly id: string;
   readonly revokedMs?: number | undefined;
@@ -72,7 +79,7 @@ export class ClusterRecords {
   readonly topics: Map<string, OwnTopic> = new Map<string, OwnTopic>();
   readonly tokens: Map<string, TokenEntry> = new Map<string, TokenEntry>();
 
-  /** Ignores a record of an unknown kind. */
+  /** Applies a record to the state. Ignores a record of an unknown kind. */
   replay(record: StoredRecord): void {
     const change = jsonOf(record) as ClusterChange | undefined;
     switch (change?.kind) {
@@ -85,8 +92,8 @@ export class ClusterRecords {
       case 'reopened':
       case 'exported': {
         const [from, to] = transitions[change.kind];
-        // An unfinished export may be restarted with another folder. Only the latest import or export can be completed
-        // or aborted.
+        // It is allowed to restart an unfinished export, even with another folder. A record that completes or aborts a
+        // move is ignored unless it names the folder of the latest import or export.
         const isRepeated = change.kind === 'exporting' && this.phase === 'exporting';
         const isBegin = change.kind === 'importing' || change.kind === 'exporting';
         if ((this.phase !== from && !isRepeated) || (!isBegin && change.folder !== this.folder)) return;
@@ -111,7 +118,10 @@ export class ClusterRecords {
   }
 }
 
-/** Several servers may change a token at the same time. The earliest revocation wins. */
+/**
+ * Merges an update into the known entry of a token. Several servers can change a token at the same time, so the
+ * earliest revocation time wins.
+ */
 function merged(known: TokenEntry | undefined, token: TokenEntry): TokenEntry {
   if (known?.revokedMs === undefined) return token;
   const revokedMs = Math.min(known.revokedMs, token.revokedMs ?? known.revokedMs);

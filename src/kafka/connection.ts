@@ -1,6 +1,7 @@
 /**
  * One connection to a Kafka broker. The library `@platformatic/kafka` provides the socket, TLS, SASL and the encoding
- * of requests. Its producer and consumer are not used: see log-appender.ts and log-reader.ts.
+ * of requests. taskd doesn't use the library's producer and consumer. It has its own, in log-appender.ts and
+ * log-reader.ts.
  */
 import {
   AuthenticationError,
@@ -29,12 +30,12 @@ export interface KafkaAccess {
 /** Pause before a failed request is repeated. */
 export const retryMs = 100;
 /**
- * Set the library's timeouts and request limit so high that they never trigger. They would leave the connection in an
- * unknown state.
+ * The library's timeouts and request limit, set so high that they are never reached. Reaching one would leave the
+ * connection in an unknown state.
  */
 const libraryLimits = { connectTimeout: 3_600_000, requestTimeout: 3_600_000, maxInflights: 65_536 };
 
-/** A temporary failure. `hint` is Kafka's name for the error, if it has one. */
+/** Creates the error for a temporary failure (NOT_READY). `hint` is Kafka's name for the failure, if there is one. */
 export function unavailable(message: string, hint = ''): TaskdError {
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMs, hint });
 }
@@ -82,9 +83,9 @@ export class KafkaConnection {
   }
 
   /**
-   * Sends a request. Resolves with the answer even if it has error codes, which the caller must check. Rejects with
-   * UNAUTHENTICATED if the login or the certificate is refused, and otherwise with NOT_READY. After a rejection, Kafka
-   * may still carry out the request.
+   * Sends a request. Resolves with the answer even if the answer has error codes, so the caller must check them.
+   * Rejects with UNAUTHENTICATED if the login or the certificate is refused, and with NOT_READY for any other failure.
+   * A rejection doesn't prove that the request had no effect: Kafka can still carry it out.
    */
   call<T>(timeoutMs: number, send: (connection: Connection) => Promise<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(unavailable('the connection to Kafka is closed'));
@@ -112,7 +113,7 @@ export class KafkaConnection {
     });
   }
 
-  /** Fails all requests if the oldest has waited for `ms`. */
+  /** Drops the connection and fails all its requests if the oldest request has waited for at least `ms`. */
   dropIfSilent(ms: number): void {
     const [oldest] = this.#calls;
     if (oldest !== undefined && this.#clock.monotonicMs() - oldest.beganMs >= ms) this.#drop(this.#silent());
@@ -128,7 +129,7 @@ export class KafkaConnection {
     const { host, port } = this.#address;
     const connection = new Connection('taskd', {
       ...libraryLimits,
-      // TLS allows only host names as server names, not IP addresses.
+      // Send the host as the TLS server name (SNI) only if it is a host name. SNI doesn't allow IP addresses.
       ...(tls === undefined ? {} : { tls, tlsServerName: !/^[\d.]+$|:/.test(host) }),
       ...(sasl === undefined ? {} : { sasl }),
     });

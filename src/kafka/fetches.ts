@@ -5,14 +5,22 @@ import { type Decoded, decodeBatches } from './batches.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, unavailable } from './connection.js';
 
-/** Keep long polls short, because a reader that arrives during a poll must wait for the next poll. */
+/**
+ * Maximum wait of a long poll. Keep it short, because a reader that arrives during a poll must wait for the next poll.
+ */
 const pollMs = 200;
 const answerMs = 10_000;
-/** Soft limits. Kafka always returns the first batch of a response, so a larger batch doesn't block a reader. */
+/**
+ * Soft limit on the bytes fetched from one partition. Kafka always returns the first batch of a response, even if it
+ * exceeds the limits, so a large batch doesn't block a reader.
+ */
 const partitionBytesMax = 1024 * 1024;
+/** Soft limit on the bytes of a whole response. */
 const answerBytesMax = 8 * 1024 * 1024;
 
-/** The result of a fetch. The first batch may begin before the requested offset. */
+/**
+ * The result of a fetch. Kafka returns whole batches, so the result can include records before the requested offset.
+ */
 export interface Fetched extends Decoded {
   readonly highWatermark: number;
   /** The leader's epoch. */
@@ -37,7 +45,8 @@ interface PartitionAnswer {
 }
 
 /**
- * Parses a fetch response. Unlike the library's parser, leaves the records as bytes. The map's keys are `uuid index`.
+ * Parses a fetch response. Unlike the library's parser, leaves the records as bytes. Each key of the map is a topic's
+ * uuid and a partition's index, separated by a space.
  */
 function parseAnswer(_id: number, _key: number, _version: number, reader: Reader): Map<string, PartitionAnswer> {
   const answers = new Map<string, PartitionAnswer>();
@@ -66,7 +75,10 @@ const fetch = createAPI<fetchV13.FetchRequest, Map<string, PartitionAnswer>>(
 
 export class Fetches {
   readonly #brokers: KafkaBrokers;
-  /** By leader. A set exists while a poll for it is in flight, or is about to be sent. */
+  /**
+   * The waiting readers, by the broker id of their partition's leader. A broker has an entry only while `#poll` is
+   * running for it.
+   */
   readonly #waiters = new Map<number, Set<Waiter>>();
 
   constructor(brokers: KafkaBrokers) {
@@ -80,7 +92,10 @@ export class Fetches {
     return (await this.#request(partition.leader, 'reads', 0, bytesMax, [{ partition, offset }]))(partition);
   }
 
-  /** Resolves when there are records at `offset`. Never settles once `isClosed` returns true. */
+  /**
+   * Waits until there are records at `offset`, and resolves with them. If `isClosed` returns true at the start of a
+   * poll, the reader is dropped and the promise never settles.
+   */
   next(partition: KafkaPartition, offset: number, isClosed: () => boolean): Promise<Fetched> {
     return new Promise((resolve, reject) => {
       const { leader } = partition;
@@ -94,8 +109,9 @@ export class Fetches {
   async #poll(leader: number): Promise<void> {
     const waiters = this.#waiters.get(leader)!;
     for (;;) {
-      // Yield, so that the readers that were just served can call `next` again and join this poll. They go to the back
-      // of the queue, so no partition is starved when responses hit the size limit.
+      // Yield, so that the readers that were just served can call `next` again and join the next request. They are
+      // added at the end of `waiters`, so their partitions come later in that request. This way, no partition is
+      // starved when responses hit the size limit.
       await new Promise<void>((resolve) => this.#brokers.runtime.clock.defer(resolve));
       const positions = new Map<KafkaPartition, Position>();
       for (const waiter of waiters) {
@@ -125,7 +141,10 @@ export class Fetches {
     this.#waiters.delete(leader);
   }
 
-  /** Never rejects. The returned function throws if the partition could not be read. */
+  /**
+   * Sends one fetch request for all `positions`. Never rejects. Resolves with a function that returns a partition's
+   * result, or throws if that partition could not be read.
+   */
   async #request(
     leader: number,
     purpose: string,

@@ -2,8 +2,9 @@
  * On Kafka, each scheduler stands in for a taskd broker. It serves the broker calls that clients and workers need for
  * jobs, and refuses all other broker calls. So clients and workers run unchanged, and need no access to Kafka.
  *
- * A client's producer id wraps a Kafka producer id, and its sequence numbers pass through unchanged. So Kafka
- * deduplicates a retried batch, even if the client sends the retry to another scheduler.
+ * The producer id that a client gets contains a Kafka producer id. The gateway passes that id and the client's sequence
+ * numbers to Kafka unchanged. Kafka can therefore deduplicate a retried batch, even if the client sends the retry to
+ * another scheduler.
  */
 import { crc32 } from '../base/crc32.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -26,15 +27,21 @@ import { unavailable } from './connection.js';
 import type { KafkaClient } from './kafka-client.js';
 import type { KafkaTopic } from './kafka-cluster.js';
 
-/** Number of connections for clients' batches. Kafka handles only one request at a time per connection. */
+/**
+ * Number of connections per Kafka broker for clients' batches. Several are needed, because Kafka handles only one
+ * request at a time per connection.
+ */
 const clientConnections = 4;
 /**
- * A client's producer id has three parts: bit 47 is set, the next 12 bits identify the cluster, and the lowest 35 bits
- * are Kafka's producer id.
+ * The number of Kafka producer ids that fit into a client's producer id. A client's id has three parts: bit 47 is
+ * always set, bits 35 to 46 identify the cluster, and bits 0 to 34 are Kafka's producer id.
  */
 const kafkaIds = 2 ** 35;
 
-/** Clients find the schedulers' group through the topic `__groups`. No such topic exists in Kafka. */
+/**
+ * The topic id that the gateway reports for `__groups`. That topic doesn't exist in Kafka. The gateway pretends that it
+ * does, because clients look it up to find the coordinator of the schedulers' group.
+ */
 const groupsTopicId = 1;
 const answerMs = 2_000;
 
@@ -188,7 +195,8 @@ export class Gateway {
   }
 
   /**
-   * Describes the shard assignment as if it were a consumer group. A member's id is its node id followed by a colon.
+   * Describes the assignment of shards to schedulers as if it were a consumer group. Each scheduler is a member, and
+   * its member id is its node id followed by a colon.
    */
   #describeGroup({ group }: taskd.DescribeGroupRequest): taskd.IDescribeGroupResponse {
     const { members, owners } = this.#assignment(group).planner.plan!;

@@ -5,10 +5,10 @@
  * it has been replaced, and reports a stale offset. If a shard's owner trusted this offset, it could miss another
  * scheduler's takeover (an `Acquire` record).
  *
- * So followers must confirm the leader's epoch. A record of a later epoch is committed only if `min.insync.replicas`
- * replicas know that epoch. No such record can exist if more than (replicas − `min.insync.replicas`) replicas are still
- * in the leader's epoch. With three replicas and a minimum of two, the leader and one follower are enough. The check
- * writes nothing, so idle logs don't grow.
+ * To prevent this, followers must confirm that the leader's epoch is still their current epoch. A newer leader can
+ * commit a record only if `min.insync.replicas` replicas know its epoch. That is impossible while more than (replicas −
+ * `min.insync.replicas`) replicas are still in the old epoch. With three replicas and a minimum of two, it is enough
+ * that the leader and one follower confirm the epoch. The check writes nothing, so idle logs don't grow.
  */
 import { listOffsetsV7 } from '@platformatic/kafka';
 import type { TaskdError } from '../base/errors.js';
@@ -16,11 +16,13 @@ import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, unavailable } from './connection.js';
 
 const answerMs = 5_000;
-/** Special times in a ListOffsets request. */
+/** Special timestamp in a ListOffsets request: asks for the end offset. */
 const latest = -1;
+/** Special timestamp in a ListOffsets request: asks for the start offset. */
 const earliest = -2;
-/** Special replica ids in a ListOffsets request. Only the leader answers `consumer`. Any replica answers `observer`. */
+/** Special replica id in a ListOffsets request: only the leader answers the request. */
 const consumer = -1;
+/** Special replica id in a ListOffsets request: any replica answers the request. */
 const observer = -2;
 
 type Outcome = number | TaskdError;
@@ -83,7 +85,8 @@ export class KafkaOffsets {
    * none.
    */
   async at(partition: KafkaPartition, timeMs: number): Promise<number> {
-    // Take the end first. Otherwise a record that arrives between the two requests would be skipped.
+    // Get the end offset first. In the opposite order, the search by time could find nothing, a record could then
+    // arrive, and the end offset would skip that record.
     const end = await this.end(partition);
     const offset = await this.#one(partition, Math.ceil(timeMs));
     return offset < partition.base ? end : offset;
@@ -114,7 +117,9 @@ export class KafkaOffsets {
   }
 
   /**
-   * Never rejects: errors are returned per partition. A broker returns an error if its leader epoch differs from ours.
+   * Sends one ListOffsets request for all `partitions`. Never rejects. Resolves with a function that returns a
+   * partition's offset or error. A broker reports an error for a partition if the leader epoch that it knows differs
+   * from `partition.epoch`.
    */
   async #request(
     broker: number,

@@ -22,20 +22,25 @@ export interface DataFolder {
   readonly diskId: Uint8Array;
 }
 
-/** Marker file: the cluster's jobs are in Kafka, and any jobs in this folder are out of date. */
+/**
+ * Name of a marker file. If it exists, the cluster's jobs are in Kafka, and any jobs in this folder are out of date.
+ */
 export const onKafkaName = 'on-kafka';
-/** The folder in which a scheduler on Kafka indexes the history. */
+/** Name of the subfolder in which a scheduler on Kafka keeps its index of the history. */
 export const kafkaHistoryName = 'kafka-history';
 
-/** Marker file: the folder belongs to a replicated broker. See broker/replicas/brokers-file.ts. */
+/**
+ * Name of a marker file. If it exists, the folder belongs to a replicated broker. See broker/replicas/brokers-file.ts.
+ */
 export const brokersName = 'brokers';
 
-/**
- * A folder without `meta` may contain only these names: remains of an interrupted initialization, files of other roles,
- * and `lost+found` of the file system. Anything else suggests that the user chose the wrong folder.
- */
+/** Names that other parts of taskd, such as the name server, create in the data folder. */
 const otherRoles = ['nameserver', 'discovery-cache', 'discovery-cache.new', 'security', 'security.new'];
 const kafkaNames = [onKafkaName, `${onKafkaName}.new`, kafkaHistoryName];
+/**
+ * The only names that are allowed in a folder without `meta`: remains of an interrupted initialization, files of other
+ * parts of taskd, and the file system's `lost+found`. Anything else suggests that the user chose the wrong folder.
+ */
 const allowedNames: ReadonlySet<string> = new Set([
   'meta.new',
   ...journalNames,
@@ -74,7 +79,7 @@ export interface StoppedFolder {
   /** While this lock is held, no other process can use the folder. */
   readonly lock: FolderLock;
   readonly clusterId: string;
-  /** All replicas in the folder, sorted by topic and partition. */
+  /** The state of each partition that is stored in the folder, sorted by topic id and partition. */
   readonly states: readonly ReplicaState[];
 }
 
@@ -159,7 +164,10 @@ async function readMeta(
   return meta;
 }
 
-/** For a folder without `meta`. Rejects with INVALID if it contains something that taskd did not put there. */
+/**
+ * Checks that a folder without `meta` can be initialized. Rejects with INVALID if it contains a name that is not in
+ * `allowedNames`.
+ */
 export async function assertNew(files: Files, folder: string): Promise<void> {
   for (const { name } of await files.list(folder)) {
     if (allowedNames.has(name)) continue;

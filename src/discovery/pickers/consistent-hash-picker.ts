@@ -4,7 +4,10 @@ import { type Candidate, type Picker, usable } from '../picker.js';
 import { HashRing, keyHash } from './hash-ring.js';
 import { Roster } from './roster.js';
 
-/** A candidate may have up to this multiple of its fair share of the calls in flight. */
+/**
+ * A candidate's calls in flight are limited to this multiple of its fair share. The fair share is in proportion to the
+ * candidate's weight.
+ */
 const loadFactor = 1.25;
 /**
  * Points on the ring for a candidate with the mean weight. Each candidate then typically gets its fair share of the
@@ -23,25 +26,28 @@ const pointsMax = 2 ** 20;
  * without a key starts at a random place on the ring.
  *
  * A candidate with the mean weight has 160 points on the ring. Other candidates have more or fewer points, in
- * proportion to their weight. The mean ignores two temporary changes: the reduced weight of a new candidate (slow
- * start), and the exclusion of a failing one (ejection). So these changes move only the affected candidate's keys. If a
- * new candidate changes the mean by 1 %, about 1 % of the other candidates' keys move too.
+ * proportion to their weight. So a change of the mean affects all candidates: if a new candidate changes the mean by
+ * 1 %, about 1 % of the other candidates' keys move too.
  *
- * Call `done()` once for every pick. A changed candidate list costs O(points), and a pick O(1). Skipping candidates
- * that are at their limit takes more steps: at most 5 on average. This bound comes from the paper above, and assumes
- * that the points are independent.
+ * Two temporary conditions don't change the mean: slow start (a new candidate's weight is reduced) and ejection (a
+ * failing candidate is excluded). They only move keys to or from the affected candidate.
+ *
+ * Call `done()` once for every pick. Processing a new candidate list costs O(points). A pick costs O(1), plus the steps
+ * to skip candidates that are at their limit. The paper cited above bounds these steps at 5 on average, assuming that
+ * the positions of the points are independent.
  */
 export class ConsistentHashPicker implements Picker {
   readonly #random: Random;
   readonly #roster: Roster = new Roster();
   readonly #ring: HashRing = new HashRing();
-  /** Indexed by `Roster` row. */
+  /** The candidates by row. A row is the number that `#roster` assigns to a candidate. */
   readonly #candidates: (Candidate | undefined)[] = [];
+  /** Calls in flight, by row. */
   readonly #active: number[] = [];
   /** Weights by row; 0 if the candidate is not on the ring. */
   readonly #weights: number[] = [];
   #weightTotal = 0;
-  /** Calls in flight at the candidates on the ring. */
+  /** The sum of `#active` over the candidates that are on the ring. */
   #activeTotal = 0;
   #lastList: readonly Candidate[] | undefined;
 
@@ -96,7 +102,8 @@ export class ConsistentHashPicker implements Picker {
     let next = 0;
     for (const candidate of candidates) {
       const row = this.#roster.rowOf(candidate.id)!;
-      // `ready` is a subset of `candidates` in the same order, so comparing with its next element is enough.
+      // `ready` is a subset of `candidates` in the same order. So this candidate is in `ready` only if it is
+      // `ready[next]`.
       const isReady = ready[next] === candidate;
       const weight = isReady ? candidate.weight : 0;
       this.#candidates[row] = candidate;

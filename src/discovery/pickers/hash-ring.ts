@@ -1,6 +1,7 @@
 /**
- * Each point on the ring is stored as one number: `position * membersMax + member`. The result is below 2^53, so a
- * double holds it exactly. Sorting these numbers sorts the points by position.
+ * Member numbers are below this limit. Each point on the ring is stored as one number:
+ * `position * membersMax + member`. The result is below 2^53, so a double holds it exactly. Sorting these numbers
+ * sorts the points by position.
  */
 const membersMax = 2 ** 21;
 
@@ -26,8 +27,8 @@ function spread(hash: number): number {
  * same position. So if a member gains points, some keys move to that member, and all other keys stay where they are. If
  * a member loses points, only its own keys move.
  *
- * Members are identified by small integers. Applying changes copies all points. A look-up is O(1), because the
- * `#starts` table gives the index at which to start searching.
+ * Members are identified by small integers. `apply` copies all points, so it is O(points). A look-up is O(1), because
+ * the `#starts` table gives the index at which to start searching.
  */
 export class HashRing {
   #points: Float64Array = new Float64Array(0);
@@ -37,12 +38,15 @@ export class HashRing {
    */
   #starts: Uint32Array = new Uint32Array(1);
   #startBits = 0;
-  /** Indexed by member. */
+  /** Each member's number of points, including changes that have not been applied yet. */
   readonly #counts: number[] = [];
+  /** A hash of each member's name. `#point` computes the member's positions from it. */
   readonly #seeds: number[] = [];
+  /** A second hash of each member's name, with a different seed. Also used by `#point`. */
   readonly #stepSeeds: number[] = [];
-  /** Points that the next `apply` adds and removes. */
+  /** Points that the next `apply` adds. */
   #added: number[] = [];
+  /** Points that the next `apply` removes. */
   #dropped: number[] = [];
 
   get size(): number {

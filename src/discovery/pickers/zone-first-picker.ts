@@ -7,8 +7,9 @@ export interface CallerZones {
   /** The zone of this process; empty if it has none. */
   readonly zone: string;
   /**
-   * Number of callers by zone, including this process. Called when the picker gets a new list of candidates. If this
-   * returns undefined, `zone-first` assumes the same number of callers in each zone.
+   * Returns the number of callers by zone, including this process. The picker calls this when it gets a new list of
+   * candidates. If this returns undefined, `zone-first` assumes the same number of callers in each zone that has usable
+   * candidates.
    */
   counts?(): ReadonlyMap<string, number> | undefined;
 }
@@ -37,7 +38,7 @@ export class ZoneFirstPicker implements Picker {
   readonly #within: () => Picker;
   /** The current zones by name. When zones are ignored, the only key is `anyZone`. */
   readonly #zones = new Map<string, Zone>();
-  /** For each candidate id: the zone whose picker counts the candidate's calls. */
+  /** The zone of each candidate, by id. `done` uses it to find the inner picker that chose the candidate. */
   readonly #zoneOf = new Map<string, Zone>();
   #order: readonly Zone[] = [];
   #lastList: readonly Candidate[] | undefined;
@@ -95,8 +96,9 @@ export class ZoneFirstPicker implements Picker {
     const lists = new Map<string, Candidate[]>();
     for (const candidate of candidates) {
       const name = isHere ? (candidate.zone ?? '') : anyZone;
-      // A suspect candidate (one that may no longer exist) is usable only if no zone has a better one. An inner picker
-      // can't decide that, because it sees only its own zone. So decide here, and disable unusable candidates.
+      // A suspect candidate (one that is possibly down) is usable only if all enabled candidates in all zones are
+      // suspect. An inner picker can't check that, because it sees only its own zone. So mark unusable candidates as
+      // disabled here.
       const listed = isUsable.has(candidate) ? candidate : { ...candidate, isDisabled: true };
       const list = lists.get(name);
       if (list === undefined) lists.set(name, [listed]);

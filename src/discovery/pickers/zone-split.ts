@@ -3,8 +3,8 @@ export interface ZoneSplit {
   /** The chance that a call stays in the caller's zone. */
   readonly local: number;
   /**
-   * How the remaining calls are divided among the zones, in the order of the `weights` passed to `zoneSplit`. The
-   * shares add up to 1, or to 0 if all calls stay.
+   * For each zone, its share of the calls that leave the caller's zone. The order is that of the `weights` passed to
+   * `zoneSplit`. The shares add up to 1. If no calls leave, all shares are 0.
    */
   readonly residual: readonly number[];
 }
