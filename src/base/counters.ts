@@ -2,6 +2,7 @@
  * Metrics are plain number fields, so that hot code only needs `counters.framesIn++`. A `MetricSet` gives these fields
  * names, and reads their values when the metrics are requested.
  */
+
 export type MetricKind = 'counter' | 'gauge';
 
 export interface Metric {
@@ -28,9 +29,9 @@ export interface MetricFamily {
 export interface MetricRow {
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;
-  /** Only for histograms: `_bucket`, `_sum` or `_count`. */
+  /** Only for histograms: the suffix of the metric's name, which is `_bucket`, `_sum` or `_count`. */
   readonly suffix?: string;
-  /** Only for `_bucket`: its upper bound. */
+  /** Only for rows with the suffix `_bucket`: the bucket's upper bound. */
   readonly le?: string;
 }
 
@@ -70,7 +71,10 @@ export class MetricSet {
     this.family({ name, help, kind: 'gauge', read: rows });
   }
 
-  /** Adds the metrics of a component that can be replaced at run time. `read` returns its current metrics. */
+  /**
+   * Adds the metrics of a component that can be replaced at run time. `read` is called each time the metrics are
+   * requested, and returns the `MetricSet` of the current component.
+   */
   include(read: () => MetricSet): void {
     this.#included.push(read);
   }

@@ -2,11 +2,11 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 
 /**
  * Compression level. Measured with batches of JSON: level 1 takes 0.36 ms for 64 KiB, and shrinks the data to a
- * quarter. Level 6 takes three times as long and saves only 3 % more. Compression is synchronous, because the thread
- * pool is slower for batches below a few hundred KiB.
+ * quarter. Level 6 takes three times as long and saves only 3 % more.
  */
 const level = 1;
 
+/** Compresses synchronously. For batches below a few hundred KiB, that is faster than using the thread pool. */
 export function gzip(bytes: Uint8Array): Uint8Array {
   return gzipSync(bytes, { level });
 }

@@ -6,8 +6,8 @@ import { ErrorCode, TaskdError } from './errors.js';
 import { shown } from './options.js';
 
 /**
- * A timestamp in this range was probably given in seconds by mistake. Read as seconds, the range covers the years 2001
- * to 5138; read as milliseconds, only 1970 to 1973.
+ * A timestamp from `secondsMin` up to `secondsMax` was probably given in seconds by mistake. Read as seconds, this
+ * range covers the years 2001 to 5138. Read as milliseconds, it covers only 1970 to 1973.
  */
 const secondsMin = 1e9;
 const secondsMax = 1e11;
@@ -42,8 +42,8 @@ export function checkFunction(value: unknown, what: string): void {
 }
 
 /**
- * Returns `value` if it is a valid limit for a list: a whole number, or Infinity for no limit. Otherwise throws
- * INVALID.
+ * Checks a limit on the number of results. Returns `value` if it is a whole number of 0 or more, or Infinity for no
+ * limit. Otherwise throws INVALID.
  */
 export function countLimit(value: unknown, what: string): number {
   if (value === Number.POSITIVE_INFINITY || (Number.isSafeInteger(value) && (value as number) >= 0)) {
@@ -53,8 +53,8 @@ export function countLimit(value: unknown, what: string): number {
 }
 
 /**
- * Converts a time to milliseconds since 1970. Throws INVALID for other types, and for numbers that are probably in
- * another unit.
+ * Converts a `Date` or a number of milliseconds to milliseconds since 1970. Throws INVALID for any other type, for an
+ * invalid or negative time, and for a number that is probably not in milliseconds.
  */
 export function instantMs(value: unknown, what: string): number {
   const isDate = typeof value === 'object' && value !== null && typeof (value as DateLike).getTime === 'function';

@@ -8,14 +8,14 @@ export interface TopicConfig {
   /** While a partition is larger than this, delete its oldest segments. 0, the default: no limit. */
   readonly retentionBytes?: number;
   /**
-   * 0, the default: the broker answers a produce request once the records are on disk. Above 0: the broker answers
-   * without waiting for the sync, and syncs the records within this time. A power loss may then lose the newest
-   * records.
+   * How long the broker may delay syncing records to disk. With 0, the default, the broker answers a produce request
+   * once the records are on disk. Above 0, it answers without waiting for the sync, so a power loss can lose the newest
+   * records. Replicated brokers ignore this setting and always use 0.
    */
   readonly flushIntervalMs?: number;
   /**
-   * When a consumer fails to process a record, the record is retried after each of these delays. Default: 1 s, 10 s,
-   * 1 min, 10 min.
+   * The delay before each retry of a record that a consumer has failed to process. There is one retry per delay.
+   * Default: 1 s, 10 s, 1 min, 10 min.
    */
   readonly retryDelaysMs?: readonly number[];
 }

@@ -58,8 +58,8 @@ export class BatchBuilder {
 
   /**
    * Completes the batch, returns its bytes, and empties the builder. The batch must have at least one record. With
-   * GZIP, the body is compressed if that makes it smaller. A batch with delayed records is marked as delayed and never
-   * compressed, because brokers read its records.
+   * GZIP, the body is compressed if that makes it smaller. A batch with delayed records gets the attribute DELAYED. It
+   * is never compressed, because brokers must read the individual records to deliver them.
    */
   finish(fields: Omit<ProducerFields, 'recordCount'>, compression: Compression = Compression.NONE): Uint8Array {
     let batch = this.#bytes.subarray(0, this.#length);
@@ -75,7 +75,7 @@ export class BatchBuilder {
         attributes |= Compression.GZIP;
       }
     }
-    // Use `Object.assign`, because `{ ...fields, more }` takes several microseconds in V8.
+    // Use `Object.assign`, because spreading `fields` and then adding properties takes several microseconds in V8.
     writeHeader(batch, Object.assign({}, fields, { attributes, recordCount: this.#count }));
     this.#bytes = nothing;
     this.#length = headerBytes;

@@ -1,6 +1,7 @@
 /**
  * Writes the log of `__cluster` and keeps it short. When the log has grown enough, a snapshot of the metadata is
- * appended to it. Once the snapshot is on disk and read back, the log before it is deleted.
+ * appended to it. Once the snapshot is on disk and read back, the log is trimmed: the records before the snapshot are
+ * deleted.
  *
  * The snapshot is one record, so a crash leaves either all of it or nothing. It contains the offset of the last record
  * that it covers. If another record is appended between that record and the snapshot, replay refuses the snapshot, and
@@ -30,7 +31,10 @@ export class ClusterLog {
   readonly #shard: ClusterShard;
   readonly #options: ClusterLogOptions;
   readonly #runtime: ShardRuntime<ClusterVerdict>;
-  /** Value of `ClusterShard.bytes` when the last snapshot failed, or 0 if it succeeded. */
+  /**
+   * Value of `ClusterShard.bytes` when writing the last snapshot failed, or 0 if it succeeded. After a failure, the
+   * log's growth is measured from this value, which delays the next attempt.
+   */
   #failedAtBytes = 0;
   #isTrimming = false;
   #isClosed = false;
@@ -54,7 +58,10 @@ export class ClusterLog {
     return (await this.#runtime.write([record], BatchClass.OWNER))[0];
   }
 
-  /** Writes a snapshot if the log has grown enough, and starts the trim. Call this between writes. Never rejects. */
+  /**
+   * Writes a snapshot if the log has grown enough. Then starts deleting any records before the latest snapshot. Call
+   * this only while no `write` is in progress. Never rejects.
+   */
   async tidy(): Promise<void> {
     const { bytes, snapshotBytes } = this.#shard;
     const { partition, rewriteBytes = rewriteBytesDefault } = this.#options;
@@ -69,7 +76,8 @@ export class ClusterLog {
         this.#warn(error);
       }
     }
-    // Don't wait for the trim. On a full disk, waiting would hold up the topic deletions that could free space.
+    // Don't await the trim, which can stall on a full disk. The next command of `Cluster` waits for this method, and
+    // that command could be a topic deletion that frees space.
     if (this.#shard.base > partition.logStart && !this.#isTrimming) void this.#trim();
   }
 

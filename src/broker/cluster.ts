@@ -38,7 +38,7 @@ export interface TopicChange {
   readonly config: TopicConfig;
   /** Settings to reset to their defaults. */
   readonly unset: readonly TopicSetting[];
-  /** Undefined: no change. */
+  /** The new number of partitions, or undefined to keep the current number. */
   readonly partitions: number | undefined;
 }
 
@@ -51,8 +51,8 @@ const producerIdSpace: IdSpace = {
 };
 
 /**
- * The commands that change the cluster's metadata. They run one after another. A command ends when its record is
- * committed and replayed, so the next command is checked against the new state.
+ * Runs the commands that change the cluster's metadata, one at a time. A command ends when its record is committed and
+ * replayed, so the next command is checked against the new state.
  */
 export class Cluster {
   readonly shard: ClusterShard = new ClusterShard();

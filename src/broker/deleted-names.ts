@@ -1,13 +1,13 @@
-/**
- * Names of topics that were deleted recently. These topics are not created automatically: otherwise, a producer that is
- * still sending would create its topic again right after the deletion. Automatic creation works again once no client
- * has asked for the name for `deletedNameKeptMs`. Creating the topic explicitly is possible at any time. Callers pass
- * in the current time.
- */
+/** A deleted name is forgotten once no client has asked for it for this long. */
 export const deletedNameKeptMs = 30_000;
 /** Limit on the names kept. Above it, the least recently requested name is evicted. */
 const namesMax = 1_000;
 
+/**
+ * Remembers the names of recently deleted topics, and blocks their automatic creation. Otherwise, a producer that is
+ * still sending would create its topic again right after the deletion. The block ends once no client has asked for the
+ * name for `deletedNameKeptMs`. Creating the topic explicitly is never blocked. Callers pass in the current time.
+ */
 export class DeletedNames {
   /** By name: when the topic was deleted, or when a client last asked for it. The oldest time comes first. */
   readonly #requestedMs = new Map<string, number>();

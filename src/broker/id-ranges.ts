@@ -2,9 +2,13 @@ import type { Random } from '../runtime/random.js';
 
 /** Bounds for choosing a random starting id. See `IdRanges.draw`. */
 export interface IdSpace {
+  /** The lowest first id of a new data folder. */
   readonly firstMin: number;
+  /** The first id of a new data folder is below this. */
   readonly firstMax: number;
+  /** Limit on the ids skipped at each later start of the broker. */
   readonly skipMax: number;
+  /** The highest valid id. */
   readonly idMax: number;
 }
 
@@ -19,10 +23,10 @@ const skippedShareMax = 1 / 16_384;
  * each start of the broker skips a random number of ids. In folders created by taskd's first release, ids begin at 1.
  */
 export class IdRanges {
-  /** `end` is exclusive. */
+  /** The ranges of issued ids, in ascending order. `end` is exclusive. */
   readonly #ranges: { readonly first: number; end: number }[] = [];
 
-  /** One more than the highest id. */
+  /** One more than the highest issued id, or 1 if no id was issued. */
   get next(): number {
     return this.#ranges.at(-1)?.end ?? 1;
   }
@@ -33,7 +37,7 @@ export class IdRanges {
     return this.next + Math.floor(random.unit() * Math.min(skipMax, (idMax + 1 - this.next) * skippedShareMax));
   }
 
-  /** `first` must not be below `next`. */
+  /** Records `count` consecutive ids as issued, starting at `first`. `first` must not be below `next`. */
   add(first: number, count: number): void {
     const last = this.#ranges.at(-1);
     if (last?.end === first) last.end += count;

@@ -26,21 +26,21 @@ export interface LeaderLog extends Pick<PartitionLog, 'append' | 'saveSnapshot' 
   readonly log: PartitionLog;
   readonly readable: ReadableLog;
   /**
-   * True if the log is replicated. In that case, the leader's term has already begun, and each batch is synced
-   * immediately.
+   * True if the log is replicated. In that case, Raft has already started the term, so `Partition` doesn't raise it.
+   * The topic's `flushIntervalMs` is also ignored: each batch is synced immediately.
    */
   readonly hasFollowers: boolean;
   readonly term: number;
   readonly committedEnd: number;
   listen(events: LeaderEvents): void;
   /**
-   * Call this if the log is too damaged to rebuild all of the partition's state. Throws if another replica can take
-   * over.
+   * Reports that the log is too damaged to rebuild all of the partition's state. If another replica can take over as
+   * the leader, throws NOT_LEADER. Otherwise returns, and the partition continues with the incomplete state.
    */
   stateIsIncomplete(reason: string): void;
 }
 
-/** The log of a cluster's only broker. A record is committed as soon as it is synced. */
+/** The `LeaderLog` of a broker without replication. A record is committed as soon as it is synced. */
 export class SoleReplica implements LeaderLog {
   readonly log: PartitionLog;
   readonly readable: ReadableLog;
@@ -48,7 +48,8 @@ export class SoleReplica implements LeaderLog {
 
   constructor(log: PartitionLog) {
     this.log = this.readable = log;
-    // Clear the commit limit, which is set if the data folder last belonged to a replicated broker.
+    // `log.committedEnd` still holds Raft's commit offset if the data folder last belonged to a replicated broker.
+    // Without Raft, there is no such limit.
     log.committedEnd = Number.POSITIVE_INFINITY;
     if (log.problem === undefined) log.keeper.forgetSnapshotAbove(log.syncedEnd);
   }

@@ -11,13 +11,13 @@ export interface ReadBatch {
 
 const readBytes = 256 * 1024;
 const retryReadMs = 100;
-/** Retry interval for a damaged log, in case an operator has repaired it. */
+/** Pause before reading a damaged batch again. The read is retried because an operator may have repaired the log. */
 const damagedRetryMs = 10_000;
 
 /**
  * Steps through the committed batches of a partition. Batches in memory are available immediately. Other batches are
- * first read from the file, and `wake` is called when they are available. The cursor holds the result of at most one
- * read.
+ * first read from the file, and `wake` is called when they are available. The cursor doesn't read ahead: it starts the
+ * next read only when it has no batches left.
  */
 export class BatchCursor {
   readonly #runtime: Runtime;
@@ -75,7 +75,7 @@ export class BatchCursor {
     this.#at = 0;
   }
 
-  /** Releases the memory. The batches are read again when they are needed. */
+  /** Discards the batches that the cursor holds, to free memory. The position stays, and `peek` reads them again. */
   drop(): void {
     this.#chunks = [];
     this.#at = 0;

@@ -7,16 +7,16 @@ import { useProblem } from '../topic-rights.js';
 import { eachDelayed } from './delayed-record.js';
 
 /**
- * Checks that a client may cancel a delayed record. Returns the id of the record's target topic, or 0 if the target is
- * unknown. Returns undefined if there is nothing to cancel.
+ * Checks that a client has the right to cancel a delayed record. Returns the id of the record's target topic, or 0 if
+ * the target is unknown. Returns undefined if there is nothing to cancel.
  *
  * A client with a token needs the right to produce to the target topic. If the target is unknown or was deleted, the
- * client needs the right to produce to all topics. Rejects with FORBIDDEN if the right is missing.
+ * client needs the right to produce to all topics. Rejects with FORBIDDEN if the right is missing. Exception: if the
+ * target is unknown and the record is already due, such a client gets undefined, whatever its rights.
  *
- * Normally the target is read from the record itself. The parameter `stored` is the partition to which the record was
- * first written. If the record has since been trimmed from that partition, the target is taken from `id`. The client
- * supplies `id`, so the target could be forged. This is harmless: `LastLevelCore` ignores a cancellation whose target
- * differs from the record's.
+ * `stored` is the partition to which the record was first written. The target is read from the record there. If the
+ * record was trimmed or is damaged, the target is taken from `id`. The client supplies `id`, so it could name a false
+ * target. This is harmless: `LastLevelCore` ignores a cancellation whose target differs from the record's.
  */
 export async function cancelTarget(
   stored: Partition,
@@ -42,8 +42,8 @@ export async function cancelTarget(
 }
 
 /**
- * Returns the id of the target topic of a delayed record. Returns `none` if the record never existed, and `trimmed` if
- * the log no longer has the record.
+ * Returns the id of the target topic of a delayed record. Returns `none` if no record with this id ever existed.
+ * Returns `trimmed` if the offset can't be read any more, because the log was trimmed or is damaged there.
  */
 async function storedTarget(
   partition: Partition,
@@ -52,7 +52,7 @@ async function storedTarget(
   if (offset >= partition.highWatermark) return 'none';
   let target: number | 'none' = 'none';
   try {
-    // At least one batch is read, however small the limit is.
+    // A limit of 1 byte is enough, because `read` always returns at least one whole batch.
     const [bytes] = await partition.log.read(offset, 1);
     const header = bytes === undefined ? 'short' : readHeader(bytes, 0);
     if (bytes === undefined || typeof header === 'string') return 'trimmed';

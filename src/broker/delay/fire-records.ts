@@ -5,18 +5,21 @@
 import type { NewRecord } from '../../batch/record.js';
 import { taskd } from '../../wire/generated/messages.js';
 
-/** Types of records in the last level. Part of the format: never reuse a number. 0 is a delayed record. */
+/** Types of the bookkeeping records. Delayed records have type 0. Type numbers are stored on disk: never reuse one. */
 export const FireRecord = { FIRE: 2, FIRE_DONE: 3, CANCEL: 4 } as const;
 
-/** The decision to deliver these due records to their target partition. */
+/**
+ * The decision to write due records to a partition. Normally that is their target partition. It can also belong to the
+ * dead-letter topic, or to a delay level in which the records are parked (see parked-record.ts).
+ */
 export interface Fire {
   readonly topicId: number;
   readonly partition: number;
   /** Offsets of the delayed records, in ascending order. */
   readonly offsets: readonly number[];
   /**
-   * Offset of an earlier Fire whose target topic was deleted. This Fire redirects the earlier Fire's records to the
-   * dead-letter topic.
+   * If set, the offset of an earlier Fire whose target topic was deleted. This Fire redirects the earlier Fire's
+   * records to the dead-letter topic, and its own `offsets` is empty.
    */
   readonly insteadOf: number | undefined;
 }

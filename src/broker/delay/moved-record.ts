@@ -1,7 +1,7 @@
 /**
- * `Moved` records are a mover's checkpoints. The mover stores them in the log from which it reads delayed records. Each
+ * `Moved` records save a mover's progress. The mover stores them in the log from which it reads delayed records. Each
  * `Moved` holds the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover continues at
- * the positions in the last `Moved`. The log may be trimmed up to the lower of the two positions.
+ * the positions in the last `Moved`. The records below both positions are no longer needed, and can be trimmed.
  */
 import { BatchClass, batchClass, headerBytes, isControl, readHeader } from '../../batch/header.js';
 import { type NewRecord, readRecords } from '../../batch/record.js';
@@ -12,8 +12,8 @@ import type { Partition } from '../partition.js';
 const moved = 1;
 
 /**
- * The positions of the two cursors. Exactly one cursor is responsible for each delayed record. The record has been
- * moved once that cursor has passed it.
+ * The offsets of the cursors `express` and `due`. Both cursors pass over every delayed record, but only one of them
+ * moves it. Once the offset of that cursor is past the record, the record has been moved.
  */
 export interface Moved {
   readonly express: number;
@@ -62,8 +62,8 @@ async function lastMovedIn(partition: Partition, from: number, end: number): Pro
 }
 
 /**
- * Returns undefined if the body does not parse. This is not expected, because only brokers write such batches, and the
- * CRC of the body was right.
+ * Returns the `Moved` in the body of a batch with one record. Returns undefined if the record has another type, or if
+ * the body doesn't parse. A parse error is unexpected: only brokers write these batches, and the CRC was checked.
  */
 function readMoved(body: Uint8Array): Moved | undefined {
   let found: Moved | undefined;

@@ -10,19 +10,23 @@ import type { ForwardedRecord } from './delayed-record.js';
 import type { Pending } from './fire-target.js';
 
 /**
- * Type of a parked record in a level. The record waits for the level's full time although it is already due. The type
- * numbers are part of the format on disk. Type 0 is a delayed record, and types 1 to 4 are defined in moved-record.ts
- * and fire-records.ts.
+ * The record type of a parked record. Such a record waits for its level's full time, although it is already due. Type
+ * numbers are stored on disk. Type 0 is a delayed record, and types 1 to 4 are defined in moved-record.ts and
+ * fire-records.ts.
  */
 export const parkedType = 5;
 
 const levelMin = 1;
-/** Level 5 waits 4^5 s, or 17 minutes. So after a target recovers, its parked records return within 17 minutes. */
+/**
+ * The parking level with the longest wait: 4^5 s, or 17 minutes. This limits how long records stay parked after their
+ * target has recovered.
+ */
 const levelMax = 5;
 
 /**
- * Returns the level for records that are `lateMs` late. This is exponential backoff: the more overdue a record is, the
- * longer it is parked. Its lateness at most doubles each time.
+ * Returns the level in which to park records that are `lateMs` overdue. It is the level with the longest wait that
+ * doesn't exceed `lateMs`, from `levelMin` to `levelMax`. This is exponential backoff. Each parking at most doubles the
+ * lateness, unless `lateMs` is shorter than the wait of `levelMin`.
  */
 export function parkingLevel(lateMs: number): number {
   let level = levelMin;

@@ -16,11 +16,11 @@ import type { taskd } from '../../wire/generated/messages.js';
 /** Limit on the groups of one coordinator, that is, of one partition of `__groups`. */
 export const groupsMax = 2_000;
 /**
- * Once a coordinator has this many groups, commits and offset resets can no longer create groups. Only a joining member
- * can. This leaves room for groups with members.
+ * Once a coordinator has this many groups, with or without members, commits and offset resets can no longer create
+ * groups. Only a join can. This reserves the rest of `groupsMax` for groups with members.
  */
 export const memberlessGroupsMax = 1_500;
-/** Limit on the groups without members that one client may create. */
+/** Limit on the groups without members that one client may create at one coordinator. */
 export const memberlessGroupsPerClientMax = 500;
 export const groupMembersMax = 1_000;
 export const memberTopicsMax = 256;
@@ -33,8 +33,8 @@ const printable = /^[\x21-\x7e]+$/;
 const invalid = (message: string): TaskdError => new TaskdError(ErrorCode.INVALID, message);
 
 /**
- * Returns an error if a group can't have this name. The name becomes part of topic names, so it may contain only
- * characters that are allowed there.
+ * Returns an error if a group can't have this name. The name becomes part of the names of the group's retry and
+ * dead-letter topics, so only the characters of topic names are allowed.
  */
 export function groupNameProblem(name: string): TaskdError | undefined {
   if (name.length === 0 || name.length > nameLengthMax) {

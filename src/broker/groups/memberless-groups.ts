@@ -1,10 +1,10 @@
 /**
  * Limits how many groups without members each client may create, so that one client can't use up the shared limit,
  * `memberlessGroupsMax`. A group without members is created by a commit that has no member id, or by a reset of
- * offsets. Clients are identified by their client id. Pure.
+ * offsets. Clients are identified by their client id. The class does no I/O.
  *
- * Creators are tracked only in memory. Groups that existed before this process started don't count for any client, but
- * `memberlessGroupsMax` still applies.
+ * The creator of each group is tracked only in memory. So groups that existed before this process started don't count
+ * towards any client's limit. They still count towards `memberlessGroupsMax`.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { memberlessGroupsPerClientMax, tooManyMemberless } from './group-rules.js';
@@ -33,8 +33,8 @@ export class MemberlessGroups {
   }
 
   /**
-   * Must be called when the record that creates the group is being written. If several clients race to create the
-   * group, the first is recorded as its creator.
+   * Records the client as the group's creator. Call this as soon as the write that creates the group has been started.
+   * If several clients race to create the group, the first one counts as its creator.
    */
   created(group: string, clientId: string): void {
     if (!this.#creators.has(group)) this.#creators.set(group, clientId);

@@ -25,7 +25,7 @@ import {
 type Commit = taskd.CommittedOffset.$Properties;
 type Change = taskd.OffsetChange.$Properties;
 
-/** Size limit for the offsets in one answer; well below the limit for the metadata of a frame. */
+/** Size limit for the offsets in one answer. It keeps the answer's Protobuf message below `metaBytesMax`. */
 const answerBytesMax = 900_000;
 
 /** Handles commits, requests for committed offsets, and resets. */
@@ -39,9 +39,9 @@ export class OffsetService {
   }
 
   /**
-   * Replies once all accepted offsets are durable. Invalid offsets are refused immediately, without writing a record.
-   * The rest are checked again when their record is read back from the log, because the member may have been removed by
-   * then.
+   * Commits offsets, and replies once all accepted offsets are durable. Each offset is checked first, and invalid ones
+   * are not written to the log. The others are checked again when their record is read back, because the member may
+   * have been removed from the group by then.
    */
   commit(coordinator: GroupCoordinator, request: taskd.CommitOffsetsRequest, call: CommitCall): void {
     const { commits, shard } = coordinator;
@@ -112,7 +112,7 @@ export class OffsetService {
       groupNameProblem(request.group) ?? coordinator.refusal ?? memberlessProblem(coordinator, request.group, clientId);
     if (refusal !== undefined) throw refusal;
     const changes = await this.#changes(coordinator, request);
-    // Looking up offsets by time reads files. The topic may have been deleted meanwhile, so check again.
+    // Check again that the topic exists. It may have been deleted while `#changes` read files to find offsets by time.
     for (const change of changes) {
       const problem = this.#problem(change);
       if (problem !== undefined) throw problem;
@@ -134,8 +134,9 @@ export class OffsetService {
   }
 
   /**
-   * Refuses an offset beyond the end of the log. Accepts any offset while the partition is not active, because the end
-   * of its log is then not known.
+   * Checks one offset of a commit. Returns an error if the partition doesn't exist, the metadata is too long, or the
+   * offset is beyond the end of the log. The last check is skipped while the partition is not active, because the end
+   * of its log is then unknown.
    */
   #commitProblem(commit: Commit): TaskdError | undefined {
     const problem = this.#problem(commit);

@@ -5,12 +5,12 @@
  *
  * ```
  * f64 × runs         offset of the run in taskd.history
- * f64 × runs         time of its end
- * u32 × (runs + 1)   position of its entry in the block; the last one is the end of the entries
- * u16 × 3 × runs     index of its app, job and worker in the names
+ * f64 × runs         time at which the run ended
+ * u32 × (runs + 1)   byte position of the run's entry in the block; the extra value is where the last entry ends
+ * u16 × 3 × runs     three columns: index of the run's app, job and worker in the lists of names below
  * u8  × runs         state
  * bytes              one signature (Bloom filter) per 64 runs: see run-text.ts
- * JSON               the names: [apps, jobs, workers]
+ * JSON               three lists of names: [apps, jobs, workers]
  * ```
  */
 import { signatureBytesMax } from './run-text.js';
@@ -25,9 +25,11 @@ export interface BlockIndex {
   readonly offsets: Float64Array;
   readonly endedMs: Float64Array;
   readonly positions: Uint32Array;
-  /** Each run's app, job and worker, as indexes into `names`. */
+  /** Each run's app, as an index into the list of apps in `names`. */
   readonly apps: Uint16Array;
+  /** Each run's job, as an index into the list of jobs in `names`. */
   readonly jobs: Uint16Array;
+  /** Each run's worker, as an index into the list of workers in `names`. */
   readonly workers: Uint16Array;
   readonly states: Uint8Array;
   readonly signatures: Uint8Array;
@@ -77,7 +79,8 @@ export function encodeIndex(index: BlockIndex): Buffer {
 }
 
 /**
- * `bytes` must begin at the start of its ArrayBuffer, because the columns are typed-array views and must be aligned.
+ * Decodes an index of `count` runs, without copying its columns. They are typed-array views of `bytes`, and must be
+ * aligned. So `bytes` must begin at the start of its ArrayBuffer.
  */
 export function decodeIndex(bytes: Buffer, count: number, signatureBytes: number): BlockIndex {
   const signaturesAt = columnBytes(count);

@@ -42,8 +42,9 @@ export class FileMirror {
   #mirrorTerm: MirrorTerm | undefined;
 
   /**
-   * Registers the handlers. Each broker process, leader or follower, has one mirror. `peers` are the other brokers.
-   * `leader` returns the current leader, if known. `isMember` says whether a connection comes from one of `peers`.
+   * Registers the handlers for calls from other brokers. Each broker process, leader or follower, has one mirror.
+   * `peers` are the other brokers. `leader` returns the current leader, if known. `isMember` says whether a connection
+   * comes from one of `peers`.
    */
   constructor(
     runtime: Runtime,
@@ -57,6 +58,7 @@ export class FileMirror {
     const folder = new MirrorFolder(runtime.files, dataFolder);
     const downloads = new Downloads(runtime, folder, peers);
     const lifetime = new Lifetime(runtime.clock);
+    // This incarnation is random and doesn't grow. The leader only checks whether it has changed, to detect a restart.
     const incarnation = runtime.random.u32();
     this.#parts = { runtime, selfId, peers, folder, downloads };
     this.#leader = leader;
@@ -108,7 +110,10 @@ export class FileMirror {
     return this.#current?.missing ?? 0;
   }
 
-  /** Starts a leader term. Call this before the logs are read. Throws NOT_READY if this broker isn't the leader. */
+  /**
+   * Starts the mirror's work as the leader for the current term. Call this before the broker opens its partitions.
+   * Throws NOT_READY if this broker isn't the leader.
+   */
   lead(): MirrorTerm {
     const leader = this.#leader();
     if (leader?.id !== this.#parts.selfId) throw notLeader();

@@ -1,6 +1,9 @@
 import type { taskd } from '../../../wire/generated/messages.js';
 
-/** One member of a group, according to the replayed records. Only `Group` changes it. */
+/**
+ * One member of a group, according to the replayed records. Only the class `Group` changes a member. Partitions are
+ * identified by their keys (see base/partition-key.ts).
+ */
 export class Member {
   readonly group: string;
   readonly memberId: string;
@@ -12,7 +15,7 @@ export class Member {
   topics: readonly string[] = [];
   sessionTimeoutMs = 0;
   releaseTimeoutMs = 0;
-  /** Epoch of the latest change of `assigned`. The epoch of a change is the offset of its record plus one. */
+  /** The epoch at which `assigned` last changed. An epoch is the offset of a record in `__groups`, plus one. */
   epoch = 0;
   /** Epoch of the member's latest join. */
   joinEpoch = 0;
@@ -30,8 +33,8 @@ export class Member {
   }
 
   /**
-   * The members of a group are sorted by this name before partitions are assigned. A static member, which has an
-   * instance id, keeps its name after a restart.
+   * The instance id, or the member id if there is no instance id. The members of a group are sorted by this name before
+   * partitions are assigned. A member with an instance id (a static member) keeps its name after a restart.
    */
   get name(): string {
     return this.instanceId === '' ? this.memberId : this.instanceId;
