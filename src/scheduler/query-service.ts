@@ -9,7 +9,10 @@ import { jobView, listedRunView, wholeRunView } from './run-view.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const jobsPageMax = 500;
-/** Maximum size of the arguments in one page of jobs, because the page must fit into a control frame. */
+/**
+ * Limit on the total size of the arguments, policies and skips in one page of jobs, so that the page fits into a
+ * control frame.
+ */
 const pageArgumentBytesMax = controlFrameBytesMax / 2;
 const runsPageMax = 1_000;
 /** Limit on the total length of the error texts in one page of runs, so that the page fits into a frame. */
@@ -29,8 +32,11 @@ export function isFinal(state: taskd.RunState): boolean {
 
 /**
  * Answers clients' queries about a shard, using the state in its `ShardCore`. Most answers contain the offset up to
- * which the log has been applied. Only the shard's owner answers, because the state of other schedulers may be stale.
- * The exception is a scheduler that can read the log but can't write its Acquire: see `ShardDriver.isReadOnly`.
+ * which the log has been applied.
+ *
+ * Normally only the shard's owner answers, because the state of other schedulers may be stale. A scheduler also answers
+ * if it has read the whole log, but can't write the Acquire record that would make it the owner. See
+ * `ShardDriver.isReadOnly`.
  */
 export class QueryService {
   readonly #clock: Clock;
@@ -58,8 +64,9 @@ export class QueryService {
       else {
         this.#decided(driver, proposal, call, () => {
           const verdict = driver.core.verdict(proposal);
-          // If the log is unreachable, a missing job or verdict is inconclusive. The broker may have replaced the log,
-          // and the offset `proposal` would then refer to a different record in our stale state.
+          // While the log is unreachable, a missing job or verdict doesn't prove that the proposal failed. The broker
+          // may have replaced the log. In that case, the offset `proposal` is from the new log, but our state is from
+          // the old one.
           const isMissing = verdict === undefined || driver.core.job(request.appId, request.name) === undefined;
           if (isMissing && driver.staleGuard.isLogAway) call.fail(unconfirmed(request.name));
           else if (verdict === undefined || verdict.accepted) answer();
@@ -189,8 +196,9 @@ export class QueryService {
   // ---- waiting
 
   /**
-   * Runs the callback `then` once the record at offset `atLeast` has been applied. Fails the call if this process
-   * doesn't own the shard, unless the shard is read-only.
+   * Runs the callback `then` once the record at offset `atLeast` has been applied. Even without `atLeast`, the callback
+   * waits while the state may be stale (see `StaleGuard`). Fails the call if this process neither owns the shard nor
+   * serves it read-only.
    */
   whenApplied<A>(driver: ShardDriver, atLeast: number | null | undefined, call: ServerCall<A>, then: () => void): void {
     const answer = (): void => {

@@ -29,7 +29,10 @@ import type { SchedulerDeps, TopicInfo } from './scheduler-deps.js';
 import type { ShardDriver } from './shard-driver.js';
 
 export const runLogsTopicName = 'taskd.run-logs';
-/** Margin for broker clock skew and for lines that arrive after their attempt has ended. */
+/**
+ * How far a read scans before a run's start and after its end. This margin allows for clock skew between brokers, and
+ * for lines that arrive after their attempt has ended.
+ */
 const lateMs = 60_000;
 
 /** The fields needed to find a run's lines. */
@@ -43,7 +46,7 @@ export class RunLogs {
   #topic: Promise<TopicInfo> | undefined;
   #storingBytes = 0;
   #readers = 0;
-  /** By run id: when to stop waiting for the further lines that the run's worker has announced. */
+  /** For each run whose worker has said that more lines will follow: the time at which we stop expecting them. */
   readonly #moreUntilMs = new Map<string, number>();
   /** The last append to each partition. */
   readonly #appends = new Map<number, Promise<unknown>>();
@@ -55,7 +58,7 @@ export class RunLogs {
     this.#queries = queries;
   }
 
-  /** Answers when the lines are on disk. Ignores lines of runs that don't exist. */
+  /** Stores a worker's log lines, and answers once they are on disk. Ignores lines of runs that don't exist. */
   store(
     driver: ShardDriver,
     { parts }: taskd.StoreRunLogsRequest,
@@ -117,7 +120,7 @@ export class RunLogs {
     });
   }
 
-  /** Looks up a run in the history after its shard has evicted it. */
+  /** Looks up a run in the history. Used for runs that are no longer in the shard's state. */
   async #pastRun(shard: number, run: number, peer: Peer): Promise<LoggedRun> {
     const id = formatRunId(shard, run);
     const found = await this.#deps.pastRun(id);
@@ -141,7 +144,7 @@ export class RunLogs {
     }
   }
 
-  /** True if the run has ended, and all its lines have arrived. */
+  /** True if the run has ended, and no more of its lines are expected. */
   #isComplete(driver: ShardDriver, run: number): boolean {
     const untilMs = this.#moreUntilMs.get(formatRunId(driver.shard, run)) ?? 0;
     return untilMs <= this.#clock.monotonicMs() && isFinal(driver.core.run(run)?.state ?? taskd.RunState.SUCCEEDED);
@@ -162,7 +165,8 @@ export class RunLogs {
     await this.#appends.get(partition);
     // `startedMs` is the start of the latest attempt. If there were earlier attempts, scan from the run's creation.
     const sinceMs = run.attempt + run.lost > 1 ? run.createdMs : Math.max(run.createdMs, run.startedMs);
-    // A time in the future can't be looked up. It means that the clock was ahead during the run, so scan everything.
+    // If the scan would start in the future, the clock must have been ahead during the run. The run's times are then
+    // useless for finding its lines, so scan from the start of the partition.
     const first = await log.offsetAt(sinceMs - lateMs > this.#clock.wallMs() ? 0 : Math.max(0, sinceMs - lateMs));
     // Clamp the client's offset to the end of the log.
     const after = request.after == null ? 0 : Math.min(request.after, await log.offsetAt(Number.MAX_SAFE_INTEGER));
@@ -199,7 +203,7 @@ export class RunLogs {
     await Promise.all(appends);
   }
 
-  /** Creates the topic when it is first used. */
+  /** Returns the topic taskd.run-logs. Creates it on first use. */
   #needTopic(): Promise<TopicInfo> {
     const config = { retentionMs: logRetentionMs, retentionBytes: logRetentionBytes };
     this.#topic ??= this.#deps.ensureTopic(runLogsTopicName, logPartitions, config).catch((error: unknown) => {
@@ -215,8 +219,8 @@ function keyOf(shard: number, run: number): Uint8Array {
 }
 
 /**
- * Returns the partition for a run's lines. Never change this function, or older lines won't be found. The hash uses the
- * high bits of the product, because the low bits would distribute evenly spaced run ids poorly.
+ * Returns the partition for a run's lines. Never change this function, or older lines won't be found. It multiplies the
+ * run id by a constant and uses the high bits, because the low bits would distribute evenly spaced ids poorly.
  */
 function partitionOf(run: number, partitions: number): number {
   return (Math.imul(run, 0x9e3779b1) >>> 16) % partitions;

@@ -10,7 +10,7 @@ import type { ShardCore } from './core/shard-core.js';
 import { type LastRead, SessionStream } from './session-stream.js';
 
 const sessionsMax = 10_000;
-/** In each period of this length, the shard logs at most `stallsMax` warnings about workers' blocked event loops. */
+/** The shard logs at most `stallsMax` warnings about workers' blocked event loops in each period of this length. */
 const stallWindowMs = 10_000;
 const stallsMax = 10;
 
@@ -45,7 +45,7 @@ export class SessionService {
   readonly #touched = new Set<SessionStream>();
   #stallsSinceMs: number = Number.NEGATIVE_INFINITY;
   #stallsLogged = 0;
-  /** Counter for metrics. */
+  /** Number of reports received from workers. Used for metrics. */
   reportsTotal = 0;
 
   constructor(runtime: Runtime, core: ShardCore, host: SessionServiceDeps) {
@@ -70,9 +70,9 @@ export class SessionService {
   }
 
   /**
-   * Sends the buffered messages. If new leases are being written for a session that has only acknowledgements to send,
-   * the acknowledgements wait and go out with the dispatches of those leases. A separate socket write would delay the
-   * dispatches.
+   * Sends the buffered messages of the sessions marked by `touch`. Skips a session that has only acknowledgements to
+   * send while new leases for it are being written. Those acknowledgements go out later, with the dispatches of the new
+   * leases, because a separate socket write would delay the dispatches.
    */
   flush(): void {
     for (const session of this.#touched) {

@@ -7,8 +7,8 @@ type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
 
 /**
- * Size limit for the dispatches in one push (one frame of the stream), including their runs' arguments. It is well
- * below the size limit of a frame's meta section, which holds the encoded message.
+ * Limit on the total size of the dispatches in one push, including their runs' arguments. A push is one frame of the
+ * stream, and is encoded in the frame's meta section. This limit is well below the size limit of that section.
  */
 const pushBytesMax = 256 * 1_024;
 const pushCountMax = 4_096;
@@ -44,8 +44,8 @@ export class SessionStream {
    */
   readonly key: number;
   /**
-   * Returns the extra shards of a split app, in which the worker also needs sessions. Undefined if the worker doesn't
-   * support split apps.
+   * Returns the extra shards of a split app. The worker needs a session in each of them too. This field is undefined if
+   * the worker doesn't support split apps.
    */
   extraShards: (() => readonly number[]) | undefined;
   /** Identifies the worker, in the form `appId/workerId`. */
@@ -198,7 +198,7 @@ export class SessionStream {
     this.#stream.end();
   }
 
-  /** Ends the session after its stream has closed. The connection may stay open. */
+  /** Call this when the session's stream has closed, even if its connection is still open. Ends the session. */
   closed(): void {
     this.#isOver = true;
     this.#failCalls(new TaskdError(ErrorCode.CANCELLED, 'the session has ended'));

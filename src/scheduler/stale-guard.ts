@@ -1,13 +1,16 @@
 import type { Clock, Timer } from '../runtime/clock.js';
 
 /**
- * How long the state counts as fresh after a *check*, a read that reaches the end of the log. A takeover from an
- * unresponsive owner takes at least this long.
+ * How long the state counts as fresh, measured from the start of the last *check* (a read that reaches the end of the
+ * log). Another scheduler needs at least this long to take over from an unresponsive owner.
  */
 const freshMs = 750;
 /** How long queries wait for a check of the log. */
 const waitMs = 1_000;
-/** Like `waitMs`, for queries that name a record. Long enough for a reader to reconnect to a restarted broker. */
+/**
+ * Replaces `waitMs` for queries that name a record by its offset. It gives the shard's log reader enough time to
+ * reconnect to a restarted broker.
+ */
 const recordWaitMs = 2_000;
 /** Threshold for `isSilent`. A reachable log is checked at least once a second. */
 const silentMs = 2_000;
@@ -17,10 +20,12 @@ const silentMs = 2_000;
  * have taken over in the meantime. A stale answer could then show a run as waiting after the client has seen it end.
  * The state is fresh again after a *check*: a read that reaches the end of the log.
  *
- * If the log can't be checked in time, the broker is probably down. Queries are then answered from the last known
- * state, until the log is reachable again or the scheduler is found to be cut off (`Scheduler.setCutOff`). However, a
- * query that names a record by its offset always waits for a check, because the broker may have just restarted with an
- * older copy of the log, in which that offset refers to a different record.
+ * If no check completes in time, the broker is probably down. Queries are then answered from the last known state,
+ * without waiting. This continues until the log is reachable again, or until `Scheduler.setCutOff` makes all queries
+ * fail.
+ *
+ * A query that names a record by its offset still waits for a check, for up to `recordWaitMs`. The broker may have just
+ * restarted with an older copy of the log, in which that offset refers to a different record.
  */
 export class StaleGuard {
   readonly #clock: Clock;
@@ -37,7 +42,8 @@ export class StaleGuard {
   }
 
   /**
-   * True if the log seems unreachable. Set when a query times out waiting for a check, and cleared by a fresh check.
+   * True if the log seems unreachable. Set when a query times out waiting for a check. Cleared when a check makes the
+   * state fresh again.
    */
   get isLogAway(): boolean {
     return this.#isLogAway;
@@ -48,7 +54,10 @@ export class StaleGuard {
     return this.#clock.monotonicMs() - this.#answeredMs > silentMs;
   }
 
-  /** Calls `answer` now, or after the log has been checked. */
+  /**
+   * Calls `answer` now if the query need not wait. Otherwise calls it after a check of the log, or after a timeout.
+   * `namesRecord` is true if the query names a record by its offset.
+   */
   whenFresh(answer: () => void, namesRecord: boolean): void {
     if (this.#isFresh() || (this.#isLogAway && !namesRecord)) {
       answer();

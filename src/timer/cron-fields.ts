@@ -2,8 +2,8 @@ import { civilFromDays, daysFromCivil, daysInMonth, weekday } from './civil-date
 
 const daySec = 86_400;
 /**
- * The calendar, including weekdays, repeats after 400 years. So an expression that matches no day in this time never
- * fires.
+ * How many months to search for a matching day. The calendar, including weekdays, repeats after 400 years. So an
+ * expression that matches no day in 400 years never fires.
  */
 const searchMonths = 400 * 12;
 
@@ -25,13 +25,16 @@ export interface CronRules {
 }
 
 /**
- * A cron expression, compiled to small tables that find the next matching wall time with integer arithmetic. It knows
- * nothing about time zones. A *wall time* is a local date and time, given as seconds since 1970-01-01T00:00 with 86,400
- * seconds in every day.
+ * A cron expression, compiled to small lookup tables. Finds the next matching wall time with integer arithmetic, and
+ * knows nothing about time zones. A *wall time* is a local date and time, given as seconds since 1970-01-01T00:00 with
+ * 86,400 seconds in every day.
  */
 export class CronFields {
   readonly isFixedTime: boolean;
-  /** In these four tables, entry `n` is the lowest matching value that is at least `n`, or -1 if there is none. */
+  /**
+   * Entry `n` is the lowest matching second that is at least `n`, or -1 if there is none. `#minutes`, `#hours` and
+   * `#months` work the same way.
+   */
   readonly #seconds: Int8Array;
   readonly #minutes: Int8Array;
   readonly #hours: Int8Array;
@@ -100,7 +103,7 @@ export class CronFields {
     return next < 0 ? -1 : next * 3_600 + this.#minutes[0]! * 60 + this.#seconds[0]!;
   }
 
-  /** Returns the first matching day at or after `days`. Both are counted in days since 1970-01-01. */
+  /** Returns the first matching day at or after `days`. The argument and the result are days since 1970-01-01. */
   #nextDay(days: number): number | undefined {
     const date = civilFromDays(days);
     let { year, month } = date;
@@ -121,7 +124,10 @@ export class CronFields {
   }
 }
 
-/** Months of the same kind have the same length and begin on the same weekday. So they have the same matching days. */
+/**
+ * Returns a month's *kind*, a number from 0 to 27. Months of the same kind have the same length and begin on the same
+ * weekday, so they have the same matching days.
+ */
 function monthKind(firstWeekday: number, length: number): number {
   return firstWeekday * 4 + length - 28;
 }

@@ -83,10 +83,10 @@ const year: Field = {
   names: [],
   allows: '1970-2099, *, lists, ranges and steps',
 };
-/** The year of the first release. Earlier years are in the past for every job. */
+/** The year of taskd's first release. An expression that names only earlier years can never fire. */
 const firstYear = 2026;
 
-/** Throws INVALID for an invalid expression. The message names the field and the remedy. */
+/** Parses an expression. Throws INVALID if it is invalid, with a message that names the field and the remedy. */
 export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRules {
   const texts = splitCron(expression);
   if (texts.length === 5) {
@@ -100,8 +100,8 @@ export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRu
 
   const isDayOfMonth = dayOfMonthTest(expression, days);
   const isDayOfWeek = dayOfWeekTest(expression, dialect === 'quartz' ? quartzDayOfWeek : cronDayOfWeek, weekdays);
-  // As in crontab(5): if day-of-month or day-of-week begins with a star, a date must match both fields. Otherwise
-  // matching one of them is enough.
+  // If day-of-month or day-of-week begins with `*`, a date must match both fields, as in crontab(5). A leading `/` or
+  // `?` counts as `*`. Otherwise matching one of the two fields is enough.
   const isEither = !/^[*/?]/.test(days) && !/^[*/?]/.test(weekdays);
   const rules: CronRules = {
     seconds: valuesOf(expression, second, seconds),
@@ -187,9 +187,7 @@ function dayOfMonthTest(expression: string, text: string): DayTest {
   return (...date) => tests.some((test) => test(...date));
 }
 
-/**
- * Returns the day from Monday to Friday that is nearest to `day` in the same month. `weekday` is the weekday of `day`.
- */
+/** Returns the workday (Monday to Friday) nearest to `day` in the same month. `weekday` is the weekday of `day`. */
 function nearestWorkday(day: number, weekday: number, monthLength: number): number {
   if (weekday === 6) return day === 1 ? 3 : day - 1;
   if (weekday === 0) return day === monthLength ? day - 2 : day + 1;
@@ -238,8 +236,8 @@ function refuseWhatQuartzMisreads(expression: string, days: string, months: stri
 }
 
 /**
- * For expressions in the dialect `cron` that look like Quartz, because they have a `?` or a year. Rejects weekday
- * numbers that mean different days in the two dialects: 1 is Monday in cron, but Sunday in Quartz.
+ * Refuses a day-of-week field whose numbers mean different days in the two dialects: 1 is Monday in cron, but Sunday in
+ * Quartz. Called for `cron` expressions that look like Quartz because they have a `?` or a year.
  */
 function refuseAmbiguous(expression: string, text: string, isDayOfWeek: DayTest): void {
   let isQuartzDay: DayTest;

@@ -9,8 +9,8 @@ import { bulkBytes, shareMs } from './backlog.js';
 import { Handler, type Inbound } from './handler.js';
 
 /**
- * The codec reads the clock only every few frames to check whether a peer's time slice is used up. For each received
- * chunk, the interval starts at 1 frame and doubles up to this maximum.
+ * Maximum number of frames between two checks of whether a peer's time slice is used up. Each check reads the clock.
+ * For each received chunk, the interval starts at 1 frame and doubles up to this maximum.
  */
 const framesPerClockReadMax = 8;
 
@@ -32,9 +32,12 @@ export class FrameCodec extends Handler {
   #helloBytes = 0;
   readonly #budget: GatherBudget | undefined;
   readonly #recycle = (): void => this.#budget!.recycle();
-  /** Identifies the frame that was unfinished at the latest tick: the decoder's `gathersBegun` count at that time. */
+  /**
+   * The decoder's `gathersBegun` count at the latest tick. If the count hasn't changed by the next tick, an unfinished
+   * frame is still the same frame.
+   */
   #unfinished = 0;
-  /** How long this frame has been unfinished. */
+  /** How long the current unfinished frame has been incomplete, not counting pauses. */
   #unfinishedMs = 0;
   /** Time of the latest tick. */
   #tickMs = 0;
@@ -75,11 +78,12 @@ export class FrameCodec extends Handler {
     }
     this.#framesLeft = 1;
     this.#framesPerClockRead = 1;
-    // The first call of `turnMs` starts the peer's time slice. Call it before the first frame is handled.
+    // The first call of `turnMs` in an event-loop turn starts the peer's time slice, so call it before handling a
+    // frame.
     if (this.channel.isTimeSliced) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
-    // After a large chunk, more data is probably waiting. Postpone reading that data if the peer's time slice is used
-    // up.
+    // Postpone the rest of the chunk, if any. Also postpone further reads if the chunk was large and the peer's time
+    // slice is used up, because more data is probably waiting after a large chunk.
     if (this.channel.isActive && (used < chunk.length || (chunk.length >= bulkBytes && this.#hasUsedShare()))) {
       this.channel.postpone(chunk.subarray(used));
     }

@@ -3,8 +3,8 @@ import type { OutboundFrame } from '../wire/frame-writer.js';
 import type { Channel } from './channel.js';
 
 /**
- * Handlers from the socket up to and including the frame codec receive bytes. Later handlers receive frames. The bytes
- * and frames are valid only during `channelRead`.
+ * What `channelRead` receives. The frame codec, and the handlers between it and the socket, receive bytes. Later
+ * handlers receive frames. Both bytes and frames are valid only during the call.
  */
 export type Inbound = Uint8Array | Frame;
 
@@ -22,11 +22,11 @@ export type CloseMode = 'end' | 'leave' | 'reset';
 
 /**
  * A handler in the chain of a channel, as in Netty. Events go from the socket to the last handler. `write`, `flush` and
- * `close` go in the other direction. By default, each method calls the same method of the neighbour. Subclasses
- * override the methods that they need.
+ * `close` go in the other direction. By default, each method passes the call on to the neighbour in its direction.
+ * Subclasses override the methods that they need.
  */
 export abstract class Handler {
-  /** The neighbour towards the application. All three fields are set when the channel is created. */
+  /** The neighbour towards the application. The channel sets `next`, `previous` and `channel` when it is created. */
   next!: Handler;
   /** The neighbour towards the socket. */
   previous!: Handler;
@@ -50,7 +50,10 @@ export abstract class Handler {
     this.next.userEvent(event);
   }
 
-  /** The send queue has exceeded its high water mark (false) or has fallen to its low water mark (true). */
+  /**
+   * Called with false when the send queue exceeds its high water mark, and with true when it falls to its low water
+   * mark.
+   */
   writabilityChanged(isWritable: boolean): void {
     this.next.writabilityChanged(isWritable);
   }

@@ -1,7 +1,9 @@
 /**
- * Runs in a separate thread. Sends heartbeats for workers and consumers whose event loop is blocked by a long
- * computation, so that their sessions stay alive. Also tells the scheduler which runs a blocked worker hasn't started,
- * so that other workers get these runs.
+ * The watchdog, which runs in a separate thread. Sends heartbeats for workers and consumers whose event loop is blocked
+ * by a long computation, so that their sessions stay alive. Also tells the scheduler which runs a blocked worker hasn't
+ * started, so that other workers get these runs.
+ *
+ * The watchdog has a connection for a watched event loop only while that loop is blocked:
  *
  * ```
  *   IDLE ── the loop is silent for `stallMs` ──► dials ──► CONNECTED ── the loop runs again, or is removed ──► IDLE
@@ -20,8 +22,8 @@ const checkMs = 250;
 const answerMsMax = 2_000;
 
 /**
- * The session of a worker. `key` identifies the session, but only to the scheduler that issued the key. A new owner of
- * the shard recognises the worker by the other fields.
+ * The session of a worker. Only the scheduler that issued `key` can find the session by it. If the shard gets a new
+ * owner, that owner recognises the worker by `appId`, `workerId` and `incarnation`.
  */
 export interface WorkerSession {
   readonly shard: number;
@@ -33,7 +35,7 @@ export interface WorkerSession {
 
 export interface WatchedLoop {
   readonly id: number;
-  /** The memory of the event loop's `LoopSignals`. */
+  /** The shared memory through which the event loop and the watchdog communicate. See `LoopSignals`. */
   readonly memory: SharedArrayBuffer;
   /**
    * An event loop counts as blocked if it hasn't run for this long. While it is blocked, the server gets a heartbeat at
@@ -43,7 +45,10 @@ export interface WatchedLoop {
   readonly self: ClientIdentity;
   /** The server that holds the session. */
   readonly server: Address;
-  /** Workers only. Other schedulers to try if `server` fails, and the name servers that can list further schedulers. */
+  /**
+   * Where to fail over if `server` fails. Set only for workers. `known` lists other schedulers, and `nameServers` can
+   * be asked for more.
+   */
   readonly others?: {
     readonly known: readonly Address[];
     readonly nameServers: readonly Address[];
@@ -138,7 +143,8 @@ export class LoopWatch {
     watched.isDialling = true;
     try {
       void this.#findOthers(watched);
-      // A paused scheduler accepts connections but never answers. Time out early to fail over before leases expire.
+      // A paused scheduler accepts connections but never answers. If there is another server to try, use a short
+      // timeout, so that we fail over before the worker's leases expire.
       const timeoutMs = watched.servers.length > 1 ? answerMsMax : undefined;
       const connection = await dial(this.#runtime, watched.servers[0]!, watched.loop.self, timeoutMs);
       connection.onClose(() => {

@@ -20,7 +20,7 @@ const malformed = 0x2000_0000;
 
 /**
  * Reads the fields of a message. Never throws: to detect a malformed message, check `isWhole` after the last field. A
- * message is malformed if it contains a number above 2^53, a field that extends past the end of the message, or an
+ * message is malformed if it contains a number of 2^53 or more, a field that extends past the end of the message, or an
  * unknown wire type.
  */
 export class FieldReader {
@@ -99,14 +99,14 @@ const slabBytes = 64 * 1024;
 const shortBytes = 48;
 const utf8 = new TextEncoder();
 
-/** Maximum size of a number with its tag, or of a length with its tag. */
+/** Maximum encoded size of a tag plus one varint, which is either the field's value or its length. */
 export const fieldBytesMax = 10;
 export const textBytesMax = (text: string): number => 3 * text.length;
 
 /**
- * Writes messages one after another into large buffers (slabs), and returns each as a view of its slab. No part of a
- * slab is written twice, so the views stay valid. Numbers must be integers from 0 to 2^53 - 1. Fields that are 0 or
- * empty are omitted.
+ * Writes messages one after another into large buffers (slabs), and returns each as a view of its slab. A finished
+ * message is never overwritten, so the views stay valid. Numbers must be integers from 0 to 2^53 - 1. The methods
+ * `number`, `bytes` and `text` omit a field that is 0 or empty.
  */
 export class FieldWriter {
   #memory = new ArrayBuffer(0);
@@ -139,7 +139,7 @@ export class FieldWriter {
       this.#varint(value | 0);
       return;
     }
-    // Bit operations work on 32 bits, so write the lowest 28 bits first.
+    // Bit operations only work on 32 bits, so split the value: write its lowest 28 bits (four bytes), then the rest.
     const high = Math.floor(value / 2 ** 28);
     const low = (value - high * 2 ** 28) | 0;
     for (let shift = 0; shift < 28; shift += 7) this.#slab[this.#at++] = (low >>> shift) | 0x80;

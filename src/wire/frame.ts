@@ -39,7 +39,7 @@ export const Flag = {
 
 /** Bytes before `meta`. */
 export const headerBytes = 16;
-/** The minimum of `length`. */
+/** The lowest valid value of a frame's `length` field. */
 export const lengthMin: number = headerBytes - 4;
 export const crcBytes = 4;
 
@@ -56,7 +56,7 @@ export function slotOf(correlation: number): number {
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-/** Returns copies of the fields of type `bytes`, instead of views. */
+/** A Protobuf reader that returns `bytes` fields as copies, not as views of the receive buffer. */
 class CopyingReader extends protobuf.BufferReader {
   override bytes(): Uint8Array {
     return Buffer.from(super.bytes());
@@ -72,7 +72,7 @@ export class Frame {
   flags = 0;
   method = 0;
   correlation = 0;
-  /** Contains the whole frame. The fields below are positions in this buffer. */
+  /** Contains the whole frame. `metaStart`, `metaEnd` and `payloadEnd` are positions in this buffer. */
   buffer: Buffer = noBytes;
   metaStart = 0;
   metaEnd = 0;
@@ -90,9 +90,11 @@ export class Frame {
   }
 
   /**
-   * Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message. The fields of type `bytes`
-   * are copies, so the message may be kept. In PUSH and ONEWAY frames, these fields are views instead. This saves a
-   * copy for every run, and is safe because the handlers of these frames are synchronous.
+   * Decodes the meta with `codec`. Throws MALFORMED if the bytes are not a valid message.
+   *
+   * In PUSH and ONEWAY frames, fields of type `bytes` are views of the receive buffer. This saves a copy for every run,
+   * and is safe because the handlers of these frames are synchronous. In all other frames, these fields are copies, so
+   * the caller can keep the message.
    */
   decode<T>(codec: Pick<Codec<T, never>, 'decode'>): T {
     const reader = this.kind === Kind.PUSH || this.kind === Kind.ONEWAY ? this.#viewingReader : this.#copyingReader;

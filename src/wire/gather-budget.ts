@@ -1,8 +1,9 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
 /**
- * A decoder gathers an incomplete frame in a buffer, at most one per connection. Buffers up to this size don't count
- * towards the budget. So small frames can still be received when other peers have used up the budget.
+ * Gather buffers up to this size don't count towards the budget, so that small frames can still be received when other
+ * peers have used it up. A *gather buffer* is where a decoder collects an incomplete frame. Each connection has at most
+ * one.
  */
 export const freeGatherBytes: number = 4 * 1024;
 
@@ -13,8 +14,9 @@ export const freeGatherBytes: number = 4 * 1024;
 export const largeGatherShare = 0.75;
 const largeBytes = 256 * 1024;
 
-/** Maximum number and size of the buffers kept for reuse. */
+/** Maximum number of buffers kept for reuse. */
 const sparesMax = 8;
+/** Buffers larger than this are not kept for reuse. */
 const spareBytesMax = 2 * 1024 * 1024;
 
 /**
@@ -66,8 +68,8 @@ export class GatherBudget {
   }
 
   /**
-   * Accepts a buffer for reuse once its frame has been delivered. Views of the buffer stay valid until the next
-   * `recycle`.
+   * Call this once the frame in `buffer` has been delivered. The buffer is not reused before the next `recycle`, so
+   * views of it stay valid until then.
    */
   used(buffer: Buffer): void {
     if (buffer.length > freeGatherBytes && buffer.length <= spareBytesMax) this.#used.push(buffer);

@@ -2,12 +2,13 @@
  * Configures protobufjs so that 64-bit integers are numbers. The generated messages import protobufjs from here, so the
  * configuration is in place before any message class is loaded.
  *
- * Reading or writing a 64-bit integer throws unless the value is from 0 to 2^53 - 1. Without these settings, protobufjs
- * would silently round large values, write 0 for a bigint, and use the package `long` if it happens to be installed.
+ * With this configuration, reading or writing a 64-bit integer throws unless the value is from 0 to 2^53 - 1. Without
+ * it, protobufjs would silently round large values, write 0 for a bigint, and use the package `long` if that happens to
+ * be installed.
  *
- * These settings apply to a whole instance of protobufjs. The build therefore makes a private copy in
- * `generated/protobufjs/`, so that an application's own protobufjs isn't affected. The types are declared here, so that
- * users of this package can compile without protobufjs.
+ * The configuration affects all users of the protobufjs module. The build therefore makes a private copy of the module
+ * in `generated/protobufjs/`, so that an application's own protobufjs isn't affected. This file also declares the
+ * protobufjs types that taskd needs, so that applications can compile without installing protobufjs.
  */
 
 import privateInstance from './generated/protobufjs/minimal.js';
@@ -54,7 +55,7 @@ interface Protobuf {
   readonly BufferWriter: new () => Writer & { buf: Buffer };
 }
 
-/** A number below 2^53 has at most 8 groups of 7 bits. A longer varint is refused. */
+/** Maximum length of a varint, in bytes. Each holds a group of 7 bits, and 8 groups cover all numbers below 2^53. */
 const GROUPS_MAX = 8;
 
 function readUint64(this: Reader): number {
@@ -119,6 +120,6 @@ privateInstance.configure();
 Object.assign(privateInstance.Reader.prototype, { uint64: readUint64, fixed64: readFixed64 });
 Object.assign(privateInstance.Writer.prototype, { uint64: writeUint64, fixed64: writeFixed64, uint64s: writeUint64s });
 
-// The types of protobufjs declare 64-bit integers as `Long`.
+// The cast is needed because protobufjs's own types declare 64-bit integers as `Long`.
 const protobuf: Protobuf = privateInstance as unknown as Protobuf;
 export default protobuf;

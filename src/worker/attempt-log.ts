@@ -14,12 +14,13 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
  * Buffers an attempt's log lines until they are sent, and enforces the per-attempt limits.
  *
  * ```
- *   OPEN ── a limit is reached ──► CUTTING ── the next second ──► OPEN, with a note of what is missing
+ *   OPEN ── a limit is reached ──► CUTTING ── a line is accepted again ──► OPEN, with a note of what is missing
  *                                     └────── the attempt ends ──► the note, then the last lines
  * ```
  *
- * Lines that exceed a limit are *cut* (dropped). The most recently cut lines are set aside as the *tail*. If the
- * attempt ends in the CUTTING state, the tail is sent after all, because the end of a log usually explains a failure.
+ * Lines that exceed a limit are *cut*: they are not queued for sending. The most recently cut lines are kept as the
+ * *tail*, and older ones are dropped. If the attempt ends in the CUTTING state, the tail is sent despite the limits,
+ * because the end of a log usually explains a failure.
  */
 export class AttemptLog {
   readonly run: number;
@@ -28,7 +29,7 @@ export class AttemptLog {
   readonly folder: object | undefined;
   /** Size of the lines that wait to be sent. */
   waitingBytes = 0;
-  /** True once the scheduler knows that more lines will follow. */
+  /** True if the last send told the scheduler that more lines will follow. */
   isAnnounced = false;
   /** Set when the first line is cut, and cleared when the attempt ends. */
   isFlooding = false;
@@ -38,7 +39,7 @@ export class AttemptLog {
   #linesInSecond = 0;
   #cutCount = 0;
   #cutReason = '';
-  /** The most recently cut lines are in `#olderTail` followed by `#tail`. Each holds up to half of `logTailBytes`. */
+  /** The older half of the tail. `#tail` is the newer half. Each holds up to half of `logTailBytes`. */
   #olderTail: LogLine[] = [];
   #tail: LogLine[] = [];
   #tailBytes = 0;
@@ -98,8 +99,8 @@ export class AttemptLog {
   }
 
   #refusal({ cut, timeMs = 0 }: LogLine, bytes: number, hasRoom: boolean): string | undefined {
-    // Always keep "lines are missing" notes. They come, for example, from a processor that runs in its own thread or
-    // process and has cut lines there.
+    // A line with `cut` set is a "lines are missing" note. Never cut such a note. It comes, for example, from a
+    // processor that runs in its own thread or process, where some lines were already cut.
     if (cut) return undefined;
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {

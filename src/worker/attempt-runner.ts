@@ -25,7 +25,7 @@ import type { WorkerEmitter } from './worker-emitter.js';
 
 /** How long a processor may take to stop after its signal was aborted. After that, its attempt is reported anyway. */
 const stopGraceMs = 10_000;
-/** Minimum time between two warnings about the retry rule. */
+/** Minimum time between two warnings that the user's retry rule has failed. */
 const ruleWarningMs = 10_000;
 
 /** User overrides: `codec` replaces JSON, and `retryRule` replaces the run's own retry delays. */
@@ -109,7 +109,10 @@ export class AttemptRunner {
     this.#timers.close();
   }
 
-  /** Stores the report of an attempt, whether or not it started. Returns false if the attempt already has a report. */
+  /**
+   * Ends an attempt and sets its report. Also works for an attempt that never started. Returns false if the attempt
+   * already has a report.
+   */
   finish(attempt: Attempt, report: Report): boolean {
     const now = this.#runtime.clock.monotonicMs();
     const wasRunning = attempt.phase === LeasePhase.RUNNING;
@@ -176,8 +179,8 @@ export class AttemptRunner {
   }
 
   /**
-   * Like `finish`. First applies the retry rule, unless the thrown error has already decided the retry (for example,
-   * `NonRetryable` or `RetryAfter`).
+   * Applies the user's retry rule to a failed or timed-out attempt, and then calls `finish`. Skips the rule if the
+   * thrown error already says whether or when to retry (for example, `NonRetryable` or `RetryAfter`).
    */
   #finishFailed(attempt: Attempt, report: Report, thrown: unknown): boolean {
     const rule = this.#retryRule;

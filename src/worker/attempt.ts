@@ -15,7 +15,10 @@ const noBytes = new Uint8Array(0);
 
 const unrelated: Related = {};
 
-/** Converts a dispatch's links to context fields. If `isEncoded` is true, the results in `after` aren't decoded. */
+/**
+ * Converts a dispatch's links (the run's key, fire and related runs) to fields of the processor's context. If
+ * `isEncoded` is true, the results of upstream jobs (`after`) are left as bytes.
+ */
 function relatedOf(
   shard: number,
   links: taskd.RunLinks.$Properties,
@@ -33,7 +36,7 @@ function relatedOf(
 
 /**
  * One attempt in this worker: its lease, its processor and its arguments. Its `signal` is created on first use, because
- * creating an AbortController takes as long as everything else that the worker does for a run.
+ * creating an AbortController costs as much time as all of the worker's other work for a run.
  */
 export class Attempt extends HeldLease {
   readonly attempt: number;
@@ -41,8 +44,8 @@ export class Attempt extends HeldLease {
   readonly dueMs: number;
   readonly traceparent: string;
   /**
-   * Identifies the dispatch when the worker tells the scheduler that the attempt has started. 0 if the scheduler
-   * expects no such announcement.
+   * The dispatch's number. The worker sends it back to tell the scheduler that the attempt has started. 0 if the
+   * scheduler doesn't expect that message.
    */
   readonly number: number;
   /** 0 means no timeout. */
@@ -71,8 +74,8 @@ export class Attempt extends HeldLease {
 
   /**
    * Copies `dispatch.arguments`, which may point into a reused receive buffer. If `sink` is omitted, log lines are
-   * dropped. `codec` decodes the results of upstream jobs (`after`), unless the processor runs in its own thread or
-   * process, which decodes them itself.
+   * dropped. `codec` decodes the results of upstream jobs (`after`). If the processor runs in its own thread or
+   * process, the results are decoded there instead.
    */
   constructor(
     dispatch: taskd.Dispatch,

@@ -31,13 +31,13 @@ export interface AppLocation {
   readonly owner: Address;
 }
 
-/** How a worker reaches its app's shard: both the scheduler that owns the shard, and the shard's log. */
+/** A worker's access to its app's shard. It reaches both the scheduler that owns the shard and the shard's log. */
 export interface OwnerLink {
   readonly payloads: PayloadStore;
   /**
    * Finds the app's shard and the scheduler that owns it. Creates the app if it doesn't exist. Rejects if no server can
-   * answer. `silent` is the address of an unresponsive scheduler, which is tried last. With `extraShard`, finds the
-   * owner of that shard of a split app instead.
+   * answer. If a scheduler has stopped responding, pass its address as `silent`, so that it is asked last. For a split
+   * app, pass `extraShard` to find the owner of that shard instead of the home shard's owner.
    */
   locate(silent?: Address, extraShard?: number): Promise<AppLocation>;
   dial(owner: Address): Promise<SessionConnection>;

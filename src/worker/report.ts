@@ -30,14 +30,14 @@ export const detached: unique symbol = Symbol('detached');
 export function resultReport(value: unknown, codec?: PayloadCodec): Report {
   try {
     const result = encodePayload(value, 'the results', codec);
-    // The zeros are placeholders for `AttemptRunner.finish`. Overwriting fields is faster than adding them later.
+    // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {
     throw new NonRetryable((error as Error).message, { cause: error });
   }
 }
 
-/** An error from a processor in another thread or process. `report` was already created there. */
+/** An error from a processor in another thread or process. It carries the report that was created there. */
 export class ReportedFailure extends Error {
   // Private, so that logs don't show it.
   readonly #report: Report;
@@ -94,8 +94,8 @@ function reportOf(thrown: unknown, stopCause: StopCause | undefined): Report {
 }
 
 /**
- * Compares names instead of classes, because the program may have loaded this package twice, or thrown the error in
- * another thread.
+ * True if `thrown` is an error with this name. `instanceof` would fail if the program has loaded this package twice, or
+ * has thrown the error in another thread.
  */
 function isNamed(thrown: unknown, name: string): boolean {
   try {

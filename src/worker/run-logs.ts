@@ -16,8 +16,8 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 export interface LogTarget {
   readonly shard: number;
   /**
-   * Identifies the broker's current data folder. Run ids are valid only within one folder, so lines are held back if
-   * their run was leased from a different folder.
+   * Identifies the broker's current data folder. Run ids are valid only within one folder. So if a run was leased while
+   * the broker used a different folder, its lines wait and are not sent to this target.
    */
   readonly folder?: object;
   /** Stores the lines. Rejects if the write failed or its outcome is unknown. */
@@ -37,8 +37,8 @@ interface Sent {
 }
 
 /**
- * Sends the log lines of a worker's runs to the scheduler every `logSendMs`, and also just before an attempt's report.
- * This way, an attempt's lines are stored before those of the next attempt, which may run on a different worker.
+ * Sends the log lines of a worker's runs to the scheduler every `logSendMs`. Also sends them just before an attempt's
+ * report, so that they are stored before the lines of the run's next attempt, which may run on a different worker.
  */
 export class RunLogs implements LogSink {
   readonly #clock: Clock;
@@ -56,7 +56,7 @@ export class RunLogs implements LogSink {
 
   /**
    * `target` returns undefined while there is no session, and 'none' if the scheduler doesn't store log lines.
-   * `emptied` is called once all lines have been sent.
+   * `emptied` is called after each flush that leaves no lines waiting.
    */
   constructor(clock: Clock, target: () => LogTarget | 'none' | undefined, emptied: () => void) {
     this.#clock = clock;
@@ -75,8 +75,8 @@ export class RunLogs implements LogSink {
   }
 
   /**
-   * Adds a failed attempt's error to its log lines, because a run keeps only the error of its last attempt. Call this
-   * before `ended`.
+   * Adds a failed attempt's error to its log lines. Otherwise a retry would lose the error, because a run keeps only
+   * the error of its last attempt. Call this before `ended`.
    */
   noteFailure(attempt: Attempt, workerId: string): void {
     const { outcome, error } = attempt.report!;

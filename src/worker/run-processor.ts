@@ -48,13 +48,13 @@ export type AttemptOutcome<R> =
       readonly outcome: 'failed';
       readonly error: unknown;
       /**
-       * False if the processor threw `NonRetryable`. A real run would then become a dead letter without further
-       * attempts.
+       * False if the error is a `NonRetryable`, or a `TaskdError` with the code INVALID. A real run would then become a
+       * dead letter without further attempts.
        */
       readonly isRetryable: boolean;
       /**
-       * The delay from `RetryAfter`. Undefined for any other error, in which case the run's retry policy sets the
-       * delay.
+       * The delay, if the processor threw `RetryAfter`. Otherwise undefined, and a real run would use the delay from
+       * its retry policy.
        */
       readonly retryAfterMs: number | undefined;
     }
@@ -79,9 +79,9 @@ const stopGraceMs = 1_000;
 type AnyProcessor<A, R> = JsonProcessor<A, R> | BytesProcessor<R> | ManagedProcessor<A, R> | FileProcessor;
 
 /**
- * Calls `processor` once, with `args` as a client would submit them. Resolves with the outcome, even if the processor
- * throws. Rejects if the arguments can't be submitted. A managed processor is started before the call, and closed after
- * it.
+ * Calls `processor` once. Pass `args` as you would when submitting a run. Resolves with the outcome, even if the
+ * processor throws. Rejects if a client would refuse to submit these arguments. A managed processor is started before
+ * the call, and closed after it.
  */
 export function runProcessor<A, R>(
   processor: AnyProcessor<A, R>,

@@ -15,17 +15,17 @@ import { jobProblem, waitsFor } from './waits-for.js';
 
 const { RunState } = taskd;
 const noDelays: readonly number[] = [];
-/** Maximum number of runs to check for one page. Such a scan blocks the event loop for a few milliseconds. */
+/** Maximum number of runs to check for one page. Checking this many blocks the event loop for a few milliseconds. */
 const checkedMax = 100_000;
 
 const isDead = (state: taskd.RunState): boolean => state === RunState.DEAD || state === RunState.TIMED_OUT;
 
-/** An app's workers, and its runs that have left their queue but not started. */
+/** An app's workers, and a summary of its runs that have left their ready queue but have not started yet. */
 interface Activity {
   readonly workers: WorkerSnapshot[];
-  /** Number of leased runs that wait for a slot. */
+  /** Number of leased runs that wait for a free slot at their worker. */
   waiting: number;
-  /** The earliest due time of these runs. */
+  /** The earliest due time of all the unstarted runs, whether leased or not. */
   dueMs: number;
 }
 
@@ -120,7 +120,7 @@ export class Views {
     return new Float64Array(offsets.filter((offset) => offset < this.#state.uncommittedFrom)).sort();
   }
 
-  /** Undefined if the app has nothing in this shard yet. */
+  /** Returns an app's settings, or undefined if the app has nothing in this shard yet. */
   app(appId: number): Pick<App, 'limits' | 'calendars' | 'isDeleted'> | undefined {
     return this.#state.queues.apps.get(appId);
   }
@@ -130,7 +130,10 @@ export class Views {
     return (this.#sessions.find(sessionId)?.leasing ?? 0) > 0;
   }
 
-  /** Returns a job that is in force. `Dependencies` calls this to look up the jobs in another job's `after` setting. */
+  /**
+   * Returns a job, or undefined if it was never accepted or has been deleted. Used to look up upstream jobs: those that
+   * another job names in its `after` setting.
+   */
   upstream(appId: number, name: string): Job | undefined {
     const job = this.#state.jobs.find(appId, name);
     return job?.isInForce ? job : undefined;
@@ -149,7 +152,10 @@ export class Views {
     return run !== undefined && run < uncommittedFrom ? run : undefined;
   }
 
-  /** Returns the id of the original run if the record at `offset` is a duplicate. Otherwise returns `offset`. */
+  /**
+   * If the record at `offset` is a recent duplicate, returns the id of the run that the original record created.
+   * Otherwise returns `offset`.
+   */
   original(offset: number): number {
     return this.#state.duplicates.find(offset) ?? offset;
   }
@@ -229,7 +235,7 @@ export class Views {
     };
   }
 
-  /** False if the app's counters show that no run has one of the filter's states. */
+  /** A quick test that avoids a scan. Returns false if the app's counters show that no run can match the filter. */
   #mayMatch({ appId, states }: RunFilter): boolean {
     const counts = this.#state.queues.apps.get(appId)?.counts;
     if (counts === undefined) return false;
