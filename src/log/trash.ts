@@ -27,8 +27,8 @@ export class Trash {
   }
 
   /**
-   * Moves a topic's folder to the trash. To move only one replica, pass its folder as `inner`. The move is durable when
-   * the promise resolves. Does nothing when the folder doesn't exist.
+   * Moves a topic's folder to the trash. To move only one replica's folder, pass its path as `inner`, relative to the
+   * data folder. The move is durable when the promise resolves. Does nothing if the folder to move doesn't exist.
    */
   async take(topicId: number, inner = `data/${topicId}`): Promise<void> {
     const { files } = this.#runtime;
@@ -41,7 +41,7 @@ export class Trash {
     await files.syncFolder(this.#folder);
   }
 
-  /** True if a topic's folder has been moved to the trash. */
+  /** True if the topic has a folder in the trash, and no folder in `data/` any more. */
   async has(topicId: number): Promise<boolean> {
     const { files } = this.#runtime;
     const folder = `${this.#folder}/trash`;
@@ -57,7 +57,7 @@ export class Trash {
     await files.rename(from, `${this.#folder}/trash/${topicId}-${atMs}`);
   }
 
-  /** Removes the folders of topics that were deleted at least a day ago. If `all` is true, their age doesn't matter. */
+  /** Removes the folders that have been in the trash for at least a day. If `all` is true, also removes newer ones. */
   async empty(all: boolean): Promise<void> {
     const { files, clock, logger } = this.#runtime;
     const folder = `${this.#folder}/trash`;
@@ -68,7 +68,8 @@ export class Trash {
       const [topicId, deletedMs] = [Number(match[1]), Number(match[2])];
       try {
         if (!all && !this.#ages.isOlder(deletedMs, keptMs)) {
-          // If the deletion time is in the future, the clock was wrong. Rename the folder with the current time.
+          // A deletion time in the future came from a wrong clock, and would keep the folder for too long. Replace it
+          // with the current time.
           if (deletedMs - clock.wallMs() > setBackMsMax) await this.#name(`${folder}/${name}`, topicId);
           continue;
         }

@@ -1,7 +1,8 @@
 /**
- * The instances that clients of a name server see: the registered instances and the static entries, which an operator
- * has configured. If a registered instance and a static entry have the same name, clients see the registered instance.
- * Operators' overrides apply to both kinds.
+ * The instances that clients of a name server see. There are two kinds: *registered instances*, which clients register,
+ * and *static entries*, which an operator configures. If both kinds have the same instance id in one service, clients
+ * see the registered instance. An operator can set an *override* on either kind, to drain or disable it or to change
+ * its weight.
  */
 import { serviceKey } from './core/instance-key.js';
 import type { RegistryCore } from './core/registry-core.js';
@@ -9,7 +10,7 @@ import type { Health, InstanceClaim } from './instance.js';
 import type { Overrides } from './overrides.js';
 import type { StaticEntries } from './static-entries.js';
 
-/** The health that clients see. An override replaces the health that the name server has observed. */
+/** The health that clients see: 'draining' or 'disabled' if an override says so, otherwise the observed health. */
 export type ServedHealth = Health | 'draining' | 'disabled';
 
 export interface ServedInstance {

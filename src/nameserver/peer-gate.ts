@@ -1,11 +1,12 @@
 import { TokenBucket } from '../transport/token-bucket.js';
 
-/** Limits for the frames of one peer. Peers normally send far fewer. */
+/** Maximum number of frames that one peer may send in a burst. Peers normally send far fewer. */
 const frameBurst = 20_000;
+/** Maximum sustained frame rate of one peer. Normal rates are far lower. */
 const framesPerSecond = 4_000;
 /**
- * Maximum number of tracked senders. Node ids can change, so old ids accumulate. When the limit is reached, senders
- * that have been silent for `forgottenMs` are evicted.
+ * Maximum number of tracked senders. A peer can get a new node id, so unused ids accumulate. When the limit is reached,
+ * senders that have been silent for `forgottenMs` are evicted. If there are none, new senders are refused.
  */
 const sendersMax = 64;
 const forgottenMs = 600_000;
@@ -37,11 +38,12 @@ export class PeerGate {
   }
 
   /**
-   * Compares the frame's connection with the sender's newest one. The caller must give each new connection a higher
-   * `connection` number.
+   * Compares the connection on which a frame arrived with the sender's newest known connection. `connection` is a
+   * number that identifies the frame's connection. Later connections must have higher numbers. Returns:
    * - `old`: the sender has since reconnected. Drop the frame, because it may be stale (rule `oldLink` in README.md).
-   *   Beat and digest frames have no sequence numbers, so this is the only way to detect stale ones.
-   * - `new`: this is the first frame after a reconnect.
+   *   Beat and digest frames have no sequence numbers, so only their connection shows that they are stale.
+   * - `same`: the frame arrived on the newest known connection.
+   * - `new`: this is the first frame on a newer connection.
    */
   orderOf(sender: string, connection: number): 'old' | 'same' | 'new' {
     const known = this.#senders.get(sender);

@@ -7,9 +7,9 @@ type ServiceName = Pick<InstanceKey, 'namespace' | 'group' | 'service'>;
  * The highest version of each instance that this name server has sent to watchers. Versions are kept only for watched
  * services, and only until the instance is removed.
  *
- * The versions are needed while this name server may be missing changes. An instance's *tombstone* (the record that it
- * has ended) could then refer to an older registration. So a removal is reported only if the tombstone's version is at
- * least the version that watchers have received.
+ * The versions prevent false removals. A *tombstone* records that a version of an instance has ended. While this name
+ * server's view is incomplete, it might have only an old tombstone for an instance that has registered again. During
+ * that time, it reports a removal only if the tombstone's version is at least the version sent to watchers.
  */
 export class SentVersions {
   readonly #services = new Map<string, ServiceName & { readonly versions: Map<string, InstanceVersion> }>();
@@ -39,8 +39,9 @@ export class SentVersions {
   }
 
   /**
-   * Call this when the last watcher of a service has ended. For a watch on a whole group, `service` is ''. `isWatched`
-   * takes a `serviceKey` and returns whether that service still has watchers.
+   * Forgets the versions of services that are no longer watched, either directly or through their group. Call this when
+   * the last watch on a service or on a whole group has ended. For a group, `service` is ''. `isWatched` takes the
+   * `serviceKey` of a service or group, and returns whether there is still a watch on exactly that key.
    */
   forgetUnwatched({ namespace, group, service }: ServiceName, isWatched: (key: string) => boolean): void {
     const key = serviceKey(namespace, group, service);

@@ -26,7 +26,10 @@ export class RaftLog {
     return this.#terms.at(-1)?.term ?? this.#start.term;
   }
 
-  /** Never decreases. After a process restart, it may be too low until a leader commits an entry of its own term. */
+  /**
+   * Offset below which all entries are known to be committed. It never decreases while the process runs. After a
+   * restart, it can be lower than before, until a leader commits an entry of its own term.
+   */
   get committedEnd(): number {
     return this.#committedEnd;
   }
@@ -55,7 +58,10 @@ export class RaftLog {
     return this.#terms.find((each) => each.end >= end)?.term;
   }
 
-  /** Returns the highest position up to `end` whose term is at most `term`. Undefined if that position was trimmed. */
+  /**
+   * Returns the highest offset `x <= end` for which `termAt(x) <= term`. Returns undefined if `x` would be below the
+   * start of the log, in the trimmed part.
+   */
   lastUpTo(end: number, term: number): number | undefined {
     if (end < this.#start.offset || term < this.#start.term) return undefined;
     return Math.min(end, this.#terms.findLast((each) => each.term <= term)?.end ?? this.#start.offset);

@@ -50,7 +50,10 @@ export class AuditLog {
     this.#runtime.logger.info({ ...who(peer), method: method.name, about, result }, 'an administrative call');
   }
 
-  /** Logs a call that the token doesn't allow. The callback `request` returns the decoded request, and may throw. */
+  /**
+   * Logs a call that the caller's token doesn't allow. The callback `request` returns the decoded request. If it
+   * throws, the call is logged without the request's fields.
+   */
   refused(peer: Peer, method: Method, error: TaskdError, request?: () => unknown): void {
     this.#refusals.warn(() => {
       const about = request === undefined ? {} : { about: subjectIn(request) };
@@ -77,7 +80,10 @@ function subjectOf(request: object): Subject {
   return Object.fromEntries(naming.flatMap((key) => (isLogged(fields[key]) ? [[key, fields[key]]] : [])));
 }
 
-/** False for empty values. Also false for strings over `nameLengthMax`, which could be secrets pasted by mistake. */
+/**
+ * True if a field's value is logged. It must be a non-empty string, or a non-empty array of such strings. Strings
+ * longer than `nameLengthMax` are not logged, because they could be secrets pasted by mistake.
+ */
 function isLogged(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0 && value.every(isLogged);
   return typeof value === 'string' && value !== '' && value.length <= nameLengthMax;

@@ -2,8 +2,10 @@
  * The client side of the hello, the handshake that opens every connection.
  *
  * States: waiting → open | refused.
- * - waiting: the hello was sent, directly after the preface. It contains the client's token, if the client has one.
+ * - waiting: the hello was sent, directly after the preface (the first bytes of a connection, which identify the
+ *   protocol). The hello contains the client's token, if the client has one.
  * - open: the server accepted the hello, and frames pass through to the rest of the pipeline.
+ * - refused: the server rejected the hello, or the connection failed before a valid answer arrived.
  *
  * Current servers never send an `authChallenge`. A client that receives one disconnects with UNAUTHENTICATED.
  */
@@ -23,9 +25,10 @@ import { fromErrorInfo } from './error-info.js';
 /** The software name and version sent to the peer. */
 export const software = 'taskd-node/0.1';
 
-/** Bounds for the heartbeat interval and the in-flight limit in the server's answer. Other values are clamped. */
+/** The heartbeat interval in the server's answer is clamped to `heartbeatMsMin`..`heartbeatMsMax`. */
 const heartbeatMsMin = 100;
 const heartbeatMsMax = 60_000;
+/** Cap on `inFlightMax` in the server's answer, which limits the number of concurrent calls. */
 const slotsMax = 0xffff;
 
 export interface HelloEvents {
@@ -112,7 +115,7 @@ export class HelloClient extends Handler {
   #refuse(error: Error): void {
     if (this.#state !== 'waiting') return;
     this.#state = 'refused';
-    // Send our FIN first, because the server may be waiting for it.
+    // Don't wait for the server's FIN. A server that refuses a hello waits for ours before it sends its own.
     this.channel.close('end', error.message);
     this.#events.refused(error);
   }

@@ -2,10 +2,12 @@
  * The server side of the hello, the handshake that opens every connection.
  *
  * States: hello → (checking →) open | refused.
- * - hello: no other method is served. The hello must arrive within `helloDeadlineMs`.
- * - checking: the token is being checked, within the same time limit. Servers without access control skip this state.
+ * - hello: the server waits for the hello, and refuses any other frame. The hello must arrive within `helloDeadlineMs`.
+ * - checking: the client's token is being checked. The check must end before that same deadline. Servers without access
+ *   control skip this state.
  * - open: frames pass through to the rest of the pipeline.
- * - refused: an error was sent, and the peer should disconnect.
+ * - refused: the handshake failed. Either an error was sent and the server waits for the peer to disconnect, or the
+ *   connection is already closed.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import {

@@ -13,7 +13,10 @@ export type StrangerTest = (nodeId: string) => Promise<boolean>;
 export class MetServers {
   /** Node ids by address. */
   readonly #ids = new Map<string, string>();
-  /** Only for connections without TLS. With TLS, the certificate proves that a server belongs to the cluster. */
+  /**
+   * Tests whether a server is a stranger. Undefined with TLS, because the certificate then proves that a server belongs
+   * to the cluster.
+   */
   isStranger: StrangerTest | undefined;
 
   note(address: Address, nodeId: string): void {
@@ -21,8 +24,9 @@ export class MetServers {
   }
 
   /**
-   * Runs `isStranger` if the node id at this address has changed, and rejects if the server is a stranger. Returns
-   * undefined if no check is needed.
+   * Checks the server that has just answered at `address`. If `nodeId` differs from the id last noted for that address,
+   * returns a promise that rejects if the server is a stranger. Returns undefined if the id is the same, the address is
+   * new, or `isStranger` isn't set.
    */
   check(address: Address, nodeId: string): Promise<void> | undefined {
     const before = this.#ids.get(formatAddress(address)) ?? nodeId;
@@ -35,8 +39,9 @@ export class MetServers {
   }
 
   /**
-   * Makes a certificate verification error retriable if any earlier connection has succeeded. That success shows that
-   * our TLS settings are correct, so the address probably belongs to a stranger now.
+   * Returns the error to report for a failed connection attempt. A certificate verification error is made retriable if
+   * any earlier connection has succeeded, to any address. That success shows that our TLS settings are correct, so the
+   * failing address probably belongs to a stranger now. Other errors are returned unchanged.
    */
   dialError(error: Error): Error {
     if (this.#ids.size === 0 || !isUnverifiedServer(error)) return error;

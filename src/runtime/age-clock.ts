@@ -2,7 +2,8 @@ import type { Clock } from './clock.js';
 
 const hourMs = 3_600_000;
 /**
- * The wall clock has jumped if it gains more than this on the monotonic clock between two calls of `isOlder`.
+ * Threshold for a forward jump. The wall clock has jumped if, between two calls of `isOlder`, it advances by more than
+ * the monotonic clock's advance plus `jumpMs`.
  */
 const jumpMs = 60_000;
 /** How long deletion is suspended after the wall clock jumps forward. */
@@ -13,14 +14,14 @@ export const heldAfterStartMs: number = hourMs;
 /**
  * Decides whether data is old enough to delete. A wall clock that is set too far ahead makes all data look old.
  * Deletion is therefore suspended after startup and after each forward jump, giving an operator or NTP time to correct
- * the clock. The suspension never lasts longer than the data's retention period.
+ * the clock. For data whose retention period is shorter than the suspension, deletion resumes after that period.
  */
 export class AgeClock {
   readonly #clock: Clock;
   readonly #jumped: (aheadMs: number) => void;
   /** Wall clock minus monotonic clock, at the last call of `isOlder`. */
   #offsetMs: number;
-  /** Monotonic time of the start or of the last jump. */
+  /** Monotonic time at which the latest suspension began: at startup, or when the last jump was detected. */
   #sinceMs: number;
   #heldMs = heldAfterStartMs;
 

@@ -25,8 +25,9 @@ export class DeltaSender {
   }
 
   /**
-   * Returns when to send the pending changes, which may be `nowMs`. A future time is returned only once, so that the
-   * caller sets only one timer; repeated calls return undefined. Times are on the monotonic clock.
+   * Returns the time at which to send the pending changes, or `nowMs` if they can be sent now. Returns undefined if an
+   * earlier call has already returned the same future time, so that the caller sets only one timer. Times are on the
+   * monotonic clock.
    */
   wakeMs(nowMs: number): number | undefined {
     const dueMs = this.#sentMs + gatherMs;
@@ -37,9 +38,9 @@ export class DeltaSender {
   }
 
   /**
-   * Returns the changes since the last call. Returns undefined if the log no longer keeps all of them, or if the log's
-   * incarnation has changed. The caller must then send a digest, which summarizes this node's logs. The digest shows
-   * the peers that they are behind, and they pull the changes.
+   * Returns the changes since the last call, as deltas. Returns undefined if the log has already dropped some of these
+   * changes, or if its incarnation has changed. The caller must then send a digest instead: a summary of the logs that
+   * this node has. From the digest, the peers see that they are behind, and request the missing changes.
    */
   take(nowMs: number): taskd.Delta.$Properties[] | undefined {
     const { incarnation, sequence } = this.#log;
@@ -52,7 +53,7 @@ export class DeltaSender {
   }
 }
 
-/** Consecutive changes of a log, divided into frames. */
+/** Packs consecutive changes of `log` into deltas, one per frame. `from` is the sequence number of `changes[0]`. */
 export function deltas(log: OwnerLog, from: number, changes: readonly Change[]): taskd.Delta.$Properties[] {
   const frames: taskd.Delta.$Properties[] = [];
   for (let at = 0; at < changes.length; ) {

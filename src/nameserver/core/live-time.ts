@@ -20,7 +20,10 @@ export class LiveTime {
     this.#inputMs = nowMs;
   }
 
-  /** Notes the time of an input (monotonic ms). Returns the length of the pause before it, or 0. */
+  /**
+   * Records the time of an input (monotonic ms). If the process was paused since the previous input, returns the length
+   * of the pause: the gap between the two inputs, minus `tickMs`. Otherwise returns 0.
+   */
   observe(nowMs: number): number {
     const lateMs = nowMs - this.#inputMs - tickMs;
     if (nowMs > this.#inputMs) this.#inputMs = nowMs;
@@ -46,7 +49,7 @@ export class LiveTime {
     return this.#skippedMs;
   }
 
-  /** Total length of all pauses before the latest one. */
+  /** Total length of all pauses except the latest one. */
   get skippedBeforeMs(): number {
     return this.#skippedBeforeMs;
   }

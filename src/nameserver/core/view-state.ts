@@ -10,8 +10,8 @@ export interface VisibleInstance {
 }
 
 /**
- * A registration that was superseded by a newer registration or a removal. To register again, the client needs a
- * version higher than the one in the field `seen`.
+ * An instance whose registration was superseded by a newer registration or by a removal. `seen` is the version that
+ * superseded it. To register the instance again, the client must use a version higher than `seen`.
  */
 export interface SupersededClaim extends InstanceKey {
   readonly seen: InstanceVersion;
@@ -27,7 +27,7 @@ export interface OwnerPosition {
 /** Describes how reliable this node's answers are now. */
 export interface RegistryViewState {
   readonly revision: readonly OwnerPosition[];
-  /** Maximum age of the answer's data, or 0 if it is up to date. */
+  /** If this node is cut off from all its peers, the time since it last heard from any of them. Otherwise 0. */
   readonly staleMs: number;
   /** True shortly after the whole cluster has started, when some clients may not have registered yet. */
   readonly isCold: boolean;
@@ -40,7 +40,7 @@ export interface RegistryViewState {
 
 /** One name server of the cluster, as this one sees it. */
 export interface OwnerInfo extends OwnerPosition {
-  /** Time since any node last heard from this owner, as far as this node knows. */
+  /** Time since the latest message from this owner to any name server, as far as this node knows. */
   readonly ageMs: number;
   readonly state: 'self' | 'alive' | 'suspect' | 'gone' | 'hidden' | 'left';
   readonly instances: number;

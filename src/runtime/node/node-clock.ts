@@ -5,9 +5,9 @@ import { type Due, DueHeap } from '../due-heap.js';
 const nodeDelayMaxMs = 0x7fff_ffff;
 
 /**
- * Difference between the event loop's clock and `performance.now()`. `monotonicMs` adds this offset, so that it reaches
- * each whole millisecond at the same moment as the event loop's clock. Otherwise timers could fire up to 1 ms early or
- * late.
+ * Difference between the event loop's clock, which drives `setTimeout`, and `performance.now()`. `monotonicMs` adds
+ * this offset, so that it agrees with the event loop's clock on when each millisecond begins. Otherwise timers could
+ * fire up to 1 ms early or late.
  */
 const loopOffsetMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
 
@@ -31,9 +31,9 @@ class NodeTimer implements Timer, Due {
 }
 
 /**
- * The real clock. With one `setTimeout` per timer, timers could fire slightly early, and timers with different delays
- * could fire in the wrong order. So this class keeps the due times itself, rounded up to whole milliseconds, and sets a
- * single `setTimeout` for the earliest one. If the `setTimeout` fires early, it is set again.
+ * The real clock. It doesn't use one `setTimeout` per timer, because Node.js can fire timeouts slightly early, and
+ * timeouts with different delays in the wrong order. Instead, it stores the due times, rounded up to whole
+ * milliseconds, and sets a single `setTimeout` for the earliest one. If that `setTimeout` fires early, it is set again.
  */
 export class NodeClock implements Clock {
   readonly #timers = new DueHeap<NodeTimer>();

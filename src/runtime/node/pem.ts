@@ -79,8 +79,8 @@ function isCertificate(bytes: Buffer): boolean {
  * literal `\n` escapes from an environment variable.
  */
 function pem(label: string, body: string): string {
-  // An encrypted key in the legacy format has header lines, which the code below would garble. Encrypted keys are
-  // rejected later anyway, so return an empty block that is just labelled as encrypted.
+  // An encrypted key in the legacy format has header lines, which the code below would garble. Callers reject encrypted
+  // keys, so they don't need the content. Return an empty block whose label says that the key is encrypted.
   if (body.includes('ENCRYPTED')) return `-----BEGIN ENCRYPTED PRIVATE KEY-----\n-----END ENCRYPTED PRIVATE KEY-----\n`;
   const lines = body
     .replace(/\\[rn]/g, '')

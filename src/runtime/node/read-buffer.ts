@@ -4,7 +4,7 @@ import type { RegionSender } from './region-sender.js';
 
 /**
  * Size of the buffer into which all connections read. One buffer is enough, because the event loop delivers the bytes
- * of one socket before it reads the next socket. A chunk is only valid during its callback.
+ * of one socket before it reads the next socket. The bytes passed to a read callback are valid only until it returns.
  */
 const readBufferBytes = 1024 * 1024;
 
@@ -12,15 +12,15 @@ const readBufferBytes = 1024 * 1024;
 type AcceptedSocket = net.Socket & { _handle?: object | null };
 
 /**
- * Creates connections that share one read buffer. By default, Node.js allocates 64 KiB for each read. At hundreds of
- * megabytes per second, these allocations keep the garbage collector busy. A larger buffer also means that fewer frames
- * span two reads.
+ * Creates connections that share one read buffer. Without it, Node.js allocates 64 KiB for each read. At hundreds of
+ * megabytes per second, these allocations keep the garbage collector busy. The shared buffer is also larger, so fewer
+ * frames are split across two reads.
  */
 export class ReadBuffer {
   readonly #sender: RegionSender;
   /**
-   * A `Uint8Array`, because its `slice` returns a copy. `Buffer.slice` returns a view, whose bytes would change with
-   * the next read.
+   * The shared buffer, allocated on first use. It is a plain `Uint8Array`, so that code that needs to keep bytes can
+   * copy them with `slice`. On a `Buffer`, `slice` returns a view, whose bytes the next read would overwrite.
    */
   #bytes: Uint8Array | undefined;
 

@@ -11,7 +11,7 @@ import type * as OpenTelemetry from '@opentelemetry/api';
  */
 const registered = Symbol.for('opentelemetry.js.api.1');
 const format = /^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
-/** Null if the package can't be loaded. */
+/** The @opentelemetry/api module. Undefined until the first attempt to load it, and null if that attempt failed. */
 let loaded: typeof OpenTelemetry | null | undefined;
 
 function openTelemetry(): typeof OpenTelemetry | undefined {

@@ -42,7 +42,10 @@ const instantEventsMax = 1_000_000;
  */
 export class EventLoop {
   nowMs = 0;
-  /** A hash of everything that has happened. Equal seeds give equal hashes. */
+  /**
+   * A hash of the order and times of all events so far, and of the values passed to `note`. Simulations with the same
+   * seed have the same hash.
+   */
   digest = 0;
   /** Number of events run. */
   count = 0;
@@ -73,8 +76,8 @@ export class EventLoop {
   }
 
   /**
-   * Removes the next event and advances virtual time to it. Returns undefined if no event is due at `untilMs` or
-   * earlier.
+   * Removes the next event from the queue, advances virtual time to it, and returns it for the caller to run. Returns
+   * undefined if no event is due at `untilMs` or earlier.
    */
   next(untilMs: number): SimEvent | undefined {
     for (;;) {
