@@ -9,7 +9,10 @@ import { explain, misreading } from './yaml-faults.js';
 
 const secretBytesMax = 64 * 1024;
 
-/** Throws an `InvalidArgumentError` for the first mistake. `page` is the documentation page that errors refer to. */
+/**
+ * Parses `text`, the YAML content of the file `path`, and validates it with `schema`. Throws an `InvalidArgumentError`
+ * for the first mistake. `page` is the documentation page that the error for an unknown setting refers to.
+ */
 export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodType<T>, page: string): T {
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false });

@@ -5,7 +5,7 @@ import { type Address, formatAddress } from '../runtime/net.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { issueToken, listTokens, type Method, revokeToken } from '../wire/methods.js';
 
-/** A token without its secret. */
+/** Describes a token. Doesn't include the secret (the signed token itself). */
 export interface TokenView {
   readonly id: string;
   readonly name: string;
@@ -19,7 +19,7 @@ export interface TokenView {
 
 export interface NewToken {
   readonly view: TokenView;
-  /** Contains the secret, which the server doesn't store. */
+  /** Contains the signed token, which is the secret. The server doesn't store the signed token. */
   readonly connectionString: string;
 }
 
@@ -64,7 +64,10 @@ export class TokenClient implements TokenManager {
     return (await this.#askKeeper(revokeToken, { token: idOrName, afterMs })).tokens.map(tokenView);
   }
 
-  /** Tries each server in turn. Servers that don't manage tokens answer UNKNOWN_METHOD. */
+  /**
+   * Sends the request to a *keeper*: a server that has the cluster's keys and manages tokens. Tries the configured
+   * servers in turn, then the name servers. Servers that are not keepers answer UNKNOWN_METHOD.
+   */
   async #askKeeper<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     const asked = new Set<string>();
     const failures: TaskdError[] = [];
@@ -112,7 +115,10 @@ function shouldTryNextServer(error: TaskdError): boolean {
   return isTaskdError(error, UNKNOWN_METHOD, NOT_SENT, CONNECTION_LOST, DEADLINE, DRAINING) || isUnable(error);
 }
 
-/** True if the server answered with a disk error, or reported that it can't reach the other brokers. */
+/**
+ * True if the server reported a disk error or that it is not ready, for example because it can't reach a majority of
+ * the brokers.
+ */
 function isUnable(error: TaskdError): boolean {
   return isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.STORAGE_FULL, ErrorCode.STORAGE_FAILED);
 }

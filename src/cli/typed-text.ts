@@ -3,10 +3,11 @@ import { InvalidArgumentError } from 'commander';
 
 /**
  * Converts look-alike characters to ASCII: full-width characters of East Asian keyboards, typographic quotes and
- * dashes, and no-break spaces. Removes invisible characters, which come from web pages. Also trims the text and strips
- * a pair of surrounding quotes, because `docker --env-file` leaves spaces and quotes in its values.
+ * dashes, and no-break spaces. Removes invisible characters, which text copied from web pages can contain. Also trims
+ * the text and strips a pair of surrounding quotes, because `docker --env-file` leaves spaces and quotes in its values.
  *
- * Use this only for values that consist of ASCII, for example numbers and times. It would change names and paths.
+ * Use this only for values that should be ASCII, for example numbers and times. Don't use it for names or paths,
+ * because it could change valid ones.
  */
 export function plainText(text: string): string {
   const plain = text
@@ -71,8 +72,8 @@ export function parseChoice<const T extends string>(values: readonly T[]): (text
 }
 
 /**
- * Returns a parser that also accepts `none`, which removes a setting. The parser returns the string `none` rather than
- * null, because Commander would turn null into an empty string.
+ * Wraps `parse` so that it also accepts `none`, which users type to remove a setting. For that input, the new parser
+ * returns the string `none` rather than null, because Commander would turn null into an empty string.
  */
 export function orNone<T>(parse: (text: string) => T): (text: string) => T | 'none' {
   return (text) => (plainText(text).toLowerCase() === 'none' ? 'none' : parse(text));

@@ -18,11 +18,13 @@ export class BufferedCall {
   /** When the call was made. */
   readonly sinceMs: number;
   /**
-   * Identifies an earlier record that this call depends on. If that record is gone, for example because its log was
-   * restored from a backup, the call's records must not be stored.
+   * Identifies the earlier records that this call depends on (see `log-mark.ts`). If one of them is gone, for example
+   * because its log was restored from a backup, the call's records must not be stored.
    */
   readonly mark: Marks | undefined;
-  /** Set by `SendBuffer` while the call is pending; otherwise undefined. */
+  /**
+   * The calls that a flush waits for together with this one. Set by `SendBuffer`, and only while the call is pending.
+   */
   group: FlushGroup | undefined;
   /** Emptied once the records are in batches. */
   records: readonly NewRecord[];
@@ -35,7 +37,10 @@ export class BufferedCall {
   private isStored = false;
   private readonly done: (call: BufferedCall) => void;
 
-  /** `done` is called once, when every record has an outcome. Check `error` first, then read `offsets`. */
+  /**
+   * `done` is called once, when every record has been stored or has failed. It should read `offsets` only if `error` is
+   * undefined.
+   */
   constructor(
     topicId: number,
     partition: number,
@@ -66,8 +71,8 @@ export class BufferedCall {
 
   /**
    * Marks `count` records, starting at index `from`, as stored at consecutive offsets from `baseOffset`. If the call
-   * was spread over several batches, the broker may acknowledge them in any order. Returns true if every record now has
-   * an outcome.
+   * was spread over several batches, their acknowledgements can arrive in any order. Returns true if every record of
+   * the call has now been stored or has failed.
    */
   stored(from: number, count: number, baseOffset: number, appendTimestampMs: number): boolean {
     for (let i = 0; i < count; i++) this.offsets[from + i] = baseOffset + i;
@@ -76,7 +81,7 @@ export class BufferedCall {
     return this.settle(count);
   }
 
-  /** Marks `count` records as failed. Returns true if every record now has an outcome. */
+  /** Marks `count` records as failed. Returns true if every record of the call has now been stored or has failed. */
   failed(count: number, error: TaskdError): boolean {
     this.error ??= error;
     return this.settle(count);

@@ -29,8 +29,9 @@ export interface RunSelector {
   readonly job?: string;
   readonly processor?: string;
   readonly key?: string;
-  /** Only runs that were created at `sinceMs` or later, and before `untilMs`. */
+  /** Only runs that were created at this time or later. */
   readonly sinceMs?: number | DateLike;
+  /** Only runs that were created before this time. */
   readonly untilMs?: number | DateLike;
 }
 
@@ -42,11 +43,11 @@ export interface BulkProgress {
 }
 
 export interface ApplyOptions {
-  /** Called after each step of up to 200 changes. */
+  /** `apply` makes its changes in steps of up to 200, and calls this after each step. */
   readonly onProgress?: (progress: BulkProgress) => void;
   /** Maximum number of changes per second. Default: no limit. */
   readonly perSecond?: number;
-  /** If this signal is aborted, `apply` resolves after the current step. */
+  /** If this signal is aborted, `apply` finishes the changes in progress, starts no more, and resolves. */
   readonly signal?: { readonly aborted: boolean };
 }
 
@@ -182,8 +183,8 @@ function checkAction(action: string, actions: readonly string[]): void {
 }
 
 /**
- * Validates a filter. Rejects undefined or empty conditions: they may come from an unset variable, and would match
- * everything.
+ * Validates a filter. Throws INVALID for a condition that is present but undefined or empty. Such a value can come from
+ * an unset variable. If it were accepted, the condition would match every job or run.
  */
 function checkFilter(filter: object, names: Readonly<Record<string, true>>): void {
   checkOptions(filter, 'the filter', names);

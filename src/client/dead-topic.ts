@@ -66,8 +66,8 @@ export class DeadTopic {
   }
 
   /**
-   * Calls and awaits `visit` for each dead letter that matches `filter`. Skips those that were replayed or purged. The
-   * dead letters of one partition come in the order in which they were stored.
+   * Calls and awaits `visit` for each of the group's dead letters that matches `filter` and is still *waiting*: neither
+   * replayed nor purged. The dead letters of one partition are visited in the order in which they were stored.
    */
   async waiting(filter: DeadFilter, visit: (dead: DeadRecord, record: ConsumerRecord) => unknown): Promise<void> {
     await readTopic(this.#network, this.name, {}, (record) => this.marks(record.partition).apply(record));
@@ -80,7 +80,10 @@ export class DeadTopic {
     });
   }
 
-  /** Reads the marks that were added to a partition since the last read, up to and including `offset`. */
+  /**
+   * Reads a partition's new marks, from where the last read ended up to and including `offset`. Returns the updated
+   * status of the partition's dead letters.
+   */
   async refresh(partition: number, offset: number): Promise<Marks> {
     const marks = this.marks(partition);
     const range = { from: { offset: marks.readTo }, partitions: [partition] };

@@ -17,8 +17,8 @@ export interface LogMark {
   readonly offset: number;
   readonly appendMs: number;
   /**
-   * Identifies the broker process that last confirmed this mark. (A broker picks a random start id each time it
-   * starts.) Undefined if the mark still needs checking, or 0 if the server can't check marks.
+   * The start id of the broker process that last confirmed this mark. A broker picks a random start id each time it
+   * starts. Undefined if the mark still needs checking, or 0 if the broker doesn't support the check.
    */
   startId: number | undefined;
 }
@@ -28,7 +28,11 @@ export type Marks = LogMark | readonly LogMark[];
 
 const checkMs = 3_000;
 
-/** Resolves with false if any marked record was replaced. Otherwise updates each mark's `startId`. @internal */
+/**
+ * Asks the broker whether the marked records are still in their logs. If all are, updates each mark's `startId` and
+ * resolves with true. Otherwise resolves with false. Also resolves with true if the broker doesn't support the check.
+ * @internal
+ */
 export async function confirmMarks(
   caller: Pick<Caller, 'call'>,
   marks: readonly LogMark[],

@@ -4,8 +4,8 @@ import { type NewRecord, type RecordHeader, recordProblem } from '../batch/recor
 import type { Delay } from './delayed.js';
 
 /**
- * A record to send. Strings are sent as UTF-8 and bytes unchanged; use `json` for other values. Don't modify the bytes
- * until the call that sends them has resolved or rejected.
+ * A record to send. Strings are sent as UTF-8, and bytes are sent unchanged. Use `json` to encode other values. Don't
+ * modify the bytes until the call that sends them has resolved or rejected.
  */
 export interface OutgoingRecord extends Delay {
   /** Records with the same key go to the same partition and keep their order. An empty key counts as a key. */
@@ -48,8 +48,8 @@ const otherNamesMax = 1_000;
 
 /**
  * Throws INVALID if `record` is not an object, or if the name of a field looks misspelt. Without this check, a typo in
- * `value` or `delayMs` would silently drop the value or the delay. Other unknown fields are ignored, so that records
- * from a consumer can be forwarded.
+ * `value` or `delayMs` would silently drop the value or the delay. Other unknown fields are ignored, so that a record
+ * received from a consumer, which has extra fields, can be sent again.
  */
 function checkRecord(record: OutgoingRecord): void {
   if (typeof record !== 'object' || record === null || Array.isArray(record) || ArrayBuffer.isView(record)) {

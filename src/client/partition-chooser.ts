@@ -1,15 +1,15 @@
 /**
- * Chooses the partition of a record. Pure.
+ * Chooses the partition of a record. Uses no clock and does no I/O.
  *
- * Records with a key use Kafka's murmur2 hash: a key maps to the same partition for every client, even if that
- * partition is down.
+ * Records with a key use Kafka's murmur2 hash, so every client maps a key to the same partition. That partition is
+ * chosen even if it is down.
  *
  * Records without a key use Kafka's *sticky* strategy (KIP-794): they go to one partition until it has received one
- * full batch's worth of bytes. The next partition is then chosen at random, from all partitions whose leader answers. A
- * partition with a short queue is more likely to be chosen.
+ * full batch's worth of bytes. The next partition is then chosen at random, from those that have a leader and are not
+ * slow. A partition with a short queue is more likely to be chosen.
  *
- * The chooser counts bytes, not batches. Batches for a slow broker wait longer, so they collect more records. Switching
- * after each batch would therefore send that broker more than its share.
+ * The chooser switches after a number of bytes, not after each batch. Batches for a slow broker wait longer, so they
+ * collect more records. Switching after each batch would therefore send that broker more than its share.
  */
 import { keyPartition } from '../base/murmur2.js';
 import type { Random } from '../runtime/random.js';
@@ -19,7 +19,7 @@ export interface PartitionLoad {
   /** Number of batches that wait for this partition. */
   queued(partition: number): number;
   hasLeader(partition: number): boolean;
-  /** True if the partition's broker does not answer in time. */
+  /** True if the partition's oldest unacknowledged record has been waiting for too long (see `Producer.isSlow`). */
   isSlow(partition: number): boolean;
 }
 

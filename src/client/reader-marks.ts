@@ -11,7 +11,10 @@ export class ReaderMarks {
   last: LogMark | undefined;
   readonly #topicId: number;
   readonly #partition: number;
-  /** Like `last`, but ignores control batches, which are never delivered. */
+  /**
+   * The mark of the last record delivered to the reader. Unlike `last`, it doesn't advance for control batches, which
+   * are never delivered. Its first value is the first value of `last`, even if nothing was delivered.
+   */
   #lastDelivered: LogMark | undefined;
   /** The random id that the broker picks each time it starts. Taken from the latest fetch response. */
   #startId = 0;
@@ -35,7 +38,10 @@ export class ReaderMarks {
     if (this.#lastDelivered === undefined || !isControl(header)) this.#lastDelivered = this.last;
   }
 
-  /** Called at the end of the log. Sets an initial mark if the reader started at the end and has read nothing yet. */
+  /**
+   * Sets the first mark for a reader that started at the end of the log and has read nothing yet. `end` is the offset
+   * after the log's last record, and `appendMs` is that record's append time. Does nothing if a mark is already set.
+   */
   atEnd(end: number, appendMs: number): void {
     this.last ??= this.#before(end, appendMs);
     this.#lastDelivered ??= this.last;

@@ -4,7 +4,7 @@ import type { Stored } from './shard-log.js';
 const rangesMax = 64;
 const idsMax = 256;
 
-/** The runs that this client submitted to one shard between two broker restarts. */
+/** The runs that this client submitted to one shard between two consecutive broker restarts. */
 export interface RunRange {
   /** The id of the `taskd.jobs` topic in the data folder that holds these runs. */
   readonly jobsTopicId: number;
@@ -16,8 +16,9 @@ export interface RunRange {
   /** Ids of the runs that this client submitted in the range. Undefined if there were more than `idsMax`. */
   ids: number[] | undefined;
   /**
-   * True once the broker has left this range's data folder and returned to an earlier folder. The range then matches
-   * only the runs in `ids` (if set), instead of every run between `from` and `to`.
+   * True once this client has found that the broker went back from this range's data folder to a folder that the client
+   * used earlier. Both folders can contain the same run ids. So `RunFolders.of` then matches only the runs in `ids`,
+   * instead of every run between `from` and `to`. If `ids` is undefined, this flag has no effect.
    */
   isLeft: boolean;
 }
@@ -29,8 +30,8 @@ export interface ShardRange {
 
 /**
  * Remembers which data folder the broker was using when each run was submitted. This matters because run ids can be
- * reused after the folder is replaced or restored from an older copy. Run ids increase within a shard, so a long
- * `RunRange` stores only its first and last id.
+ * reused after the folder is replaced or restored from an older copy. Run ids increase within a shard, so a `RunRange`
+ * with more than `idsMax` runs stores only its first and last id.
  */
 export class RunFolders {
   /** Indexed by shard. Each shard's ranges are ordered newest first. */

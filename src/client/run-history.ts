@@ -86,7 +86,9 @@ export async function* historyRuns(brokers: Ask, filter: HistoryFilter): AsyncGe
 }
 
 /**
- * Looks up an old run that the scheduler has already evicted. Returns undefined if the history doesn't have it.
+ * Looks up an old run that the scheduler has already evicted. Returns undefined if the history doesn't have it, or if
+ * the search fails permanently, for example because the broker has no history. Temporary errors, DATA_LOSS and
+ * CANCELLED are thrown.
  * @internal
  */
 export async function runFromHistory(brokers: Ask, id: string): Promise<Run | undefined> {

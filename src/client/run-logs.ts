@@ -33,7 +33,7 @@ export interface RunLogPage {
 }
 
 export interface RunLogOptions {
-  /** Wait for new lines until the run has ended. Default: end after the lines that exist now. */
+  /** If true, keep waiting for new lines until the run has ended. Default: stop after the lines that exist now. */
   readonly follow?: boolean;
 }
 
@@ -78,7 +78,8 @@ export async function logPage(
     const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs });
     const lines = (answer.parts as taskd.RunLogPart[]).flatMap(linesOf);
     next = answer.next;
-    // The server returns an empty page when a long stretch of the log has no lines for this run. Skip such pages.
+    // The server returns an empty page when a long stretch of the log has no lines for this run. Return an empty page
+    // only if the run's lines are complete, or if the end of the log was reached and `waitMs` has passed.
     if (lines.length > 0 || answer.complete || (answer.atEnd && clock.monotonicMs() >= endMs)) {
       return { lines, next: String(next), isComplete: answer.complete };
     }
@@ -118,7 +119,7 @@ export async function* logLines(
         waitMs: follow ? waitMsMax : 0,
       });
     } catch (error) {
-      // With `follow`, retry after temporary errors, provided that the first page was read.
+      // With `follow`, retry after temporary errors, but only once the first page has been read.
       if (!follow || after === undefined || !mayRepeat(error)) throw error;
       await new Promise<void>((resolve) => clock.timer(pauseMs, resolve));
       continue;

@@ -10,7 +10,7 @@ import { type AccessControl, isRight, Principal } from '../../rpc/access.js';
 /** Maximum tolerated clock skew between machines. */
 const clockToleranceMs = 60_000;
 
-/** The claims in a token. `expiresMs` is undefined if it doesn't expire. */
+/** The contents of a token (its JWT claims). `expiresMs` is undefined if the token doesn't expire. */
 export interface TokenClaims {
   readonly id: string;
   readonly name: string;
@@ -66,7 +66,7 @@ export class TokenCheck implements AccessControl {
   readonly #now: () => number;
   /** Ids of revoked tokens. */
   revoked: ReadonlySet<string> = new Set<string>();
-  /** Why this server accepts no tokens at present, or undefined. */
+  /** If set, this server refuses every token, with this text as the error message. */
   outOfService: string | undefined;
 
   constructor(cluster: string, publicKey: string, now: () => number) {

@@ -1,4 +1,7 @@
-/** Arguments and results above 64 KiB. They are stored as artifacts, and their records contain only the digest. */
+/**
+ * Stores and loads arguments and results above 64 KiB. Such a payload is stored as an artifact, and the record in the
+ * shard's log contains only the artifact's digest.
+ */
 import { payloadBytesMax } from '../../base/artifact-limits.js';
 import { parseDigest } from '../../base/digest.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
@@ -22,13 +25,19 @@ export function needsArtifact({ arguments: bytes, argumentsArtifact }: WithArgum
   return (bytes?.length ?? 0) > runArgumentsBytesMax || Boolean(argumentsArtifact);
 }
 
-/** Returns the warning for a payload whose artifact could not be loaded. Returns [] if there is no digest. */
+/**
+ * Returns a list with one warning, for a payload whose artifact could not be loaded. Returns [] if `digest` is
+ * undefined, which means that the payload is not an artifact.
+ */
 function notStored(what: string, digest: string | undefined): string[] {
   return digest === undefined ? [] : [`${what} no longer stored: the artifact ${digest} has expired or is damaged`];
 }
 
 export class LargePayloads {
-  /** For payloads above this size, the methods `run` and `job` load only the beginning. */
+  /**
+   * Largest payload that is loaded in full. For a larger one, the methods `run` and `result` return only its beginning,
+   * and `job` returns the job unchanged.
+   */
   loadedBytesMax: number = payloadBytesMax;
   readonly #schedulers: Schedulers;
   readonly #transfers: Transfers;
@@ -39,9 +48,9 @@ export class LargePayloads {
   }
 
   /**
-   * Uploads the record's arguments as an artifact, and returns a copy of the record that references it. If the record
-   * already references an artifact, checks that artifact and renews its lease. Call this only if `needsArtifact` is
-   * true.
+   * Uploads the record's arguments as an artifact, and returns a copy of the record that references the artifact. If
+   * the record already references an artifact, checks that it can serve as arguments and renews its lease, which
+   * postpones its expiry. Call this only if `needsArtifact` is true.
    */
   async stored<R extends WithArguments>(app: App, record: R): Promise<R> {
     await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact');
@@ -57,7 +66,10 @@ export class LargePayloads {
     throw new TaskdError(ErrorCode.INVALID, `argumentsArtifact ${what}: put its digest into the arguments instead`);
   }
 
-  /** Returns the run with the content of its result, and of its arguments if `withArguments` is true. */
+  /**
+   * Returns a copy of `run` with its result loaded from the result's artifact. If `withArguments` is true, loads the
+   * arguments too. If an artifact has expired or is damaged, the copy has a `warning`.
+   */
   async run(run: Run, withArguments: boolean): Promise<Run> {
     const [given, result] = await Promise.all([
       withArguments ? this.#load(run.app, run.argumentsArtifact) : undefined,
@@ -94,8 +106,9 @@ export class LargePayloads {
   }
 
   /**
-   * Loads the artifact with the digest `text`, or returns undefined if there is none. If `bytes` is truncated,
-   * `fullBytes` is the full size.
+   * Loads the artifact whose digest is `text`. Returns undefined if `text` is undefined or invalid, or if the artifact
+   * is missing or damaged. If the artifact exceeds `loadedBytesMax`, `bytes` is only its beginning and `fullBytes` is
+   * its size.
    */
   async #load(app: string, text: string | undefined): Promise<{ bytes: Uint8Array; fullBytes?: number } | undefined> {
     if (text === undefined) return undefined;

@@ -3,7 +3,10 @@ import { shown } from '../../base/options.js';
 import type { ConsumerRecord } from './consumer-record.js';
 import { aheadMax, type PartitionWork, type Task } from './work-queue.js';
 
-/** A failed record that is retried in place. Later records with its key wait for it. */
+/**
+ * A failed record that is retried in place (in the consumer, without a retry topic). Later records with the same key
+ * wait until it is done.
+ */
 export interface BlockingRecord {
   readonly key: Buffer | undefined;
   readonly offset: number;
@@ -27,15 +30,18 @@ export function blockingRecords(work: PartitionWork<ConsumerRecord>): BlockingRe
 }
 
 /**
- * For a full partition: true if it has hit the limit on records (`aheadMax`), false if it has hit the limit on bytes.
+ * Tells which limit keeps a partition's fetching paused: true for the limit on queued records (`aheadMax`), false for
+ * the limit on queued bytes. Compares with half of `aheadMax`, because fetching resumes only once the queue has shrunk
+ * to half of both limits.
  */
 export function isFullByCount(work: PartitionWork<ConsumerRecord>): boolean {
   return work.tasks.length * 2 > aheadMax;
 }
 
 /**
- * Returns the blocking record that stalls a full partition. At the record limit, this is the oldest blocking record. At
- * the byte limit, it is the one with the most records waiting behind it. The partition must have a blocking record.
+ * Returns the blocking record to blame when a partition's fetching is paused because its queue is full. At the record
+ * limit, this is the oldest blocking record. At the byte limit, it is the one with the most records waiting behind it.
+ * The partition must have a blocking record.
  */
 export function stallingRecord(work: PartitionWork<ConsumerRecord>): Task<ConsumerRecord> {
   const isByCount = isFullByCount(work);
@@ -43,7 +49,7 @@ export function stallingRecord(work: PartitionWork<ConsumerRecord>): Task<Consum
   return [...work.blocking].reduce((worst, each) => (weight(each) > weight(worst) ? each : worst));
 }
 
-/** Describes a blocking record for an error message. Don't call this for a dropped task, which has no record. */
+/** Describes a blocking record for an error message. The task must still have its `record`; a dropped task doesn't. */
 export function describeBlocking({ record, offset }: Task<ConsumerRecord>): string {
   const { key, failure } = record!.asStored();
   const which = `the record at offset ${offset} ${key === undefined ? 'without a key' : `with key ${shown(key.toString())}`}`;

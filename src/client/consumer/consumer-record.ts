@@ -18,11 +18,12 @@ interface StoredFields {
 /** A record as handlers receive it. You may keep its buffers, but must not change their bytes. */
 export class ConsumerRecord {
   /**
-   * The topic in which the record was first stored. When a record is delivered again, `topic`, `partition` and `offset`
-   * still refer to the original record, not its copy in the retry topic.
+   * The topic in which the record was first stored. For a retry, this is still the original topic, not the retry topic.
    */
   readonly topic: string;
+  /** The partition in which the record was first stored. */
   readonly partition: number;
+  /** The record's offset in that partition. */
   readonly offset: number;
   readonly key: Buffer | undefined;
   /** Undefined if the record was sent without a value. An empty value is an empty buffer. */
@@ -49,7 +50,10 @@ export class ConsumerRecord {
     this.#stored = fields;
   }
 
-  /** Returns the record as it was read, even if a handler has assigned to its fields. @internal */
+  /**
+   * Returns a new copy of the record as it was read, without any assignments that a handler made to its fields.
+   * @internal
+   */
   asStored(): ConsumerRecord {
     return new ConsumerRecord(this.#stored);
   }

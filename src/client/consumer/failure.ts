@@ -1,14 +1,17 @@
 import { describeThrown } from '../../base/thrown.js';
 
 /**
- * When a record fails, it is copied to a retry or dead-letter topic. The copy gets this header, which holds a `Failure`
- * as JSON: the record's original position and its errors. A record can have 64 headers, so 63 are left for the
- * application.
+ * Name of the header that is added when a failed record is copied to a retry or dead-letter topic. The header holds a
+ * `Failure` as JSON. A record can have 64 headers, so 63 are left for the application.
  */
 export const failureHeader = 'taskd.failure';
 
+/** The history of a record whose handler has failed: the record's original position, and its errors. */
 export interface Failure {
-  /** The group whose consumers failed. The name of the retry topic does not always identify the group. */
+  /**
+   * The consumer group that failed to handle the record. It is stored here because the name of the retry topic does not
+   * always identify the group.
+   */
   readonly group: string;
   /** The topic in which the record was first stored. */
   readonly topic: string;
@@ -25,8 +28,8 @@ export interface Failure {
   /** Set if this record was created by replaying a dead letter: the dead letter's id, as `topic/partition:offset`. */
   readonly replayOf?: string;
   /**
-   * True if this copy omits the record's value, because the record was too large once the failure header was added.
-   * Read the value from the original record.
+   * True if this dead letter omits the record's value and headers, because the record exceeded a limit once the failure
+   * header was added. Read them from the original record.
    */
   readonly isValueLeftOut?: true;
 }

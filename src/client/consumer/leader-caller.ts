@@ -23,13 +23,17 @@ export class LeaderCaller {
     this.#network = network;
   }
 
-  /** Pending requests reject with CANCELLED. */
+  /**
+   * Stops new requests and retries: they reject with CANCELLED. Doesn't interrupt a request that was already sent, or a
+   * wait that has already begun.
+   */
   close(): void {
     this.#isClosed = true;
   }
 
   /**
-   * Returns the topic with this id, or undefined if brokers don't know it. Asks the brokers once, for up to a second.
+   * Returns the metadata of the topic with this id. If it isn't cached, asks the brokers once and waits for up to a
+   * second. Returns undefined if the topic is still unknown then.
    */
   async look(topicId: number): Promise<TopicMetadata | undefined> {
     const { topics, runtime } = this.#network;
@@ -80,7 +84,10 @@ export class LeaderCaller {
     return this.#network.topics.leader(metadata.topicId, groupPartition(group, metadata.partitions));
   }
 
-  /** Call this when the coordinator does not answer, or no longer coordinates the group. */
+  /**
+   * Starts a new lookup of the groups' coordinators. Call this when a coordinator does not answer, or no longer
+   * coordinates its group.
+   */
   coordinatorIsStale(): void {
     void this.groups().then(
       ({ topicId }) => this.#network.topics.stale(topicId),
@@ -119,8 +126,8 @@ export class LeaderCaller {
   }
 
   /**
-   * Returns the internal topic for group state. Each group maps to one partition, whose leader is the group's
-   * coordinator.
+   * Returns the metadata of `__groups`, the internal topic that stores the state of groups. Each group maps to one
+   * partition, whose leader is the group's coordinator.
    */
   groups(): Promise<TopicMetadata> {
     return this.#network.topics.named(groupsTopic);

@@ -11,13 +11,13 @@ export interface TopicPartition {
 
 /** The consumer's state for one partition. @internal */
 export class OpenPartition implements TopicPartition {
-  /** Name of the topic. For retries, this is `retry.GROUP.TOPIC`, not the original topic. */
+  /** Name of the topic that is read. For a partition of a retry topic, this is `retry.GROUP.TOPIC`. */
   readonly topic: string;
   readonly topicId: number;
   readonly partition: number;
   /** The group's assignment of this partition; undefined without a group. */
   readonly holding: Holding<OpenPartition> | undefined;
-  /** Undefined until the start offset is known. */
+  /** The partition's records in the work queue. Undefined until the start offset is known. */
   work: PartitionWork<ConsumerRecord> | undefined;
   reader: PartitionReader | undefined;
   /** The group's committed offset (the next record to consume); -1 if there is none. */
@@ -26,7 +26,10 @@ export class OpenPartition implements TopicPartition {
   note = '';
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;
-  /** Offset of the record that caused the last reported stall; -1 if no stall was reported. */
+  /**
+   * Offset of the blocking record that was last reported for stalling this partition; -1 if there was none. Prevents
+   * repeated reports about the same record.
+   */
   stallReportedAt = -1;
   isPaused = false;
   /** True if `onAssigned` was called for this partition. */

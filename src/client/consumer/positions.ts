@@ -11,8 +11,9 @@ import type { LeaderCaller } from './leader-caller.js';
 export type Position = 'earliest' | 'latest' | { readonly timeMs: number } | { readonly offset: number };
 
 /**
- * Returns `given` if it is a valid position, otherwise throws INVALID. `what` is the option's name for the message.
- * Without this check, writing `{ time }` for `{ timeMs }` would silently start at the first record.
+ * Returns `given` if it is a valid position, otherwise throws INVALID. `what` is the option's name in the error
+ * message. Without this check, a consumer given `{ time }` instead of `{ timeMs }` would silently start at the first
+ * record.
  * @internal
  */
 export function checkPosition(given: unknown, what: string): Position {
@@ -38,9 +39,9 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
 }
 
 /**
- * Where a consumer starts in a partition without a committed offset. 'latest' means the first record stored after the
- * consumer started, no matter when the partition is assigned. A partition created after the consumer started is
- * therefore read in full.
+ * Where a consumer starts in a partition that has no committed offset. 'latest' means the first record stored after the
+ * consumer started, no matter when the partition is assigned. If a partition was created after the consumer started,
+ * all its records are that new, so the consumer reads them all.
  * @internal
  */
 export class StartPosition {
