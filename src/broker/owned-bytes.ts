@@ -8,11 +8,11 @@ interface Account {
 }
 
 /**
- * Limits the memory held by fetch answers that were read from disk but not yet sent. Without limits, peers
- * that send requests but read no answers could fill the memory.
+ * Limits the memory held by answers to `checked` fetches, which the broker reads from disk into memory to check their
+ * batches. Without limits, peers that send requests but read no answers could fill the memory.
  *
- * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a read,
- * `begin` caps `Account.given` for each peer at the current size of the peer's send queue.
+ * Connections don't report when bytes have been sent, so `Account.given` can be too high. When a read doesn't fit,
+ * `begin` lowers each peer's `given` to at most the size of that peer's send queue, and checks the limits again.
  */
 export class OwnedBytes {
   readonly #bytesMax: number;
@@ -34,7 +34,10 @@ export class OwnedBytes {
     return this.#bytes;
   }
 
-  /** Reserves `bytes` for a read; `end` must be called later. Returns false if a limit is reached. */
+  /**
+   * Reserves `bytes` for a read and returns true. The caller must then call `end`. Returns false, and reserves nothing,
+   * if a limit is reached.
+   */
   begin(peer: Peer, bytes: number): boolean {
     if (!this.#fits(peer, bytes)) {
       this.#settle();
@@ -53,7 +56,7 @@ export class OwnedBytes {
 
   /**
    * Ends a read and releases its reservation. `reserved` is the byte count that was passed to `begin`. `given` is the
-   * number of bytes actually sent to the peer. These bytes now count towards the limits.
+   * size of the answer that is about to be queued for the peer. It counts towards the limits instead of `reserved`.
    */
   end(peer: Peer, reserved: number, given: number): void {
     const account = this.#accounts.get(peer);

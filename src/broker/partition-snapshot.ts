@@ -4,9 +4,9 @@
  *
  * ```
  *  0 u32 version     1
- *  4 u32 producers
- *  8 u32 movers
- * 12 u32 controlTail number of control records at the very end; 0 also if that is unknown
+ *  4 u32 producers   number of producer entries
+ *  8 u32 movers      number of mover entries, which follow the producer entries
+ * 12 u32 controlTail see `PartitionSnapshot.controlTail`
  * 16 u64 trimOffset  records below it are to be deleted
  * 24 u64 logTimeMs   the append timestamp of the last committed batch
  * 32 producers, least recently committed first:
@@ -74,8 +74,8 @@ export function encodePartitionSnapshot(snapshot: PartitionSnapshot): Uint8Array
 }
 
 /**
- * Returns undefined if `bytes` is not a snapshot of this version, or is inconsistent with the end offset `end`. Never
- * throws.
+ * Decodes a snapshot that was taken at the offset `end`. Returns undefined if `bytes` is malformed, has another format
+ * version, or refers to offsets above `end`. Never throws.
  */
 export function decodePartitionSnapshot(bytes: Uint8Array, end: number): PartitionSnapshot | undefined {
   if (bytes.length < headBytes || readU32(bytes, 0) !== version) return undefined;

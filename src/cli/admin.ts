@@ -27,9 +27,9 @@ const notEncrypted =
  * - `/metrics` for Prometheus
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
- * The API answers only on loopback addresses, because its tokens grant write access and would be sent unencrypted. If
- * other machines can reach the port, `/metrics` and the API require a token. Even local requests then need a token,
- * because a proxy on this machine may have forwarded them.
+ * The API answers only requests that arrive on a loopback address, because its tokens grant write access and would be
+ * sent unencrypted. If the port also listens on other addresses, every request for `/metrics` or the API needs a token.
+ * This includes requests on a loopback address, because a local proxy could have forwarded them from another machine.
  */
 export class AdminServer {
   readonly #server: Server;
@@ -64,7 +64,7 @@ export class AdminServer {
     this.#server.maxConnections = connectionsMax;
   }
 
-  /** Resolves with the port. Rejects with the error of the operating system. */
+  /** Starts listening, and resolves with the port number. On failure, rejects with the operating system's error. */
   listen({ host, port }: Address): Promise<number> {
     this.#isReachable = !isLoopback(host);
     return new Promise((resolve, reject) => {

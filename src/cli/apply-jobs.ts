@@ -1,4 +1,4 @@
-/** Creates or changes the jobs of a file: all of them, or none. */
+/** Creates or changes the jobs that a job file defines. If one change fails, tries to undo the others. */
 
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import type { Job } from '../client/job.js';
@@ -29,7 +29,8 @@ interface Step {
 export async function applyJobs(client: ControlClient, entries: readonly JobFileEntry[]): Promise<Job[]> {
   const steps: Step[] = [];
   for (const entry of entries) steps.push(await at(entry.place, 'nothing was changed', () => check(client, entry)));
-  // Put upstream jobs first. Otherwise a file that reverses an `after` dependency would be refused as a cycle.
+  // Apply each job after the jobs that it depends on. Suppose that B runs after A, and the file reverses this. If A
+  // were changed first, each job would depend on the other, and the server would refuse that cycle.
   const ordered = upstreamFirst(steps);
   const jobs = new Map<Step, Job>();
   for (const step of ordered) {
@@ -115,7 +116,10 @@ export function definitionOf(job: Job): JobDefinition {
   return dialect === 'format-1' ? withFormat1(definition) : definition;
 }
 
-/** Runs `action`. If it fails, adds `place` (the file location) and `outcome` to the error message. */
+/**
+ * Runs `action`. If it throws a `TaskdError`, adds two texts to the message: `place`, the job's position in the file,
+ * and `outcome`, which says whether any jobs were changed.
+ */
 async function at<T>(place: string, outcome: string, action: () => Promise<T>): Promise<T> {
   try {
     return await action();

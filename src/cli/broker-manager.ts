@@ -1,4 +1,4 @@
-/** Asks the brokers for their health, and moves the leadership, for `taskctl cluster`. */
+/** The requests behind `taskctl cluster`: checking the brokers' health, and making another broker the leader. */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { kafkaKey, listedBrokers } from '../discovery/instance.js';
 import { type Address, formatAddress } from '../runtime/net.js';
@@ -28,7 +28,10 @@ export interface ClusterHealth {
 /** The requests of `taskctl cluster`. */
 export interface BrokerManager {
   health(): Promise<ClusterHealth>;
-  /** `to` is a broker's id, or 0 for any other broker. Resolves with the id of the new leader. */
+  /**
+   * Makes broker `to` the leader. If `to` is 0, any broker other than the current leader is chosen. Resolves with the
+   * id of the new leader.
+   */
   moveLeader(to: number): Promise<number>;
 }
 
@@ -75,7 +78,10 @@ export class BrokerClient implements BrokerManager {
   }
 }
 
-/** Returns the report of the serving leader. Falls back to a leader that isn't serving, then to any broker. */
+/**
+ * Returns the health report of the leader that serves clients. If there is none, returns the report of a leader that
+ * doesn't serve clients yet, or else that of any broker.
+ */
 async function bestReport(addresses: readonly Address[], asked: readonly Promise<Report>[]): Promise<Report> {
   const serving = asked.map(async (each) => ((await each).health.isServing ? each : Promise.reject()));
   const leader = await Promise.any(serving).catch(() => undefined);
@@ -90,13 +96,13 @@ async function bestReport(addresses: readonly Address[], asked: readonly Promise
 }
 
 /**
- * Returns the ids of the brokers that lack the cluster's private keys. Returns none if no broker has the keys, because
- * security is then off, or the keys are on another server.
+ * Returns the ids of the brokers that lack the cluster's private keys. If no broker has the keys, the list is empty:
+ * either security is off, or a server that is not a broker holds the keys.
  */
 function withoutKeys(reports: readonly taskd.ClusterHealthResponse[]): number[] {
   if (!reports.some(({ hasKeys }) => hasKeys)) return [];
-  // An older release doesn't report `hasKeys`. Count it as healthy, because a rolling update waits for a healthy
-  // cluster after each restart.
+  // A broker of an older release leaves `hasKeys` unset. Don't list such a broker. Otherwise the cluster would count as
+  // unhealthy, and a rolling update would stall: it waits for a healthy cluster after each restart.
   return reports.filter(({ hasKeys }) => hasKeys === false).map(({ id }) => id);
 }
 

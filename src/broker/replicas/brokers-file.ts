@@ -15,14 +15,19 @@ import { readFile, replaceFile } from '../../runtime/whole-file.js';
 const fileBytesMax = 4_096;
 
 export interface BrokersFile {
-  /** This broker's position in the list of brokers, from 1, and the length of that list. */
+  /** This broker's position in the list of brokers, starting at 1. */
   readonly id: number;
+  /** The number of brokers in the cluster. */
   readonly count: number;
   readonly clusterId: string;
-  /** Random. Chosen when the brokers first formed a cluster, and again when a cluster is restored from one folder. */
+  /**
+   * A random number that all brokers of the cluster share. It is chosen when the cluster is founded, and again when the
+   * cluster is restored from one broker's folder. Brokers with different numbers refuse each other.
+   */
   readonly founding: number;
   /**
-   * 0 while the broker is still creating its replicas. A broker with stamp 0 has never voted or acknowledged records.
+   * This broker's stamp. It is 0 while the broker is still creating its replicas. A broker with stamp 0 has never voted
+   * or acknowledged records.
    */
   readonly stamp: number;
   /** The highest stamp seen from each broker. The index is the broker's id minus 1. */
@@ -46,7 +51,7 @@ export async function readBrokersFile(files: Files, folder: string): Promise<Bro
 
 export const emptyFolder = 'start this broker with an empty folder; it will copy everything from the other brokers';
 
-/** Keeps the file up to date. */
+/** Holds this broker's stamp and the stamps seen from other brokers, and saves them in the `brokers` file. */
 export class Stamps {
   readonly #files: Files;
   readonly #path: string;
@@ -82,7 +87,7 @@ export class Stamps {
     return this.#hasChanged;
   }
 
-  /** Raises this broker's stamp by `step`, and stores the stamps of the others. */
+  /** Raises this broker's stamp by `step`, which can be 0. Writes it to the file, with the stamps seen from others. */
   save(step: number): Promise<void> {
     const saved = this.#saving.then(async () => {
       const file = { ...this.#stored, stamp: this.#stored.stamp + step, seen: [...this.#seen] };

@@ -17,7 +17,7 @@ import { ControlRecord } from '../partition-state.js';
 
 export type BatchEntry = Entry<Uint8Array>;
 
-/** The brokers of a cluster. Each has a replica of every partition. A replica's Raft id is its broker's id. */
+/** The brokers of a cluster. Each broker has a replica of every partition. A replica's Raft id is its broker's id. */
 export interface Members {
   readonly self: number;
   /** The ids of all brokers, including `self`. They start at 1. */
@@ -26,7 +26,7 @@ export interface Members {
   readonly founding: number;
 }
 
-/** Packs broker ids into a bit mask. Bit 1 is broker 1. */
+/** Packs broker ids into a bit mask, in which broker `id` is the bit `1 << id`. */
 export const maskOf = (ids: readonly number[]): number => ids.reduce((mask, id) => mask | (1 << id), 0);
 
 export function membershipOf({ ids }: Members, voters: number): Membership {
@@ -52,7 +52,10 @@ export function controlBatch(members: Members, entry: BatchEntry, appendTimestam
   return batch;
 }
 
-/** Converts a batch to a Raft entry. `batch` is required only for a control batch. */
+/**
+ * Converts a batch to a Raft entry. Without `batch`, the entry has only offsets and a term. Always pass `batch` for a
+ * control batch, because it can contain a change of the voters.
+ */
 export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array | undefined): BatchEntry {
   const { baseOffset: offset, recordCount, term } = header;
   const end = offset + recordCount;
@@ -69,7 +72,7 @@ export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array
   return membership === undefined ? { offset, end, term, data: batch } : { offset, end, term, data: batch, membership };
 }
 
-/** Splits batches that a log has returned. The entries are views of the chunks. */
+/** Returns one entry for each batch in `chunks`, which were read from the local log. The bytes are not copied. */
 export function entriesIn(members: Members, chunks: readonly Uint8Array[]): BatchEntry[] {
   return chunks.flatMap((chunk) => split(members, chunk, readHeader) ?? []);
 }

@@ -3,8 +3,9 @@
  * compute that state. A follower needs the snapshot before it may trim its log. The snapshot also lets a follower take
  * over faster as leader.
  *
- * A snapshot has only committed state. So a follower stores it immediately, even if its own log ends before the
- * snapshot. This is safe, because the follower can't become the leader until it has all committed records.
+ * A follower stores a snapshot immediately, even if its own log doesn't reach the snapshot's offset yet. This is safe:
+ * only a leader uses the state in the snapshot, and that state comes only from committed records. A follower can't
+ * become the leader until it has all committed records.
  */
 import type { TaskdError } from '../../base/errors.js';
 import { snapshotBytesMax } from '../../log/snapshot-file.js';
@@ -33,8 +34,11 @@ export class SnapshotCopy {
   }
 
   /**
-   * Resolves with the messages that carry the snapshot to a follower, or with no messages if they were sent recently.
-   * Calls `damaged` if the snapshot can't be read. That callback returns true if another replica can take over.
+   * Resolves with the messages that carry the snapshot to a follower. Resolves with none if this snapshot was sent to
+   * the follower within `resendMs`, or was replaced while it was being read.
+   *
+   * Calls `damaged` if the snapshot can't be read. If that callback returns true, another replica can take over as
+   * leader, and there are no messages either.
    */
   async partsFor(follower: number, damaged: (error: TaskdError) => boolean): Promise<Outgoing[]> {
     const { end } = this;
@@ -45,7 +49,8 @@ export class SnapshotCopy {
     const snapshot = await this.#disk.log.keeper.loadSnapshot(Number.POSITIVE_INFINITY);
     if (end !== this.end) return [];
     if (snapshot === undefined && damaged(damagedSnapshot())) return [];
-    // If the only copy is damaged, send an empty snapshot. Each broker detects that it is invalid when loading it.
+    // If the snapshot is unreadable and no other replica can take over, send an empty one. A broker that loads it finds
+    // it invalid, and rebuilds the state from the log.
     const bytes = snapshot?.bytes ?? new Uint8Array(0);
     return Array.from({ length: Math.max(1, Math.ceil(bytes.length / appendBytes)) }, (_, i) => ({
       fields: {

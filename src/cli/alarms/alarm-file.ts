@@ -36,7 +36,7 @@ export function parseAlarmFile(text: string, path: string, environment: Environm
   return parseSettingsFile(text, path, schemaOf(path, environment), 'docs/alarms.md');
 }
 
-/** A condition of a rule. The value `false` disables that kind of alarm. */
+/** Returns the schema for one condition of a rule, such as `slow`. The value `false` disables that kind of alarm. */
 function condition<T>(parse: (text: string) => T): z.ZodType<T | false | undefined> {
   return z
     .union([z.string(), z.number(), z.boolean()], { error: 'must be a single value' })
@@ -131,7 +131,8 @@ function schemaOf(path: string, environment: Environment): z.ZodType<AlarmFile> 
 
 /**
  * Converts one rule of the file into up to two `AlarmRule`s. Conditions set to `false` go into a separate rule with no
- * receivers, so their alarms are not sent.
+ * receivers. That rule raises no alarm. It also overrides later rules, because for each condition, only the first
+ * matching rule applies.
  */
 function rulesOf({ apps, jobs = ['*'], to, ...conditions }: Rule, receivers: readonly string[]): AlarmRule[] {
   const given: Conditions = alarmKinds.some((kind) => conditions[kind] !== undefined) ? conditions : usual;

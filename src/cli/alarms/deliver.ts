@@ -10,7 +10,7 @@ import { type MailReceiver, type Receiver, withoutSecretsOf } from './receiver.j
 
 /** Time limit for an HTTP request, or for one step of sending a mail. */
 const timeoutMs = 15_000;
-/** Time limit for all steps of sending a mail. */
+/** Time limit for sending a mail, from start to finish. */
 const mailTimeoutMs = 60_000;
 const answerBytesMax = 2_048;
 const mailLengthMax = 50_000;
@@ -37,12 +37,15 @@ function reasonOf(error: Error): string {
   return error.name === 'TimeoutError' ? `no answer within ${timeoutMs / 1_000} s` : error.message;
 }
 
-/** Doesn't follow redirects, because they would let the receiver make taskd post the message to any address. */
+/**
+ * Posts the message, and resolves with the answer's status and the start of its body. Doesn't follow redirects: with a
+ * redirect, the receiver could make taskd post the message to any address.
+ */
 function post({ url, headers, body }: HttpMessage): Promise<{ status: number; text: string }> {
   const send = url.protocol === 'https:' ? httpsRequest : httpRequest;
   const signal = AbortSignal.timeout(timeoutMs);
   return new Promise((resolve, reject) => {
-    // Without an agent, the connection is closed after the answer.
+    // `agent: false` disables keep-alive, so the connection is closed after the answer.
     const request = send(url, { method: 'POST', headers, signal, agent: false }, (response) => {
       let text = '';
       const end = (): void => {
@@ -68,7 +71,7 @@ async function sendMail(
   message: AlarmMessage,
 ): Promise<string | undefined> {
   const { createTransport } = await import('nodemailer');
-  // Open the socket here, because nodemailer can't abort a mail that it is sending.
+  // nodemailer can't abort a mail that it is sending. Pass it our own socket, which the timeout can destroy.
   const signal = AbortSignal.timeout(mailTimeoutMs);
   const connection = connect({ host: server.host, port: server.port, signal });
   const failed = new Promise<never>((_, reject) => connection.on('error', reject));
@@ -79,7 +82,8 @@ async function sendMail(
     secure: server.port === 465,
     // Never send the password unencrypted over a network.
     requireTLS: password !== undefined && !isLoopback(server.host),
-    // Local mail servers usually offer STARTTLS with a self-signed certificate. The traffic doesn't leave the machine.
+    // Don't verify the certificate of a mail server on this machine. Such servers usually offer STARTTLS with a
+    // self-signed certificate, and the traffic doesn't leave the machine.
     tls: { rejectUnauthorized: !isLoopback(server.host) },
     ...(user === undefined ? {} : { auth: { user, pass: password ?? '' } }),
     connectionTimeout: timeoutMs,

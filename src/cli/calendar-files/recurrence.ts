@@ -6,7 +6,10 @@ const frequencies = ['YEARLY', 'MONTHLY', 'WEEKLY', 'DAILY'] as const;
 const weekdays = ['SU', 'MO', 'TU', 'WE', 'TH', 'FR', 'SA'];
 const knownParts = 'FREQ INTERVAL COUNT UNTIL WKST BYMONTH BYMONTHDAY BYYEARDAY BYDAY BYSETPOS'.split(' ');
 
-/** In all lists, a negative number counts from the end, and an empty list allows every day. */
+/**
+ * A parsed RRULE. Its lists restrict the days on which an event occurs. An empty list restricts nothing. A negative
+ * number counts from the end: for example, -1 in `monthDays` is the last day of the month.
+ */
 export interface Rule {
   readonly frequency: (typeof frequencies)[number];
   readonly interval: number;
@@ -21,7 +24,11 @@ export interface Rule {
   readonly positions: readonly number[];
 }
 
-/** Parses an RRULE. Parts that the rule omits are taken from `start`, the day of the first event. */
+/**
+ * Parses an RRULE. `start` is the day of the first event. If the rule has no BYDAY, BYMONTHDAY or BYYEARDAY, `start`
+ * supplies the weekday of a WEEKLY rule, and the day of the month of a MONTHLY or YEARLY rule. It then also supplies
+ * the month of a YEARLY rule without BYMONTH.
+ */
 export function parseRule(property: Property, start: number): Rule {
   const refused = (part: string): Error => new Unsupported(property, `its RRULE has ${part}, which is not supported`);
   const parts = new Map<string, string>();
@@ -81,7 +88,10 @@ export function isAnniversary(rule: Rule, start: number): boolean {
   return rule.frequency === 'YEARLY' && rule.interval === 1 && isEndless && isByDate && isSameDate;
 }
 
-/** Returns the days of the rule from `start` to `last`, in order. `start` always counts as the first. Ignores UNTIL. */
+/**
+ * Returns the days from `start` to `last` on which the event occurs, in order. `start` is always the first of them,
+ * even if it doesn't match the rule. Ignores UNTIL.
+ */
 export function occurrences(rule: Rule, start: number, last: number): number[] {
   const found = [start];
   const { count = Number.POSITIVE_INFINITY, positions } = rule;
@@ -96,7 +106,10 @@ export function occurrences(rule: Rule, start: number, last: number): number[] {
   return found.slice(0, count);
 }
 
-/** The year, month, week or day that comes `index` periods after the one with `start`. `to` is exclusive. */
+/**
+ * Returns the range of days of one period: a year, month, week or day, depending on `frequency`. `index` 0 is the
+ * period that contains `start`, 1 is the next, and so on. `to` is exclusive.
+ */
 function periodOf({ frequency, weekStart }: Rule, start: number, index: number): readonly [from: number, to: number] {
   if (frequency === 'DAILY') return [start + index, start + index + 1];
   if (frequency === 'WEEKLY') {

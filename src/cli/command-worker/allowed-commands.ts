@@ -10,7 +10,10 @@ import { basename, dirname, isAbsolute, join, resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import { finalFailure } from './run-arguments.js';
 
-/** Programs that execute code or other programs from their arguments. The list catches common mistakes only. */
+/**
+ * Programs that execute code or other programs given in their arguments. Allowing one causes a warning. The list is
+ * incomplete: it covers only the programs that operators commonly allow by mistake.
+ */
 const interpreter = /^(?:(?:ba|da|z|k)?sh|busybox|env|sudo|node|(?:python|perl|ruby|php)[\d.]*)$/;
 
 interface Entry {
@@ -21,7 +24,7 @@ interface Entry {
 export class AllowedCommands {
   readonly #entries: readonly Entry[];
 
-  /** Throws an `InvalidArgumentError` if a path is missing, or if all users may change it. */
+  /** Throws an `InvalidArgumentError` if one of the paths doesn't exist or is world-writable. */
   constructor(paths: readonly string[]) {
     this.#entries = paths.map((given) => {
       const path = resolve(given);
@@ -67,7 +70,10 @@ export class AllowedCommands {
     });
   }
 
-  /** Resolves the symlinks in the allowed paths on each call, because a deployment may have changed their targets. */
+  /**
+   * True if the path `real` is an allowed program, or is inside an allowed folder. Resolves the symlinked folders in
+   * the allowed paths on each call, because a deployment might have changed their targets.
+   */
   #allows(real: string): boolean {
     return this.#entries.some(({ path, isFolder }) =>
       isFolder ? real.startsWith(join(realFolder(path), '/')) : real === withRealFolder(path),
@@ -96,7 +102,7 @@ function openToAll(path: string): string {
   return `every user may write to ${path}: remove that right with chmod o-w`;
 }
 
-/** Empty if the folder can't be listed. Its programs may still be executable. */
+/** Returns the paths in `folder`. Returns none if it can't be listed, although its programs might still be run. */
 function filesOf(folder: string): string[] {
   try {
     return readdirSync(folder).map((name) => join(folder, name));

@@ -1,9 +1,10 @@
 /**
  * Receives callbacks: HTTP requests in which a service reports that long-running work has finished.
  *
- * A callback's URL names one attempt, and ends with an HMAC-SHA-256 of that name and the app. So the signing key is the
- * worker's only state. The worker accepts the same URLs after a restart, and so does any other worker with the key. The
- * shard's log decides whether the attempt is still open.
+ * A callback's URL contains the id of one attempt, and a signature: an HMAC-SHA-256 of that id and the app's name. The
+ * worker needs only the signing key to verify a URL, and stores nothing else. It therefore accepts the same URLs after
+ * a restart, and so does any other worker of the app with that key. The shard's log determines whether the attempt has
+ * already ended.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
@@ -99,7 +100,7 @@ export class Callbacks {
     this.#server.maxConnections = connectionsMax;
   }
 
-  /** Rejects with the error of the operating system. */
+  /** Starts listening. On failure, rejects with the operating system's error. */
   listen({ host, port }: Address): Promise<void> {
     return new Promise((resolve, reject) => this.#server.on('error', reject).listen(port, host, resolve));
   }
@@ -110,7 +111,7 @@ export class Callbacks {
     clearTimeout(timer);
   }
 
-  /** Returns the URL that ends this attempt. */
+  /** Returns the URL to which the service posts its result. That request ends the attempt. */
   async urlFor({ runId, leaseToken }: Pick<RunContext, 'runId' | 'leaseToken'>): Promise<string> {
     const { shard, run } = parseRunId(runId);
     const { jobsTopicId, createdMs } = await this.#reports.prepare(shard, run);

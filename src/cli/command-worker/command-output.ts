@@ -60,7 +60,7 @@ class Tail {
 }
 
 export class CommandOutput {
-  /** All bytes that the command has printed. */
+  /** The number of bytes that the command has printed, on both streams together. */
   bytes = 0;
   readonly #log: (lines: OutputLines) => void;
   readonly #tails = { stdout: new Tail(), stderr: new Tail() };
@@ -81,11 +81,11 @@ export class CommandOutput {
       this.#addText(source, bytes);
       return;
     }
-    // Keep the lines before the first NUL and after the last one.
+    // A NUL byte indicates binary output. Keep only the lines before the first NUL and those after the last NUL.
     const from = bytes.lastIndexOf(0x0a, firstNul) + 1;
     const to = bytes.indexOf(0x0a, bytes.lastIndexOf(0)) + 1 || bytes.length;
     this.#binaryBytes += to - from;
-    // Copy them, so that a few bytes don't keep a large chunk in memory.
+    // Copy the kept lines. A view of a few bytes would keep the whole chunk in memory.
     const text = Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)]);
     if (text.length > 0) this.#addText(source, text);
   }
@@ -105,7 +105,10 @@ export class CommandOutput {
     if (end > 0) this.#log({ source, text: text.slice(0, end) });
   }
 
-  /** Logs what is left, and returns the last lines. */
+  /**
+   * Call this when the command has ended. Logs unfinished lines, and the end of any output that exceeded the log's
+   * limit. Returns the last lines of each stream.
+   */
   end(): LastOutput {
     const { stdout, stderr } = this.#tails;
     const notes: string[] = [];

@@ -56,7 +56,7 @@ async function work(flags: WorkerFlags): Promise<void> {
   const exec = execProcessorOf(flags, logger);
   const hosts = flags.allowHost && new AllowedHosts(flags.allowHost);
   if (flags.headers !== undefined) hosts!.readHeaders(flags.headers, process.env);
-  /** Resources to close, in the order in which they were opened. */
+  /** The open resources, in the order in which they were opened. They are closed in reverse order. */
   const opened: { close(): unknown }[] = [];
   try {
     opened.push(await reserveId(flags, workerId));
@@ -71,7 +71,7 @@ async function work(flags: WorkerFlags): Promise<void> {
     }
     const processors = { ...(exec && { exec }), ...(hosts && { http: httpProcessor(hosts, callbacks) }) };
     const worker = new Worker({
-      // Without prefetch, a run waits at the scheduler, where any worker can take it.
+      // Disable prefetch. A run then waits at the scheduler, where any free worker can take it, and not in this worker.
       ...{ app, workerId, slots, prefetch: 0, processors, runtime },
       ...(flags.server === undefined ? {} : { servers: flags.server }),
       ...(flags.tags === undefined ? {} : { tags: flags.tags }),
@@ -142,7 +142,7 @@ async function listening(flag: string, listen: Promise<unknown>): Promise<void> 
   });
 }
 
-/** Logs the end of each attempt, and counts them. */
+/** Logs the end of each attempt. Returns metrics that count running attempts, and ended attempts by outcome. */
 function reportRuns(worker: Worker, logger: Logger): MetricSet {
   const totals = { succeeded: 0, detached: 0, failed: 0, stopped: 0 };
   const ended = (outcome: keyof typeof totals, info: AttemptInfo, reason?: string): void => {
@@ -164,7 +164,10 @@ function reportRuns(worker: Worker, logger: Logger): MetricSet {
   return metrics;
 }
 
-/** Resolves when the worker has stopped. The first signal drains it, and the second one ends its runs. */
+/**
+ * Resolves when the worker has stopped. After the first SIGTERM or SIGINT, the worker takes no new runs and waits for
+ * its running attempts. A second signal aborts those attempts.
+ */
 function stopOnSignals(
   worker: Worker,
   exec: ExecProcessor | undefined,

@@ -19,11 +19,11 @@ import type { User } from './users.js';
 export interface ExecSettings {
   readonly app: string;
   readonly commands: AllowedCommands;
-  /** The first one is the default. */
+  /** The system users that commands may run as. The first one is the default. */
   readonly users: readonly User[];
   /** The variables that each command gets. */
   readonly env: Environment;
-  /** The names of the variables that a run may set. A name may end with `*`. */
+  /** The names of the variables that a run may set. A name that ends with `*` allows all names with that prefix. */
   readonly allowedEnv: readonly string[];
 }
 
@@ -177,7 +177,10 @@ function endText({ code, signal, leftovers }: Ended): string {
   return `${end}, but ${leftovers} still ran ${leftoverGraceMs / 1_000} s later and had to be ended: ${remedy}`;
 }
 
-/** Standard error usually has the cause, so it comes last and gets most of the room. */
+/**
+ * Builds an error text from `problem` and the command's last lines of output. Standard error usually shows the cause of
+ * a failure, so it comes last and may have more lines than standard output.
+ */
 function withOutput(problem: string, { stdout, stderr, notes }: LastOutput): string {
   const last = (text: string, lines: number): string =>
     text

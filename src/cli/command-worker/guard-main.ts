@@ -1,7 +1,7 @@
 /**
- * The guard: a process that executes the commands of one user for a worker. When its connection to the worker closes,
+ * The guard: a process that executes a worker's commands as one system user. When its connection to the worker closes,
  * for example after `kill -9` of the worker, it ends the process groups of all commands and exits. The guard starts the
- * commands itself, so it knows every command from the moment it starts.
+ * commands itself, so there is no moment at which a command runs without the guard knowing of it.
  */
 import { closeSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import type { OutputLines } from './command-output.js';
@@ -22,7 +22,7 @@ export type FromGuard = { readonly id: number } & (
 const user = JSON.parse(process.argv[2]!) as User;
 const running = new Map<number, AbortController>();
 
-// Ignore signals, so that only the worker stops commands. A SIGUSR1 listener also keeps Node.js's debugger closed.
+// Ignore signals, so that only the worker stops commands. Without a listener, SIGUSR1 would start Node.js's debugger.
 for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGUSR1']) process.on(signal, () => {});
 process.stderr.on('error', () => {});
 process.title = `taskd guard of ${user.name}`;
@@ -46,7 +46,8 @@ function closeInherited(): void {
   const closeOnExec = 0o2000000;
   for (const descriptor of existsSync('/proc/self/fd') ? readdirSync('/proc/self/fd').map(Number) : []) {
     const path = `/proc/self/fdinfo/${descriptor}`;
-    // Descriptor 3 is the connection to the worker. The one that `readdirSync` used is already closed.
+    // Keep the standard streams and descriptor 3, the connection to the worker. The list also contains the descriptor
+    // that `readdirSync` itself used, which no longer exists.
     if (descriptor <= 3 || !existsSync(path)) continue;
     const flags = Number.parseInt(/^flags:\s*(\d+)/m.exec(readFileSync(path, 'utf8'))![1]!, 8);
     if ((flags & closeOnExec) === 0) closeSync(descriptor);
@@ -54,7 +55,8 @@ function closeInherited(): void {
 }
 
 function send(message: FromGuard): void {
-  // Ignore the error if the worker is gone. Without a callback, it would be emitted as an event.
+  // Sending fails if the worker is gone. The empty callback ignores that error, which would otherwise become an `error`
+  // event.
   process.send!(message, () => {});
 }
 

@@ -62,7 +62,10 @@ type Arguments = z.output<typeof schema>;
 const isIn = (list: readonly string[], status: number): boolean =>
   list.includes(String(status)) || list.includes(`${Math.floor(status / 100)}xx`);
 
-/** Takes its arguments as bytes, so that the numbers in a body keep all their digits. */
+/**
+ * Creates the processor. It receives a run's arguments as unparsed bytes, because `JSON.parse` would round long numbers
+ * in the request body.
+ */
 export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefined): BytesProcessor {
   const userAgent = `taskd/${version()}`;
   const run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
@@ -132,7 +135,10 @@ function requestOf({ url, method, headers, body, callback }: Arguments, json: st
   };
 }
 
-/** Rejects only with a `ReportedFailure`. */
+/**
+ * Makes the HTTP call. Aborts it when the attempt is stopped, or after `callMsDefault` if the run has no timeout.
+ * Rejects only with a `ReportedFailure`.
+ */
 async function callInTime(
   request: HttpCall,
   hosts: AllowedHosts,
@@ -197,7 +203,7 @@ function hidden(text: string, secrets: readonly string[]): string {
 /** Reads the header `Retry-After`: seconds, or a date. Returns undefined if it is missing or invalid. */
 export function retryAfterMs(header: string | undefined, nowMs: number): number | undefined {
   if (header === undefined) return undefined;
-  // One of HTTP's three date formats doesn't name its zone, which is always GMT.
+  // HTTP dates are always in GMT, but the asctime format omits the zone. Add it, or `Date.parse` would use local time.
   const dateMs = /^[A-Z][a-z]{2}.*\d\d:\d\d:\d\d/.test(header)
     ? Date.parse(header.replace(/(?: GMT)?$/, ' GMT'))
     : Number.NaN;

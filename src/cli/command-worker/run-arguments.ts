@@ -5,7 +5,10 @@ import { taskd } from '../../wire/generated/messages.js';
 import { ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
 
-/** An error whose text becomes the run's error, without a stack. The run is retried, after `retryAfterMs` if given. */
+/**
+ * Returns an error that fails the attempt. `text` becomes the run's error, without a stack trace. If the run has
+ * attempts left, it is retried, after `retryAfterMs` if that is given.
+ */
 export function failure(text: string, retryAfterMs?: number): Error {
   const error = text.slice(0, errorTextMax);
   return new ReportedFailure({ outcome: taskd.Outcome.OUTCOME_FAILED, error, retryAfterMs: retryAfterMs ?? null });
@@ -38,14 +41,17 @@ export function checkArguments<S extends z.ZodObject>(schema: S, value: unknown,
   throw finalFailure(`the arguments are invalid (${checked}). Example: ${example}`);
 }
 
-/** The message for a field with a wrong value. A missing field keeps Zod's message, which `checkFields` replaces. */
+/**
+ * Returns Zod options that report a wrong value as "must be", followed by `be`. A missing field keeps Zod's default
+ * message, which `checkFields` replaces with "is missing".
+ */
 export function must(be: string): { error: (issue: { readonly input?: unknown }) => string | undefined } {
   return { error: ({ input }) => (input === undefined ? undefined : `must be ${be}`) };
 }
 
 /**
- * Shortens `text` until its JSON has at most `bytesMax` bytes. `keep` says which part remains. This keeps a result
- * small enough that it isn't stored as an artifact.
+ * Shortens `text` until its JSON has at most `bytesMax` bytes. `keep` says which part remains. Processors use this
+ * function to keep a result small enough for the log. A larger result would be stored as an artifact.
  */
 export function fitted(text: string, bytesMax: number, keep: 'start' | 'end'): string {
   let kept = text;

@@ -24,15 +24,20 @@ export interface RunFilterFlags {
   readonly until?: number;
 }
 
-/** The words for a bulk action, such as `job` and `paused`. */
+/** Describes an action on many jobs or runs. */
 export interface BulkAction {
+  /** What the action applies to, for messages: for example `job`. */
   readonly noun: string;
+  /** The action's past participle, for messages: for example `paused`. */
   readonly done: string;
   /** True if the action can't be undone, and therefore needs --yes. */
   readonly isDestructive: boolean;
 }
 
-/** Adds the run filters other than state and time. `flag` names the command's bulk flag, for the help texts. */
+/**
+ * Adds the filters --job, --processor and --key. `flag` is the option that makes the command act on many runs, such as
+ * `--all`. The help texts say that the filters require it.
+ */
 export function addRunFilter(command: Command, flag: string): Command {
   return command
     .option('--job <name>', `with ${flag}: only runs of this job`)
@@ -90,7 +95,7 @@ export function noteStopped(output: Output, progress: BulkProgress, action: Bulk
   output.note(`stopped with ${progressText(progress, action)}: repeat the command for the rest`);
 }
 
-/** Prints the size of the selection, and applies the action. Returns exit code 1 if the user has stopped it. */
+/** Prints the size of the selection, and applies the action. Returns `ExitCode.FAILED` if Ctrl-C stops it early. */
 export async function applyInBulk(
   session: CommandContext,
   { ids, apply }: Selection,

@@ -156,7 +156,7 @@ Examples:
     });
 }
 
-/** Adds a command that takes one dead letter, or selects those of an app or of a group. */
+/** Adds `replay` or `purge`. The command acts on one dead letter, or on the matching ones of an app or a group. */
 function addChange(dlq: Command, verb: string): Command {
   const command = dlq
     .command(verb)
@@ -170,7 +170,10 @@ function addChange(dlq: Command, verb: string): Command {
   return addFilter(addRunFilter(command, '--all'), '; with --all: only runs created in that period');
 }
 
-/** Checks that the flags fit the chosen dead letters: an id, --all or --group. Returns the value of --group. */
+/**
+ * Checks that the user chose dead letters in exactly one way: by id, with --all or with --group. Also checks that each
+ * given filter is valid for that choice. Returns the value of --group.
+ */
 function checkTarget(command: Command, id: string | undefined, flags: ChangeFlags): string | undefined {
   const { all, state, job, processor, key } = flags;
   const { since: _since, before: _before, ...withoutTimes } = flags;
@@ -201,7 +204,10 @@ async function purgeRun(session: CommandContext, id: string, dryRun: boolean): P
   return undefined;
 }
 
-/** Rejects unless the run is a listed dead letter. Its state is not enough, because a replayed run stays DEAD. */
+/**
+ * Rejects unless the run is in its app's list of dead letters. Checking the run's state would not be enough: a replayed
+ * run leaves that list, but stays DEAD.
+ */
 async function checkReplayable({ client }: CommandContext, id: string): Promise<void> {
   const run = await client.dead.get(id);
   if ((await client.dead.list(run.app, Infinity)).some((each) => each.id === run.id)) return;
