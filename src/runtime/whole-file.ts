@@ -61,8 +61,9 @@ export async function syncParents(files: Files, folder: string): Promise<void> {
 }
 
 /**
- * Creates a folder inside a data folder. Rejects with ENOENT if the parent is missing. A data folder that was moved or
- * deleted must not be recreated, because data written there would be missing after the next start.
+ * Creates a folder inside a data folder. Rejects with ENOENT if the parent of `folder` is missing, because the data
+ * folder may have been moved or deleted. Recreating it at the old path would be unsafe: data written there would be
+ * missing after the next start.
  */
 export async function makeSubfolder(files: Files, folder: string): Promise<void> {
   if (!(await files.exists(parentOf(folder)))) throw new FileError('ENOENT', parentOf(folder));

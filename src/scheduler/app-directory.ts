@@ -68,7 +68,10 @@ export class AppDirectory {
     return [...(this.splits.of(appId)?.used ?? [])];
   }
 
-  /** Writes an `AppSplit`. Resolves with false if replay ignored the record. */
+  /**
+   * Changes an app's extra shards by writing an `AppSplit`. Resolves with false if replay ignored the record as invalid
+   * or outdated.
+   */
   async split(change: taskd.IAppSplit): Promise<boolean> {
     const record = { type: taskd.RecordType.APP_SPLIT, value: taskd.AppSplit.encode(change).finish() };
     const [app] = await this.#runtime.write([record], BatchClass.OWNER);
@@ -80,8 +83,8 @@ export class AppDirectory {
   }
 
   /**
-   * Returns the app's creation time, or 0 for an unknown app. While the topic is still being read, throws NOT_READY
-   * instead of returning 0.
+   * Returns the app's creation time, or 0 for an unknown app. Until the topic has been read to its end once, throws
+   * NOT_READY for an unknown app.
    */
   createdMs(appId: number): number {
     if (!this.#createdMs.has(appId)) this.#assertReady();

@@ -14,7 +14,10 @@ import type { SimDisk } from './sim-disk.js';
 import type { SimFile } from './sim-file.js';
 import type { ResourceHolder, SimIncarnation } from './sim-incarnation.js';
 
-/** Operations usually take about `typicalMs`. With probability `slowChance`, they take up to `slowMs`. */
+/**
+ * The latencies of a simulated disk. A sync usually takes about `syncTypicalMs`, and any other operation about
+ * `typicalMs`. With probability `slowChance`, an operation takes a random time of up to `slowMs` instead.
+ */
 export interface DiskSpeed {
   readonly typicalMs: number;
   readonly syncTypicalMs: number;
@@ -26,8 +29,8 @@ export interface DiskSpeed {
 interface Operation {
   readonly effect: () => unknown;
   /**
-   * Applies only a part of the operation. May be called if the process dies during the operation. Undefined if the
-   * operation is atomic.
+   * Applies only a part of the operation. If the process dies during the operation, `ownerDied` randomly calls
+   * `effect`, `partly` or neither. Undefined if the operation is atomic.
    */
   readonly partly: (() => void) | undefined;
   isOver: boolean;
@@ -136,8 +139,8 @@ export class SimFiles implements Files, ResourceHolder {
 
   /** Calls `effect` after a random latency. A little later, the promise settles with the effect's result or error. */
   submit<T>(effect: () => T, typicalMs: number = this.#speed.typicalMs, partly?: () => void): Promise<T> {
-    // A dead process gets a promise that never settles. Create a new one each time. A shared promise would keep all its
-    // waiters in memory after the simulation ends.
+    // A dead process gets a promise that never settles. Create a new one each time: a shared promise would keep the
+    // callbacks attached to it in memory after the simulation ends.
     if (!this.#owner.mayOperate()) return new Promise<T>(() => {});
     return new Promise<T>((resolve, reject) => {
       const operation: Operation = { effect, partly, isOver: false };

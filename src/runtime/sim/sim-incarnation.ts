@@ -21,7 +21,7 @@ export interface ResourceHolder {
 const turnMs = 0.005;
 
 /**
- * One run of a simulated process, from its start until it exits or is killed. After that, `isAlive` is false, its
+ * One lifetime of a simulated process, from its start until it exits or is killed. After that, `isAlive` is false, its
  * callbacks are not called any more, and its pending operations never settle.
  */
 export class SimIncarnation implements EventOwner {
@@ -74,7 +74,7 @@ export class SimIncarnation implements EventOwner {
     if (this.hasDeferred) this.#loop.at(turnMs, this, () => {});
   }
 
-  /** Allows `count` more file or socket operations, and calls the callback just before the next one. */
+  /** Lets `count` more file or socket operations pass. Calls `then` just before the operation that follows them. */
   afterOperations(count: number, then: () => void): void {
     this.#operationsLeft = count;
     this.#onLastOperation = then;

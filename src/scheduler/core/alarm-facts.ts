@@ -8,6 +8,7 @@ import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 import type { Starts } from './starts.js';
 
+/** A summary of one dead letter or one leased run. */
 export interface RunFact {
   readonly run: number;
   readonly appId: number;
@@ -26,13 +27,16 @@ export interface RunFact {
   readonly isWaiting: boolean;
 }
 
-/** A summary of one ready queue. An app has at least one such queue for each processor in use. */
+/**
+ * A summary of one ready queue. It also counts the runs that have left the queue but haven't started (see
+ * `Starts.eachUnstarted`). An app has one or more ready queues for each processor in use.
+ */
 export interface QueueFact {
   readonly appId: number;
   readonly processor: string;
   readonly ready: number;
   readonly oldestDueMs: number;
-  /** True if a worker that has this processor is connected. */
+  /** True if a worker that can take this queue's runs is connected. */
   readonly hasWorker: boolean;
 }
 
@@ -63,8 +67,10 @@ export class AlarmFacts {
   }
 
   /**
-   * Returns a dead letter's status. `dropped` means that it was discarded, was evicted to make room for newer dead
-   * letters, or is no longer known.
+   * Returns the status of a run that was a dead letter:
+   * - `dead`: it still is one.
+   * - `replayed`: a RunReplay record has created a new run from it.
+   * - `dropped`: it was discarded, or dropped to make room for newer dead letters, or is no longer in memory.
    */
   fateOf(run: number): 'dead' | 'replayed' | 'dropped' {
     const { runs } = this.#state;
@@ -96,8 +102,8 @@ export class AlarmFacts {
   }
 
   /**
-   * Yields the jobs that recently missed or skipped a scheduled run. Omits jobs with nothing scheduled, such as paused
-   * jobs.
+   * Yields the jobs whose latest fire was skipped or had missed fires merged into it. Omits jobs without a next fire,
+   * such as paused jobs.
    */
   *missedJobs(): IterableIterator<Job> {
     for (const job of this.#state.jobs.missed) if (job.nextFireMs !== undefined) yield job;

@@ -16,7 +16,10 @@ const plainColumns = [
   'due', 'waitsSince', 'created', 'lease', 'started', 'cause',
   'state', 'priority', 'attempts', 'lost', 'abandoned', 'flags', 'traits',
 ] as const;
-/** These columns contain indexes, which are different in each process. */
+/**
+ * These columns contain indexes into other tables, such as the job table. The same entry can have a different index in
+ * each process, so `restoreRuns` translates the saved indexes.
+ */
 const indexColumns = ['queue', 'spec', 'policy', 'worker', 'job'] as const;
 /** The columns of `SavedState.runs`. Their order is part of the format: add new ones at the end. */
 const savedColumns = ['id', ...plainColumns, ...indexColumns, 'argumentsAt', 'endedMs', 'fireMs'] as const;
@@ -102,9 +105,11 @@ function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
 }
 
 /**
- * Saves the order of due, dead and ended runs. Enqueuing the due runs in the saved order rebuilds each queue. A run
- * with a concurrency or rate limit needs a permit (see gates.ts). Runs that held one are listed before runs that waited
- * for one, so the same runs get the permits again.
+ * Returns three lists of run ids for a checkpoint: due runs, dead letters and other ended runs, each in its current
+ * order. Enqueuing the due runs in the saved order rebuilds each queue.
+ *
+ * A run with a concurrency or rate limit needs a permit (see gates.ts). Runs that hold a permit are listed before runs
+ * that wait for one, so that the same runs get the permits after a restore.
  */
 export function savedOrder({ runs, deadLetters, ended }: ShardState, rows: Uint32Array): taskd.SavedOrder.$Properties {
   const stages: number[][] = [[], [], [], []];
@@ -139,7 +144,8 @@ export function restoreOrder(state: ShardState, waiting: RunWaiting, order: task
   }
   for (const id of unpackNumbers(order.ended)) state.ended.add(runs.find(id));
   for (const row of relations.groups.keys()) if (runs.hasTrait(row, Trait.PARENT)) relations.undecided.add(row);
-  // Delays and retries get their timers from `RunWaits.activate`.
+  // Set the timers of runs that wait for a wall-clock time. Skip runs that wait for a submit delay or a retry backoff:
+  // they get their timers from `RunWaits.activate`.
   runs.each((row) => {
     if (runs.state.get(row) !== RunState.SCHEDULED || runs.waitsSince.get(row) !== 0) return;
     if (runs.hasFlag(row, Flag.PARKED | Flag.INVALID) || runs.hasPlace(row, Place.HELD)) return;

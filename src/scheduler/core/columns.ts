@@ -7,18 +7,23 @@ const chunkShift = 13;
 export const chunkRows: number = 1 << chunkShift;
 const rowMask = chunkRows - 1;
 /**
- * A shared, read-only placeholder for all-zero chunks. It saves memory, since waiting runs leave several columns at 0.
+ * A shared, read-only placeholder for all-zero chunks of a `DoubleColumn`. It saves memory, because several columns are
+ * 0 for all runs that are still waiting.
  */
 const noDoubles = new Float64Array(chunkRows);
 /** A shared, read-only placeholder for chunks in which every value is -1. */
 export const minusOnes: Float64Array = new Float64Array(chunkRows).fill(-1);
+/** Like `noDoubles`, for a `WordColumn`. */
 const noWords = new Uint32Array(chunkRows);
 
 export class DoubleColumn {
   readonly #chunks: Float64Array[] = [];
   readonly #blank: Float64Array;
 
-  /** `blank` is a chunk filled with the column's default value. A chunk is allocated only when another value is set. */
+  /**
+   * `blank` is a shared chunk filled with the column's default value. It stands in for each new chunk, until `set`
+   * stores a non-default value in that chunk.
+   */
   constructor(blank: Float64Array = noDoubles) {
     this.#blank = blank;
   }
@@ -68,6 +73,7 @@ export class OptionalColumn {
   }
 }
 
+/** A column of unsigned 32-bit integers. */
 export class WordColumn {
   readonly #chunks: Uint32Array[] = [];
 

@@ -5,15 +5,20 @@ const windowMs = 100;
  * Limits how many leases a worker, or one of its processors, may have at the same time. A *slot* is the capacity to
  * execute one attempt at a time.
  *
- * The limit is one lease per slot, plus one lease for each attempt that ended in the last 100 ms or so. So if runs are
- * short, the worker already has its next runs when a slot becomes free. If runs are long, they wait at the scheduler,
- * which can give them to any worker. A lease stops counting toward the limit as soon as the worker's report arrives,
- * before that report is on disk.
+ * The limit is one lease per slot, plus one extra lease for each attempt that ended in roughly the last 100 ms. Extra
+ * leases never raise the total above `max`. If runs are short, many end in that time, so the worker already has its
+ * next runs when a slot becomes free. If runs are long, few end in that time, so the next runs stay at the scheduler,
+ * which can give them to any worker.
+ *
+ * A lease stops counting toward the limit as soon as the worker's report arrives, before that report is on disk.
  */
 export class Credit {
   readonly #slots: number;
   readonly #max: number;
-  /** The effective number of slots. Drops below `#slots` when the worker returns leases. */
+  /**
+   * The *slot limit*: how many slots count toward the lease limit. Drops below `#slots` when the worker returns leases
+   * that it couldn't start.
+   */
   #slotLimit: number;
   #ends = 0;
   #previousEnds = 0;

@@ -11,8 +11,8 @@ export class DeadLetters {
   readonly #runs: RunTable;
   readonly #max: number;
   /**
-   * Ids of the dead letters, oldest first. When a dead letter is replayed, its id stays here until `#leave` compacts
-   * the array.
+   * Ids of the dead letters, oldest first. Entries before `#first` are obsolete. The id of a run that is no longer a
+   * dead letter stays here until `#leave` compacts the array.
    */
   #ids: number[] = [];
   #first = 0;
@@ -30,7 +30,8 @@ export class DeadLetters {
   }
 
   /**
-   * Adds a run. If there are now too many dead letters, drops the oldest one and returns its row. Otherwise returns 0.
+   * Adds a dead letter. If there are now too many, drops the oldest one and returns the row of the dropped run.
+   * Otherwise returns 0.
    */
   add(row: number): number {
     this.#ids.push(this.#runs.id.get(row));
@@ -44,7 +45,10 @@ export class DeadLetters {
     }
   }
 
-  /** Records that a dead letter was replayed or discarded. Set the run's flag first. */
+  /**
+   * Call this when a client has replayed or discarded a dead letter. Set `Flag.REPLAYED` or `Flag.DROPPED` on the run
+   * first, because compaction uses these flags to find the ids to remove.
+   */
   removed(): void {
     this.#leave();
   }

@@ -25,8 +25,9 @@ export function freeArguments({ runs, arguments: cache, traces }: ShardState, ro
 }
 
 /**
- * Adds a run to `state.ended`, and evicts the oldest runs if that buffer is over its limit. A run that hasn't been
- * written to the history yet is evicted only when the buffer reaches twice its limit.
+ * Adds a run to `state.ended`, and evicts the oldest runs from memory if that buffer is over its limit. If this process
+ * writes the history, a run that isn't in the history yet is evicted only when the buffer reaches twice its limit. With
+ * `state.keepsAll`, such a run is never evicted.
  */
 export function rememberEnded(state: ShardState, row: number): void {
   const { runs, ended, keptAfter, evicted } = state;
@@ -36,8 +37,8 @@ export function rememberEnded(state: ShardState, row: number): void {
   for (let i = 0; i < 2 && ended.excess > 0; i++) {
     const { oldest } = ended;
     const cause = runs.cause.get(oldest);
-    // Use `>=`, because one record can end several runs. Some runs that ended at offset `keptAfter` may not be in the
-    // history yet.
+    // The history has been written up to a run that ended at offset `keptAfter`. The same record may have ended other
+    // runs that are not in the history yet, so compare with `>=`.
     if (cause >= keptAfter && (state.keepsAll || !ended.isDouble)) return;
     if (cause >= evicted.cause) {
       evicted.run = cause > evicted.cause ? runs.id.get(oldest) : Math.max(evicted.run, runs.id.get(oldest));

@@ -182,6 +182,7 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   return reader.isWhole;
 }
 
+/** Encodes RunLeased and RunReport records. */
 export class HotWriter {
   readonly #fields = new FieldWriter();
 
@@ -208,7 +209,7 @@ export class HotWriter {
     return fields.finish();
   }
 
-  /** `retryAfterMs`: -1 for none. */
+  /** Encodes a RunReport. Pass -1 as `retryAfterMs` to omit that field. */
   report(
     run: number,
     token: number,
@@ -234,7 +235,10 @@ export class HotWriter {
     return fields.finish();
   }
 
-  /** Encodes a worker's report. If the result is too large for the log, the record says that the attempt has failed. */
+  /**
+   * Encodes a worker's report as a RunReport. If the result is too large for the log, omits it and reports the attempt
+   * as failed.
+   */
   workerReport(report: taskd.IRunReport): Uint8Array {
     const result = report.result ?? noBytes;
     const isTooLarge = result.length > runArgumentsBytesMax;

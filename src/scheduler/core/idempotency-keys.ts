@@ -2,16 +2,25 @@ import type { taskd } from '../../wire/generated/messages.js';
 import { packNumbers, unpackNumbers } from './packed-numbers.js';
 import type { RunTable } from './run-table.js';
 
-/** Maximum number of keys per app. Never change it: replay refuses runs above this limit, so old logs depend on it. */
+/**
+ * Maximum number of keys per app. Never change it. Replay refuses a run whose key would exceed this limit, so another
+ * limit would change the meaning of old logs.
+ */
 export const idempotencyKeysMax = 2_000_000;
-/** Minimum number of recent duplicates to remember, so that their clients can look up the original run. */
+/**
+ * `Duplicates` remembers at least this many of the latest duplicate records, so that a client that wrote one can look
+ * up the original run.
+ */
 const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
 const savedKeysMax = 8_192;
 
 interface Holder {
   readonly run: number;
-  /** The append time at which the key's period ends. */
+  /**
+   * The run holds the key at least until this append time. It is the append time of the run's submit plus the *key's
+   * period*, `RunSubmit.idempotency_ms`. 0 if that period is 0.
+   */
   readonly untilMs: number;
 }
 
@@ -19,8 +28,9 @@ interface Holder {
 export class IdempotencyKeys {
   readonly #runs: RunTable;
   readonly #holders = new Map<string, Holder>();
+  /** The position in `#holders` at which `add` continues to look for expired keys. */
   #cursor: Iterator<[string, Holder]> = this.#holders.entries();
-  /** Number of keys before the cursor. */
+  /** Number of keys before `#cursor`. A checkpoint saves this number to restore the cursor's position. */
   #passed = 0;
 
   constructor(runs: RunTable) {
@@ -82,7 +92,10 @@ export class IdempotencyKeys {
   }
 }
 
-/** Maps the offset of each recent duplicate record to the id of the run that the original record created. */
+/**
+ * Maps the offset of each recent duplicate record to the id of the original run. A *duplicate* is a request that
+ * created no run, because an existing run has the same idempotency key or is a backfill of the same fire.
+ */
 export class Duplicates {
   #newer = new Map<number, number>();
   #older = new Map<number, number>();

@@ -6,7 +6,7 @@ import type { Zone } from '../../timer/zone-offsets.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { lastDateMs } from '../../wire/policy-rules.js';
 
-/** `next` returns the first time of the schedule after `afterMs`, or undefined if there is none. */
+/** A series of fire times. `next` returns the first one after `afterMs`, or undefined if there is none. */
 export interface Schedule {
   next(afterMs: number): number | undefined;
 }
@@ -31,8 +31,10 @@ export function isSameSchedule(a: taskd.JobPut, b: taskd.JobPut): boolean {
 }
 
 /**
- * Returns the schedule of a job, or undefined if it has none. `cron` is the schedule of its cron expression. A job with
- * `afterEndMs` has no fixed times, so its schedule matches every millisecond that its start, end and calendars allow.
+ * Returns the schedule of a job, or undefined if it has none. `cron` is the schedule of the job's cron expression.
+ *
+ * A job with `afterEndMs` fires that long after its last run has ended, so it has no fixed times. Its schedule contains
+ * every millisecond that the job's start, end and calendars allow.
  */
 export function scheduleOf(
   put: taskd.JobPut,
@@ -75,8 +77,8 @@ export function remembering(schedule: Schedule): Schedule {
 }
 
 /**
- * Returns `atMs` unless a calendar excludes its day. In that case, returns the next local midnight or the next change
- * of the zone's UTC offset, whichever comes first.
+ * Returns `atMs` if no calendar excludes its local day. Otherwise returns the next time to check: the next local
+ * midnight or the next change of the zone's UTC offset, whichever comes first. That time may be excluded too.
  */
 function firstAllowed(atMs: number, zone: Zone, excluded: readonly ReadonlySet<number>[]): number {
   const sec = Math.floor(atMs / 1_000);

@@ -23,7 +23,7 @@ export class OffsetIndex {
   readonly #sparseOffsets = new SortedSet<number>();
   #lastNumber = -1;
   #lastPage: Page | undefined;
-  /** Number of the highest page. It is still being filled, so it is never moved to the hash table. */
+  /** The highest page number so far. That page is still being filled, so its entries stay out of the hash table. */
   #highest = -1;
   #size = 0;
 
@@ -73,7 +73,7 @@ export class OffsetIndex {
 
   /** Visits the rows of the offsets below `before`, highest offset first. Stops when the callback returns false. */
   walkDown(before: number, each: (row: number) => boolean): void {
-    // Pages are added in ascending order.
+    // Pages are added to the map in ascending order, so reversing its keys puts the highest page first.
     const starts = [...this.#pages.keys()].reverse();
     const sparse = this.#sparseOffsets.below(before);
     let next = sparse.next().value;

@@ -6,12 +6,15 @@
  *
  * | token                      | meaning                                                    |
  * | -------------------------- | ---------------------------------------------------------- |
- * | 4 × zigzag(difference)     | one number                                                 |
- * | 4 × zigzag(difference) + 2 | a count follows: how many times the difference repeats     |
+ * | 4 × zigzag(difference)     | one number: the previous number plus the difference        |
+ * | 4 × zigzag(difference) + 2 | a count follows: that many numbers have this difference    |
  * | 1                          | the number itself follows, as a little-endian double       |
  */
 
-/** Larger differences don't fit into a token of 31 bits. */
+/**
+ * If the absolute difference is this large or larger, the number is stored as a double. This keeps each token within 31
+ * bits.
+ */
 const differenceMax = 2 ** 27;
 const numberBytesMax = 9;
 

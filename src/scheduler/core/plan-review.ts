@@ -1,11 +1,11 @@
 import type { JobPlanner } from './job-planner.js';
 import type { Job, JobTable } from './job-table.js';
 
-/** The jobs are reviewed after the wall clock was set back by more than this. */
+/** If the wall clock is set back by more than this, all jobs are reviewed. */
 const setBackMs = 1_000;
 /** The review skips jobs that are due within this time. */
 const soonMs = 60_000;
-/** Maximum number of jobs per call of `corrections`. */
+/** Maximum number of jobs whose next fire is recomputed in one call of `corrections`. */
 const jobsMax = 100;
 
 export interface Correction {
@@ -27,7 +27,7 @@ export class PlanReview {
   #epoch = -1;
   /** Wall clock minus monotonic clock. */
   #offsetMs = 0;
-  /** True if jobs remain to be checked, so `corrections` must be called again soon. */
+  /** True if the last call of `corrections` stopped at `jobsMax`. The caller must then call it again soon. */
   hasMore = false;
 
   constructor(jobs: JobTable, planner: JobPlanner) {
@@ -35,7 +35,10 @@ export class PlanReview {
     this.#planner = planner;
   }
 
-  /** Call this before each decision. */
+  /**
+   * Starts a review of all jobs if the shard's epoch has changed or the wall clock was set back. Call this before each
+   * call of `corrections`.
+   */
   observe(epoch: number, wallMs: number, monoMs: number): void {
     const offsetMs = wallMs - monoMs;
     if (epoch !== this.#epoch || offsetMs < this.#offsetMs - setBackMs) {
@@ -46,8 +49,8 @@ export class PlanReview {
   }
 
   /**
-   * Returns jobs that must fire earlier than planned. A job is left for a later call if it has an undecided proposal,
-   * or a decision that hasn't been read back yet.
+   * Continues the review, and returns the jobs that must fire earlier than planned. A job is left for a later call if
+   * it has an undecided proposal, or if the owner's decision about it hasn't been read back from the log yet.
    */
   corrections(wallMs: number): Correction[] {
     const found: Correction[] = [];

@@ -15,8 +15,8 @@ export class LogClock {
 
   batchRead(appendMs: number, monoMs: number): void {
     this.monoMs = monoMs;
-    // Keep the largest clock difference. It comes from the batch with the shortest read delay, so it is the most
-    // accurate.
+    // A delay between appending and reading a batch makes `offsetMs` too small, so the largest value is the most
+    // accurate. Accept a smaller value only if the broker's clock was set back.
     const offsetMs = appendMs - monoMs;
     if (offsetMs > this.#offsetMs || offsetMs < this.#offsetMs - setBackMs) this.#offsetMs = offsetMs;
   }
@@ -68,8 +68,8 @@ export class RateWindow {
 
   #expire(nowMs: number): void {
     const times = this.#times;
-    // If the clock was set back, clamp future times to now. Otherwise they would use up the rate until the clock caught
-    // up.
+    // If the clock was set back, some lease times are in the future. Clamp them to now. Otherwise these leases would
+    // count against the rate limit until the clock had caught up with them.
     if ((times.at(-1) ?? 0) > nowMs + setBackMs) {
       for (let i = times.length - 1; i >= this.#first && times[i]! > nowMs; i--) times[i] = nowMs;
     }

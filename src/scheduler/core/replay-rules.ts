@@ -6,18 +6,21 @@
 
 /** The rules of the first release. Also the default if an Acquire record doesn't specify `rules`. */
 export const replayRulesFirst = 1;
-/** Adds cron dialects and the state TIMED_OUT, and changes pauses and retries of jobs. */
+/**
+ * Adds cron dialects and the state TIMED_OUT. A JobPut no longer ends a pause made by JobPause. A run that waits for a
+ * retry lets other runs of its job go first.
+ */
 export const replayRulesDialects = 2;
 /** Adds LeaseBegun. */
 export const replayRulesBegun = 3;
 /**
- * Adds request ids. The key of a client's record is its request id. If several records have the same id, only the first
- * one takes effect.
+ * Adds request ids. A client puts the request id in the key of its log record. If several records have the same id,
+ * only the first one takes effect.
  */
 export const replayRulesRequests = 4;
 /** Adds arguments and results that are artifacts. */
 export const replayRulesArtifacts = 5;
-/** Adds policies of jobs and runs, idempotency keys, parts, calendars, and limits and deletion of apps. */
+/** Adds job and run policies, idempotency keys, parts, calendars, app limits and app deletion. */
 export const replayRulesPolicies = 6;
 /** Adds the records with which the log is cleaned. See ../cleaner.ts. */
 export const replayRulesCheckpoints = 7;

@@ -12,7 +12,7 @@ const jobsMax = 100;
 /** Upper bounds of the histogram buckets. One extra bucket holds all larger values. */
 export const bucketsMs: readonly number[] = [10, 100, 1_000, 10_000, 60_000, 600_000, 3_600_000];
 
-/** A histogram of times. */
+/** A histogram of durations. */
 export class Times {
   readonly counts: Float64Array = new Float64Array(bucketsMs.length + 1);
   sumMs = 0;
@@ -34,17 +34,20 @@ export class Times {
   }
 }
 
-/** Statistics of the runs of one job. If `job` is undefined, they cover the app's runs that belong to no job. */
+/**
+ * Statistics of the runs of one job. If `job` is undefined, they cover the app's other runs: those without a job, and
+ * those whose job has no statistics of its own (see `jobsMax`).
+ */
 export class JobStats {
   readonly app: App;
   readonly job: Job | undefined;
   /** Number of ended runs by state. */
   readonly ended: Float64Array = new Float64Array(RunState.REFUSED + 1);
-  /** Duration of each ended run's last attempt. */
+  /** Duration of the last attempt of each run that ended as SUCCEEDED, DEAD or TIMED_OUT. */
   readonly durations: Times = new Times();
-  /** How long each ended run's last attempt waited for a worker. */
+  /** For each run in `durations`, the time from when its last attempt was due until it got its lease. */
   readonly delays: Times = new Times();
-  /** Number of attempts whose workers disappeared. */
+  /** Number of attempts that were lost because their worker disappeared or was stopped. */
   lost = 0;
 
   constructor(app: App, job: Job | undefined) {
@@ -102,7 +105,7 @@ export class RunStats {
     stats.delays.add(Math.max(0, startedMs - runs.due.get(row)));
   }
 
-  /** Counts an attempt whose worker disappeared. */
+  /** Counts an attempt that was lost because its worker disappeared or was stopped. */
   lost(row: number): void {
     const stats = this.#of(row);
     stats.lost++;

@@ -18,7 +18,10 @@ export class RunWaiting {
     this.turns = new JobTurns(state);
   }
 
-  /** Makes a due run READY, or *parks* it: queues it behind another run of the same job. Only the owner calls this. */
+  /**
+   * Call this when a run's timer expires. Makes the run READY, unless another run of its job has the turn (see
+   * job-turns.ts). In that case, *parks* the run: queues it until it gets the turn. Only the owner calls this.
+   */
   due(row: number): void {
     this.#state.runs.timer.set(row, 0);
     if (this.turns.request(row)) this.#makeReady(row);
@@ -39,7 +42,7 @@ export class RunWaiting {
     this.turns.request(queued);
   }
 
-  /** Holds a parent run that is due until its parts have ended. */
+  /** Keeps a due parent run SCHEDULED until its parts have ended. */
   hold(row: number): void {
     this.setState(row, RunState.SCHEDULED);
     this.#state.runs.setPlace(row, Place.HELD);
@@ -51,7 +54,10 @@ export class RunWaiting {
     if (next !== 0) this.startSoon(next, this.#state.runs.due.get(next));
   }
 
-  /** Makes the run READY unless it is parked. Never waits, even if a clock change has put `dueMs` in the future. */
+  /**
+   * Makes the run READY at once, and records `dueMs` as its due time. Sets no timer, even if a clock change has put
+   * `dueMs` in the future. A parked run, or a parent that waits for its parts, becomes SCHEDULED instead.
+   */
   startSoon(row: number, dueMs: number): void {
     const { runs } = this.#state;
     runs.due.set(row, dueMs);
@@ -59,7 +65,10 @@ export class RunWaiting {
     else this.#makeReady(row);
   }
 
-  /** Schedules the run for `dueMs` on the owner's wall clock. */
+  /**
+   * Makes the run wait until the owner's wall clock reaches `dueMs`. If `dueMs` is not after `appendMs`, the append
+   * time of the record being replayed, the run is due at once.
+   */
   waitUntil(row: number, dueMs: number, appendMs: number): void {
     const { runs, wheel } = this.#state;
     runs.due.set(row, dueMs);

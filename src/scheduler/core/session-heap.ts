@@ -4,9 +4,11 @@ import type { Session } from './session.js';
 const closedMin = 16;
 
 /**
- * The sessions that can accept runs from one ready queue, in a binary heap. The session with the lowest rank is at the
- * top: it has received the fewest runs relative to its weight. Each lease raises the rank of its session. The heap
- * caches the ranks, and refreshes a stale rank only when its session reaches the top.
+ * The sessions that can accept runs from one ready queue, in a binary heap. The session with the lowest `Session.rank`
+ * is at the top and gets the next run. Each lease raises the rank of its session by 1 / weight.
+ *
+ * The heap caches the ranks. If a rank has risen, the cached value is updated only when the session reaches the top. If
+ * a rank has dropped, the caller must call `lowered`.
  */
 export class SessionHeap {
   #sessions: Session[] = [];
@@ -30,8 +32,8 @@ export class SessionHeap {
   }
 
   /**
-   * Call this when a session in this heap was closed. The session stays in the heap until it reaches the top, or until
-   * more than half of the sessions are closed.
+   * Call this when a session in this heap was closed. The session stays in the heap until `pick` finds it at the top,
+   * or until the heap is rebuilt (see `closedMin`).
    */
   closed(): void {
     if (++this.#closed <= this.#sessions.length / 2 + closedMin) return;

@@ -3,8 +3,8 @@ import { Flag } from './run-table.js';
 import type { ShardState } from './shard-state.js';
 
 /**
- * The position of an ended run: the offset of the record that ended it, and the run's id. One record can end several
- * runs, for example if a job is deleted.
+ * The position of an ended run in the order in which runs ended. `cause` is the offset of the record that ended the
+ * run. `run` is the run's id. It breaks ties, because one record can end several runs, for example if a job is deleted.
  */
 export interface EndPosition {
   readonly cause: number;
@@ -25,8 +25,8 @@ export class UnwrittenRuns {
   }
 
   /**
-   * Keeps a run in memory if it ended after the offset `cause`. If the number of ended runs in memory reaches twice its
-   * usual limit, the oldest are evicted anyway.
+   * From now on, keeps in memory all runs that ended at or after the log offset `cause`. If the number of ended runs in
+   * memory reaches twice its usual limit, the oldest are evicted anyway.
    */
   keepAfter(cause: number): void {
     this.#state.keptAfter = cause;
@@ -56,8 +56,8 @@ export class UnwrittenRuns {
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
-      // An UNLISTED run is a dead letter that was replayed or dropped. It joined the list `ended` at that moment, not
-      // when it finished, so it is out of order. Keep walking: unwritten runs may come before it in the list.
+      // An UNLISTED run is a former dead letter. It joined the list `ended` when it stopped being a dead letter, not
+      // when it ended, so it is out of order. Keep walking: unwritten runs may come before it in the list.
       return at >= cause || runs.hasFlag(row, Flag.UNLISTED);
     };
     ended.walkBack(visit);
