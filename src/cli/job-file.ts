@@ -27,7 +27,7 @@ export interface JobFileEntry {
   readonly job: JobDefinition;
   /**
    * True if the entry says `dialect: format-1`. This is the cron dialect of jobs that the first release of taskd
-   * created. The entry must have the job's current cron expression and zone.
+   * created. It is accepted only for an existing job of that dialect whose cron expression and zone stay the same.
    */
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */
@@ -50,7 +50,10 @@ const base64 = one((text) => {
 
 const names = settingNames('job');
 
-/** Reads the short form of a setting. A list may also be written as on the command line. */
+/**
+ * Returns the reader for the short form of a setting. A setting that is a list accepts a YAML list, a single mapping,
+ * or one string in the syntax of the command line.
+ */
 function readerOf({ parse, parseEntry, fromFields }: Form): SettingReader {
   return (value, note) => {
     const read = (each: unknown, parseText: Form['parse']): unknown =>
@@ -100,7 +103,7 @@ const jobs: EntryKind = {
   },
 };
 
-/** The parsed settings of an entry that `entryOf` handles itself. */
+/** The fields of an entry that `entryOf` reads directly. It reads the other settings with `valueIn`. */
 interface JobSettings {
   readonly app: string;
   readonly name: string;
@@ -143,7 +146,7 @@ function valueIn({ settings, place }: ListEntry, key: string): unknown {
   if (settings[key] !== undefined) {
     throw new InvalidArgumentError(`${place}: ${key} and ${option} mean the same: remove one of them`);
   }
-  // `taskctl jobs get` prints 0 or an empty list if the job has the default.
+  // In the printed form, an empty list means the default. So does 0 for the attempts and the timeout.
   const isDefault = Array.isArray(printed)
     ? printed.length === 0
     : printed === 0 && (key === 'attempts' || key === 'timeout');
@@ -168,7 +171,8 @@ function entryOf(entry: ListEntry): JobFileEntry {
     processor,
     ...clientOptions(values, names),
     ...(payload === undefined ? {} : { arguments: payload }),
-    // `jobs get` prints both the arguments and their digest. Prefer the arguments, which the user may have edited.
+    // `jobs get` can print both the arguments and their digest (`argumentsArtifact`). Prefer the arguments, because the
+    // user might have edited them.
     ...(payload === undefined && rest.argumentsArtifact ? { argumentsArtifact: rest.argumentsArtifact } : {}),
     ...(paused === undefined ? {} : { paused }),
   };

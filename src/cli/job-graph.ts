@@ -8,21 +8,21 @@ import { referenceText } from './job-settings.js';
 import { printable } from './output.js';
 
 export interface GraphNode extends JobAddress {
-  /** The job's name. Includes the app if the job belongs to a different app than the graph. */
+  /** The job's name. It includes the job's app if that isn't the app passed to `loadGraph`. */
   readonly label: string;
   readonly upstream: readonly JobAddress[];
-  /** Undefined if the job doesn't exist, or if the token may not view its app. */
+  /** Undefined if the job doesn't exist, or if the caller's token has no right to view the job's app. */
   readonly job: Job | undefined;
   readonly lastRun: Run | undefined;
-  /** The state of the last run, or why there is none. */
+  /** Text to display: the state of the last run, or why no run is shown. Also says if the job is paused. */
   readonly state: string;
 }
 
-/** Loads the jobs of each app once. */
+/** Looks up jobs and their dependencies. Loads the jobs of an app on first use, and caches them. */
 class JobDirectory {
   readonly #client: ControlClient;
   readonly #apps = new Map<string, Map<string, Job> | undefined>();
-  /** For each job: the jobs of the loaded apps that run after it. */
+  /** For each `jobKey`: the jobs that list this job in `after`. Covers only the apps loaded so far. */
   readonly #followers = new Map<string, JobAddress[]>();
 
   constructor(client: ControlClient, app: string, jobs: readonly Job[]) {
@@ -30,7 +30,7 @@ class JobDirectory {
     this.#add(app, jobs);
   }
 
-  /** The jobs of an app by name. Undefined if the token may not view the app. */
+  /** The jobs of an app by name. Undefined if the caller's token has no right to view the app. */
   async jobsOf(app: string): Promise<ReadonlyMap<string, Job> | undefined> {
     try {
       if (!this.#apps.has(app)) this.#add(app, await this.#client.jobs.list(app));
@@ -63,8 +63,9 @@ class JobDirectory {
 }
 
 /**
- * Returns the job `name` with all its upstream and downstream jobs, upstream jobs first. Without `name`, does this for
- * every job of the app that is connected to another job.
+ * Returns the job `name`, the jobs that it depends on (upstream), and those that depend on it (downstream), directly or
+ * indirectly. Without `name`, starts from every job of the app that has an upstream or downstream job. In the result,
+ * each job comes after its upstream jobs.
  */
 export async function loadGraph(client: ControlClient, app: string, name?: string): Promise<GraphNode[]> {
   const jobs = await client.jobs.list(app);
@@ -123,7 +124,7 @@ function colorOf({ lastRun }: GraphNode): string {
   return lastRun.endedMs === 0 ? '#fdf0c2' : '#f8d0d0';
 }
 
-/** The lines of a DOT file. Nodes have generated ids, so names appear only in labels. */
+/** The lines of a Graphviz DOT file. Nodes have generated ids, so job names need escaping only in labels. */
 export function dotLines(nodes: readonly GraphNode[]): string[] {
   // Graphviz expands backslash sequences and HTML entities in labels.
   const escaped = (text: string): string => printable(text, ' ').replace(/["\\]/g, '\\$&').replaceAll('&', '&amp;');
@@ -141,7 +142,7 @@ export function dotLines(nodes: readonly GraphNode[]): string[] {
 
 /** The lines of a Mermaid flowchart. */
 export function mermaidLines(nodes: readonly GraphNode[]): string[] {
-  // Mermaid reads HTML and Markdown in labels. It shows `#35;` as the character with that decimal code.
+  // Mermaid interprets HTML and Markdown in labels, so write special characters as decimal codes: `#` becomes `#35;`.
   const escaped = (text: string): string =>
     printable(text, ' ').replace(/[^\p{L}\p{N} /-]/gu, (character) => `#${character.codePointAt(0)};`);
   return [

@@ -18,7 +18,10 @@ export function changedJobColumns(nowMs: number, jobs: readonly Job[] = []): Col
   return [...firstColumns(jobs), ['NEXT', (job) => next(job, nextFire(job, nowMs) || '-')], ...lastColumns];
 }
 
-/** The schedule column is titled CRON unless a job has another kind of schedule. Scripts may rely on that title. */
+/**
+ * The columns before NEXT. The schedule column is titled CRON, because scripts might rely on that title. It is titled
+ * SCHEDULE only if one of `jobs` has another kind of schedule.
+ */
 function firstColumns(jobs: readonly Job[]): Column<Job>[] {
   return [
     ['APP', (job) => job.app],
@@ -105,8 +108,8 @@ function policyJson(job: Job): Record<string, unknown> {
 }
 
 /**
- * True if the arguments survive a round trip through the JSON output. False if they aren't JSON. Also false for JSON
- * null, because the output uses null for "no arguments".
+ * True if the arguments can be restored from their value in the JSON output, which requires that they are empty or
+ * JSON. False for JSON null, because the output uses null for "no arguments".
  */
 export function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;

@@ -1,6 +1,7 @@
 /**
- * Reads and writes JSON without loss of precision. `JSON.parse` turns 1234567890123456789 into 1234567890123456768. So
- * taskctl sends arguments exactly as they were typed, and prints numbers exactly as they are stored.
+ * Reads and writes JSON without loss of precision. `JSON.parse` would turn 1234567890123456789 into
+ * 1234567890123456768. With this module, taskctl sends arguments exactly as they were typed, and prints numbers exactly
+ * as they are stored.
  */
 import { InvalidArgumentError } from 'commander';
 import { parse, stringify } from 'lossless-json';
@@ -10,8 +11,8 @@ import { readTextFile } from './text-file.js';
 import { undamaged } from './typed-text.js';
 
 /**
- * Characters that can change the state of a terminal, or that some programs treat as line breaks. `jsonText` escapes
- * them, which is safe because JSON allows them only inside strings.
+ * Characters that can change the state of a terminal, or that some programs treat as line breaks. `jsonText` replaces
+ * them with `\u` escapes. In JSON they can occur only inside strings, so this doesn't change the value.
  */
 const unsafe: RegExp = /[\u007f-\u009f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
@@ -53,7 +54,8 @@ export function payloadValue(bytes: Uint8Array): unknown {
 }
 
 /**
- * Parses `--args`: JSON, `@FILE` for a file with JSON, or `-` for standard input. Returns the text unchanged, as UTF-8.
+ * Parses `--args`: JSON, `@FILE` for a file with JSON, or `-` for standard input. Returns the JSON text as UTF-8,
+ * trimmed but otherwise unchanged.
  */
 export function parseArguments(text: string): Uint8Array {
   const typed = text.trim();
@@ -64,7 +66,7 @@ export function parseArguments(text: string): Uint8Array {
   return checkedJson(undamaged(text), '');
 }
 
-/** Returns `text` as UTF-8. If it is not JSON, throws an error that begins with `where`. */
+/** Returns the trimmed `text` as UTF-8. If it is not JSON, throws an error whose message begins with `where`. */
 export function checkedJson(text: string, where: string): Uint8Array {
   const json = text.trim();
   if (json === '') throw new InvalidArgumentError(`${where}it is empty.`);

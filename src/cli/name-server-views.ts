@@ -5,7 +5,7 @@ import { taskd } from '../wire/generated/messages.js';
 
 export type OwnerStateText = 'self' | 'alive' | 'suspect' | 'gone' | 'hidden' | 'left' | 'unknown';
 
-/** The state of the name server `owner`, as seen by the responding name server. */
+/** The state of the name server whose node id is `owner`, as seen by the name server that answered the request. */
 export interface OwnerView {
   readonly owner: string;
   readonly state: OwnerStateText;
@@ -21,13 +21,16 @@ export interface NameServerView {
   readonly nodeId: string;
   readonly incarnation: number;
   readonly isReady: boolean;
+  /** True if this name server can't reach a majority of the cluster. */
   readonly isFrozen: boolean;
+  /** True shortly after the whole cluster has started, when some clients might not have registered yet. */
   readonly isCold: boolean;
   readonly sessions: number;
   /** Number of instances that this name server knows, including those registered with its peers. */
   readonly instances: number;
   readonly watchers: number;
   readonly overrides: number;
+  /** Maximum age of this name server's data, or 0 if it is up to date. */
   readonly staleMs: number;
   readonly owners: readonly OwnerView[];
   readonly peers: readonly { readonly address: string; readonly nodeId: string; readonly isConnected: boolean }[];
@@ -39,17 +42,18 @@ export interface ServiceCount {
   readonly service: string;
   readonly instances: number;
   readonly healthy: number;
+  /** True if so many instances look unhealthy that clients use all of them. See nameserver/core/protection.ts. */
   readonly isProtected: boolean;
 }
 
-/** An instance in the list of a name server. */
+/** An instance of a service, as a name server lists it. */
 export interface RegisteredInstance extends Instance {
   /**
    * The name server with which the instance is registered. Empty for a static instance, which is listed in a file and
    * doesn't register.
    */
   readonly owner: string;
-  /** `incarnation.counter`, or `static` for a static instance. */
+  /** The version of the registration, as `INCARNATION.COUNTER`. For a static instance, the text `static`. */
   readonly version: string;
 }
 
@@ -62,7 +66,7 @@ export interface InstanceOverride {
   readonly service: string;
   readonly instanceId: string;
   readonly mode: OverrideModeText;
-  /** 0 means no override: the instance keeps its registered weight. */
+  /** The weight that the operator has set. 0 if the instance keeps the weight with which it registered. */
   readonly weight: number;
   /** When the override was last changed. */
   readonly atMs: number;

@@ -9,7 +9,14 @@ import { type Examination, examineLog, goodBatches } from '../log/examination.js
 import { type ReplicaState, replicaFolder } from '../log/replica-state.js';
 import type { Files } from '../runtime/files.js';
 
-/** The possible states of a log, from best to worst. If several apply, the log gets the worst one. */
+/**
+ * The condition of a log. If several apply, the log gets the first of these:
+ * - `unreadable`: the log can't be read, or can't be repaired.
+ * - `damaged`: records are lost, and no operator has accepted the loss.
+ * - `torn`: the log ends with an interrupted write.
+ * - `gaps`: records are lost, and an operator has accepted the loss.
+ * - `good`: none of the above.
+ */
 export type LogCondition = 'good' | 'torn' | 'gaps' | 'damaged' | 'unreadable';
 
 export interface ExaminedLog {

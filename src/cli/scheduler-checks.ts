@@ -13,8 +13,8 @@ import { checkShardMarks } from '../wire/methods.js';
 const checkMs = 500;
 const probeMs = 1_000;
 /**
- * Consecutive "not ready" checks before a warning is logged. A scheduler is briefly not ready while it takes over
- * shards, which is normal.
+ * A warning is logged after this many consecutive checks find the scheduler not ready. The delay is needed because a
+ * scheduler is briefly not ready while it takes over shards. If no log is reachable, the warning is logged at once.
  */
 const unreadyChecksMin = 10;
 
@@ -23,8 +23,9 @@ export class SchedulerChecks {
   readonly #self: ClientIdentity;
   readonly #scheduler: Scheduler;
   readonly #registry: Registry;
+  /** The alarm raised if the name servers can't be reached, or list no broker. */
   readonly #unregistered: DirectAlarm | undefined;
-  /** Undefined until the scheduler first becomes ready. */
+  /** Whether the previous check counted the scheduler as ready. Undefined until it first becomes ready. */
   #wasReady: boolean | undefined;
   #unreadyChecks = 0;
   #registration: Finding = 'unknown';
@@ -64,11 +65,11 @@ export class SchedulerChecks {
   }
 
   /**
-   * Called while this scheduler can't read its logs. Probes the other schedulers to decide whether this one is cut off,
-   * which means that its state is outdated:
-   * - Another scheduler can read the logs: cut off, because that scheduler has taken over.
-   * - No other scheduler can be reached: probably cut off, so treat it the same way.
-   * - Otherwise the broker is down: not cut off, because no scheduler has a newer state.
+   * Called while this scheduler can't read its logs. Probes the other schedulers to decide whether this one is
+   * *cut off*. That means that another scheduler might have newer state, so this one must reject calls.
+   * - Another scheduler can read the logs: cut off, because that scheduler takes over the shards.
+   * - There are other schedulers, but none can be reached: assume that this one is cut off.
+   * - Otherwise: not cut off. The broker is down or this is the only scheduler, so no scheduler has newer state.
    */
   async #probeOthers(): Promise<void> {
     this.#isProbing = true;
@@ -83,13 +84,16 @@ export class SchedulerChecks {
   async #probe(address: Address): Promise<'reading' | 'waiting' | 'unreachable'> {
     const connection = await dial(this.#runtime, address, this.#self, probeMs).catch(() => undefined);
     if (connection === undefined) return 'unreachable';
-    // The other scheduler must ask the broker to answer this call, so an answer shows that it can reach the broker.
+    // To answer this call, the other scheduler has to ask the broker. So an answer shows that it can reach the broker.
     const answer = await connection.call(checkShardMarks, {}, { deadlineMs: probeMs }).catch(() => undefined);
     connection.close();
     return answer === undefined ? 'waiting' : 'reading';
   }
 
-  /** Returns the result of the previous broker lookup at the name servers, and starts the next lookup. */
+  /**
+   * The check for the alarm `unregistered`. Starts a lookup of the brokers at the name servers, and returns the result
+   * of the previous lookup without waiting. 'bad' means that the name servers can't be reached, or list no broker.
+   */
   #findRegistration(): Finding {
     this.#registry.list(brokerService).then(
       ({ length }) => {

@@ -13,13 +13,16 @@ const weekdays = upTo(0, 6);
 
 export interface CrontabTimes {
   readonly fields: string;
-  /** True if taskd treats the job's times as fixed times of day. This matters when the clocks change. */
+  /**
+   * True if the job's second, minute and hour are numbers or lists of numbers. taskd treats such fixed times of day
+   * specially when the clocks change.
+   */
   readonly isFixedTime: boolean;
 }
 
 /**
- * Tries a few spellings of each field, and keeps the first one for which cron fires at the same times as the job.
- * Throws a Refusal if no spelling does.
+ * Returns crontab time fields that fire at the same times as the job. Tries a few spellings of each field, and keeps
+ * the first that cron reads with the job's meaning. Throws a Refusal if cron can't express the schedule.
  */
 export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): CrontabTimes {
   const rules = dialect === 'format-1' ? readFormat1(cron) : readCron(cron, dialect);
@@ -31,7 +34,8 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
   const [minute, hour, day, month, weekday] = written.length === 5 ? written : written.slice(1);
   const spell = (at: number, name: 'minutes' | 'hours' | 'months', text: string): string => {
     const values = sortedSet(rules[name]);
-    // If the job has no fixed times of day, prefer a leading `*`, which is how cron recognises such jobs.
+    // When the clocks change, cron assumes fixed times of day unless the minute or the hour begins with `*`. So if the
+    // job has no fixed times, prefer `*/5` to `0/5`.
     const starred = rules.isFixedTime ? [] : [text.replace(/^0\//, '*/')];
     const isSame = (each: string): boolean =>
       sortedSet(readByCron(['*', '*', '*', '*', '*'].with(at, each))?.[name] ?? []).join() === values.join();
@@ -44,7 +48,8 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
 
 function dayFields({ isDay }: CronRules, day: string, weekday: string): [string, string] {
   // cron combines the day and the weekday with AND or with OR, so build candidate lists for both cases. For AND, list
-  // the values that fire at least sometimes. For OR, list the values that always fire.
+  // the days on which the job fires for some weekday. For OR, list the days on which it fires for every weekday. Build
+  // the lists of weekdays in the same way.
   const quantifiers = ['some', 'every'] as const;
   const dayLists = quantifiers.map((how) => days.filter((d) => weekdays[how]((w) => isDay(d, w, 31))));
   const weekdayLists = quantifiers.map((how) => weekdays.filter((w) => days[how]((d) => isDay(d, w, 31))));

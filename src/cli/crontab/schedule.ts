@@ -34,8 +34,9 @@ export interface Translation {
 }
 
 /**
- * `seed` determines the values of cronie's random ranges (`a~b`). Throws a Refusal if the schedule is invalid, never
- * fires, or is `@reboot`.
+ * Translates five time fields, or a macro such as `@daily`. cronie (a cron implementation) picks a random value for
+ * `a~b`; here that value is derived from `seed`. Throws a Refusal if the schedule is invalid, never fires, or is
+ * `@reboot`.
  */
 export function translateSchedule(schedule: string, seed: string): Translation {
   if (macros.includes(schedule)) return { cron: schedule, differences: [] };
@@ -45,8 +46,8 @@ export function translateSchedule(schedule: string, seed: string): Translation {
   if (schedule.startsWith('@')) throw new WrongLine(`cron has no ${schedule}`, `write one of ${macros.join(' ')}`);
   const differences: Finding[] = [];
   const texts = schedule.split(' ').map((text, at) => translateField(fields[at]!, text, seed, differences));
-  // If neither day field starts with `*`, cron fires when either one matches. So if one field matches nothing, replace
-  // it with `*`, and only the other field applies.
+  // If neither the day of the month nor the weekday starts with `*`, cron fires when either one matches. If one of them
+  // matches nothing, only the other applies. Replacing the empty field with `*` has the same effect.
   if (texts[2] === '' && /^\w/.test(texts[4]!)) texts[2] = '*';
   if (texts[4] === '' && /^\w/.test(texts[2]!)) texts[4] = '*';
   if (!texts.includes('')) return { cron: texts.join(' '), differences };
@@ -54,7 +55,7 @@ export function translateSchedule(schedule: string, seed: string): Translation {
   throw new Refusal(`${reason}, so the line never fires`, remedy);
 }
 
-/** Returns '' if the field matches nothing. */
+/** Translates one field, and adds notes for the user to `differences`. Returns '' if the field matches nothing. */
 function translateField(field: Field, text: string, seed: string, differences: Finding[]): string {
   const kept: string[] = [];
   for (const [at, item] of text.split(',').entries()) {
@@ -122,7 +123,10 @@ export function differsAtClockChanges(cron: string, zone: string, nowMs: number)
   return changingHours(zone, nowMs).some((hour) => hours.includes(hour));
 }
 
-/** Writes minutes and hours as lists of numbers. Returns undefined if the expression becomes too long for a job. */
+/**
+ * Returns `cron` with its minutes and hours as lists of numbers, so that taskd treats them as fixed times of day.
+ * Returns undefined if the result is too long for a job.
+ */
 export function withListedTimes(cron: string): string | undefined {
   const { minutes, hours } = readCron(cron, 'cron');
   const listed = [sortedSet(minutes).join(), sortedSet(hours).join(), ...cron.split(' ').slice(2)].join(' ');

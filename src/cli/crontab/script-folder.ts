@@ -1,4 +1,7 @@
-/** The folder of the scripts. A worker may run everything in it, so it must contain no other programs. */
+/**
+ * The folder that holds the scripts generated from a crontab. The worker is allowed to run every file in this folder,
+ * so it must contain no other programs.
+ */
 import { randomUUID } from 'node:crypto';
 import {
   chmodSync,
@@ -24,8 +27,9 @@ import { isUserName } from './entries.js';
 import { userOfScript } from './script.js';
 
 /**
- * A script file. It is owned by the user who runs the import, never by `user`. Otherwise `user` could delete the
- * script's user check, and then submit a run that executes the script as root.
+ * A script file for one crontab line. The script begins with a check that it is running as `user`. The file is owned by
+ * the account that runs the import, and is never handed over to `user`. Otherwise `user` could delete that check, and
+ * then submit a run that executes the script as root.
  */
 export interface Script {
   readonly name: string;
@@ -41,12 +45,15 @@ const ownFolder = 'name a new folder with --scripts';
 
 export class ScriptFolder {
   readonly path: string;
-  /** The users of the scripts that were in the folder before the import. */
+  /** For each script that was in the folder before the import: the user that it runs as. */
   readonly users: string[] = [];
   /** The contents of the files that were in the folder before the import, by file name. */
   readonly #texts = new Map<string, string>();
 
-  /** Reads the folder, if it exists. Throws InvalidArgumentError if it is not safe to put it on an allow-list. */
+  /**
+   * Reads the folder, if it exists. Throws InvalidArgumentError if it would be unsafe to let a worker run every file in
+   * it: other users can write to the folder, or it contains other programs.
+   */
   constructor(path: string) {
     this.path = path;
     this.#explained('read', () => {
@@ -72,11 +79,12 @@ export class ScriptFolder {
     }
   }
 
+  /** True if the folder already has a file with this script's name but different content. */
   hasOther({ name, text }: Script): boolean {
     return (this.#texts.get(name) ?? text) !== text;
   }
 
-  /** Skips scripts that are unchanged. `folderMode` applies to the folders that are created. */
+  /** Writes the scripts that are new or changed. Creates missing folders with the permissions `folderMode`. */
   write(scripts: readonly Script[], folderMode: number): void {
     const changed = scripts.filter(({ name, text }) => this.#texts.get(name) !== text);
     if (changed.length === 0) return;
@@ -100,7 +108,7 @@ export class ScriptFolder {
         fchmodSync(file, mode);
         fsyncSync(file);
       });
-      // Unlike a rename, a link fails if another import has just created the file.
+      // Create a new file with a link. A rename would overwrite a file that a concurrent import has just created.
       (this.#texts.has(name) ? renameSync : linkSync)(temporary, join(this.path, name));
     } finally {
       rmSync(temporary, { force: true });

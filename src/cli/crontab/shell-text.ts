@@ -1,4 +1,7 @@
-/** Inspects a shell command, to name its job and to find background processes. The command is never rewritten. */
+/**
+ * Inspects a crontab line's shell command, to choose a job name and to detect background processes.
+ * The command is never rewritten.
+ */
 import { posix } from 'node:path';
 
 /** A comment, a redirection, an operator or a word. */
@@ -20,13 +23,16 @@ const valueOptions: ReadonlyMap<string, RegExp> = new Map([
 /** Only this many words of a command are searched for the program. */
 const wordsMax = 32;
 
-/** True if the command has the operator `&`. Shells such as dash read `&>` as `&` and `>`. */
+/**
+ * True if the command starts a background process with `&`. In shells other than bash and zsh, `&>` counts too, because
+ * they read it as `&` followed by `>`.
+ */
 export function startsBackground(command: string, shell: string): boolean {
   const knowsBoth = /(?:bash|zsh)$/.test(shell);
   return (command.match(token) ?? []).some((each) => each === '&' || (!knowsBoth && each.startsWith('&>')));
 }
 
-/** Returns the file name of the command's main program, skipping wrappers and `minor` commands. '' if there is none. */
+/** The file name of the command's main program, or '' if there is none. Skips `starters` and `minor` commands. */
 export function programOf(command: string): string {
   for (const words of simpleCommands(command)) {
     const start = words.findIndex((word) => !prefixes.test(word));
@@ -40,8 +46,8 @@ export function programOf(command: string): string {
 function startedBy([first, ...rest]: readonly string[]): string {
   const name = posix.basename(first!.replace(/["']/g, ''));
   if (!starters.test(name)) return name;
-  // Find the program that this wrapper starts, skipping options, numbers and variable assignments. Use the word only if
-  // it is a plain path. Anything else may be inline code, which could leak a secret into the job's name.
+  // Find the first operand of this wrapper, skipping options, numbers and variable assignments. Take it as the program
+  // only if it is a plain path. Anything else might be inline code, which could leak a secret into the job's name.
   const isOperand = (word: string, at: number): boolean =>
     !/^(?:-|\d+[smhd]?$|\w+=)/.test(word) && !valueOptions.get(name)?.test(rest[at - 1] ?? '');
   const start = rest.flatMap((word, at) => (isOperand(word, at) ? [at] : []))[name === 'flock' ? 1 : 0];

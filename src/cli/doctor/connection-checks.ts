@@ -1,4 +1,4 @@
-/** Checks the resources of open and closed connections: TIME_WAIT, local ports and keepalive. */
+/** The doctor's checks of TCP connections: sockets in TIME_WAIT, local ports and keepalive. */
 import { heartbeatMs } from '../../base/limits.js';
 import { formatAddress, isLoopback } from '../../runtime/net.js';
 import { duration } from '../quantities.js';
@@ -6,7 +6,7 @@ import { type Check, count, counted, fix, note, ok, sysctl, unavailable } from '
 import type { Load, PortRange, Readings, TcpSocket } from './readings.js';
 
 const defaultPortRange: PortRange = [32_768, 60_999];
-/** A wider range that still excludes the low ports used by servers, such as taskd's default ports. */
+/** Suggested if the default range is too small. It still excludes the low ports that servers such as taskd use. */
 const widePortRange: PortRange = [10_240, 65_535];
 /** With the kernel's defaults, keepalive detects a dead peer after this time. */
 const defaultKeepaliveSeconds = 7_200 + 9 * 75;
@@ -44,7 +44,10 @@ function isTimeWait({ state }: TcpSocket): boolean {
   return state === 'time-wait';
 }
 
-/** Finds the destination with the most sockets. Connections to different destinations can share a local port. */
+/**
+ * Finds the destination with the most sockets from one local address. Local ports run out per destination, because
+ * connections to different destinations can share a port.
+ */
 function busiest(sockets: readonly TcpSocket[]): { host: string; address: string; sockets: number } | undefined {
   const counts = new Map<string, number>();
   let most: ReturnType<typeof busiest>;
@@ -57,7 +60,10 @@ function busiest(sockets: readonly TcpSocket[]): { host: string; address: string
   return most;
 }
 
-/** The command that reserves `port`. A write replaces the whole list, so the command repeats the current entries. */
+/**
+ * Returns the sysctl command that keeps outgoing connections from using `port`. Setting the sysctl replaces the whole
+ * list of reserved ports, so the command repeats the current entries.
+ */
 function reserve(port: number, reserved: readonly PortRange[]): string {
   const entries = reserved.map(([first, last]) => (first === last ? first : `${first}-${last}`));
   return sysctl({ 'net.ipv4.ip_local_reserved_ports': [...entries, port].join(',') });
@@ -114,7 +120,7 @@ const timeWaitReuse: Check = {
     if (sockets === undefined || portRange === undefined) return unavailable();
     const waiting = byOwner(readings, load).outgoing.filter(isTimeWait);
     const reuse = sysctls['net.ipv4.tcp_tw_reuse'];
-    // The kernel needs timestamps to reuse a socket. The value 2 allows reuse only on loopback.
+    // Reuse requires TCP timestamps. tcp_tw_reuse = 1 allows it for all destinations, and 2 only for loopback.
     const hasTimestamps = sysctls['net.ipv4.tcp_timestamps'] !== 0;
     const isReusable = (host: string): boolean => hasTimestamps && (reuse === 1 || (reuse === 2 && isLoopback(host)));
     const ports = usablePorts(portRange, reservedPorts);

@@ -1,6 +1,7 @@
 /**
- * The command `taskd doctor`. It compares the settings of the kernel and the process with what a load needs, and
- * changes nothing. machine.ts takes the readings, the files *-checks.ts judge them, and report.ts prints the findings.
+ * The command `taskd doctor`. It checks that the settings of the kernel and the process suit the expected load
+ * (`Load`), and changes nothing. machine.ts takes the readings, the files *-checks.ts judge them, and report.ts prints
+ * the findings.
  */
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import { nameServerConnectionsMax } from '../../base/limits.js';
@@ -15,7 +16,7 @@ import { realMachine, takeReadings } from './machine.js';
 import type { Load } from './readings.js';
 import { diagnose, reportJson, reportText } from './report.js';
 
-/** An estimate with room for bursts. An idle server uses about 110 MiB. */
+/** Estimated memory of a server without connections, with room for bursts. An idle server uses about 110 MiB. */
 const baseMemoryBytes = 256 * 1024 * 1024;
 const connectionMemoryBytes = 64 * 1024;
 /** Server settings that the doctor also accepts, as flags or as environment variables. */
@@ -96,7 +97,7 @@ function parseFlags(argv: readonly string[]): Flags {
     .addHelpText('after', epilogue)
     .exitOverride()
     .configureOutput({ outputError: (text) => writeError('doctor', text.replace(/^error: /, '').trim()) });
-  // As for the server, the last value of a repeated flag wins.
+  // Allow repeated flags, as the server does. The last value wins.
   checkFlags(command, argv, () => true);
   return command.parse(argv, { from: 'user' }).opts<Flags>();
 }
@@ -114,8 +115,8 @@ function parsePid(text: string): number {
 }
 
 /**
- * Builds the load from the flags. Settings shared with the server go through the server's own parser, so that they mean
- * the same. Throws a `ConfigError` if one is invalid.
+ * Builds the `Load` from the flags and the environment. The server's own parser reads the `serverSettings`, so the
+ * doctor interprets them exactly as the server does. Throws a `ConfigError` if one of them is invalid.
  */
 function loadOf(flags: Flags, environment: Environment, workingDirectory: string): Load {
   const given = Object.fromEntries(serverSettings.map((name) => [name, flags[name]]));

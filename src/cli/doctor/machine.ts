@@ -30,14 +30,14 @@ import {
   tcpCounterNames,
 } from './readings.js';
 
-/** No method throws. A result is undefined if the system doesn't provide it, or denies access. */
+/** Access to the system. No method throws: a value that is unavailable or forbidden is returned as undefined. */
 export interface Machine {
   readonly byteOrder: 'LE' | 'BE';
   text(path: string): string | undefined;
   inode(path: string): number | undefined;
   entryCount(folder: string): number | undefined;
   clockErrorMs(): Promise<number | undefined>;
-  /** Spreads its test writes over `sampleMs`. */
+  /** Examines the disk that holds `dataFolder`. The test writes are spread over `sampleMs`. */
   disk(dataFolder: string, sampleMs: number): Promise<Readings['disk']>;
   wait(ms: number): Promise<void>;
 }
@@ -66,9 +66,13 @@ function attempt<T>(read: () => T): T | undefined {
   }
 }
 
-/** Calls adjtimex(2), which changes nothing if its argument is all zeros. Rejects if koffi is not installed. */
+/**
+ * Returns the kernel's upper bound for the clock's error. Calls adjtimex(2), which changes nothing if its argument is
+ * all zeros. Rejects if koffi, the library for native calls, is not installed.
+ */
 async function askClockErrorMs(): Promise<number | undefined> {
-  // On these little-endian 64-bit processors, struct timex has 208 bytes, and `maxerror` is its fourth 8-byte field.
+  // The processors listed below are little-endian and 64-bit. On them, struct timex has 208 bytes, and `maxerror` is
+  // its fourth 8-byte field.
   if (process.platform !== 'linux' || !['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch)) return undefined;
   const { default: koffi } = await import('koffi');
   const timex = new BigInt64Array(32);
@@ -76,14 +80,14 @@ async function askClockErrorMs(): Promise<number | undefined> {
   return state < 0 ? undefined : Number(timex[3]) / 1_000;
 }
 
-/** Reads a counter from a file that was sampled twice, `sampleMs` apart. */
+/** Parses a counter from two samples of the file `path`, taken `sampleMs` apart. Returns its total and its increase. */
 type Sampled = (path: string, parse: (text: string | undefined) => number | undefined) => Counter | undefined;
 
 export async function takeReadings(load: Load, machine: Machine): Promise<Readings> {
   const proc = `/proc/${load.pid ?? 'self'}`;
   const netstat = `${proc}/net/netstat`;
-  // Load the native library before the first sample, so that loading it can't cause CPU throttling between the two
-  // samples.
+  // Ask for the clock's error before the first sample. The call loads a native library, which could cause CPU
+  // throttling. Between the two samples, that would be reported as a problem of the machine.
   const clockErrorMs = await machine.clockErrorMs();
   const [memory, cpu, pids] = ['memory', 'cpu', 'pids'].map((controller) => {
     const levels = locateCgroups(machine.text(`${proc}/cgroup`), machine.text('/proc/self/mountinfo'), controller);
@@ -107,7 +111,8 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
     return before === undefined || total === undefined ? undefined : { total, recent: Math.max(0, total - before) };
   };
 
-  // /proc/PID/net shows the network namespace of that process, but /proc/sys/net always shows the reader's.
+  // /proc/PID/net shows the network namespace of process PID, but /proc/sys/net always shows the doctor's own. If the
+  // namespaces differ, skip the network sysctls: they wouldn't apply to that process.
   const isOtherNetwork = load.pid !== undefined && !sharesNetwork(machine, proc);
   const sysctl = (name: string): string | undefined =>
     isOtherNetwork && name.startsWith('net.') ? undefined : machine.text(`/proc/sys/${name.replaceAll('.', '/')}`);
@@ -130,7 +135,7 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
     systemFiles: open === undefined || max === undefined ? undefined : { open, max },
     totalMemoryBytes: totalMemoryKib === undefined ? undefined : totalMemoryKib * 1024,
     disk,
-    // A stalled file system would block these reads.
+    // Read the replica's files only if the disk probe succeeded, because a stalled file system would block the reads.
     replica: disk.state === 'found' ? readReplica(load.dataFolder, machine) : undefined,
     clockErrorMs,
     cgroups: {
@@ -142,8 +147,8 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
 }
 
 function sharesNetwork(machine: Machine, proc: string): boolean {
-  // Fall back to net/netstat, because only the process's user may inspect ns/net. The files in net/ are public, and
-  // have different inodes in each namespace.
+  // Compare the inodes of ns/net. Only the user who owns the process can inspect that file, so fall back to
+  // net/netstat. The files in net/ are public, and also have different inodes in each namespace.
   for (const file of ['ns/net', 'net/netstat']) {
     const [own, other] = [machine.inode(`/proc/self/${file}`), machine.inode(`${proc}/${file}`)];
     if (own !== undefined && other !== undefined) return own === other;

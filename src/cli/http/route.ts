@@ -5,13 +5,13 @@ import type { HttpWorkers } from './http-workers.js';
 
 export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
-/** A request whose parts were checked by the schemas of its route. */
+/** What a route's handler receives: the request, with its query and body validated, and clients to serve it with. */
 export interface ApiCall<Q = unknown, B = unknown> {
   /** Cluster client, authenticated with the request's token. */
   readonly client: ControlClient;
   /** Name server client, authenticated with the same token. */
   readonly names: NameServers;
-  /** Undefined if the cluster has no tokens. */
+  /** The request's access token. Undefined if the cluster doesn't use tokens. */
   readonly token: string | undefined;
   readonly workers: HttpWorkers;
   /** The request's `traceparent` header, or undefined if it is missing or malformed. */
@@ -19,8 +19,8 @@ export interface ApiCall<Q = unknown, B = unknown> {
   /** Aborted when the caller no longer waits for the answer. */
   readonly gone: AbortSignal;
   /**
-   * Polls `read` and streams its results as server-sent events: the first result, then each change. Only for routes
-   * that define `event`.
+   * Polls `read` and streams its results as server-sent events named `name`: the first result, then each changed
+   * result. Only for routes that set `Route.event`.
    */
   follow(name: string, read: () => Promise<unknown>): Promise<void>;
   /** The variable parts of the path: `{app}` is `path.app`. */
@@ -44,14 +44,14 @@ export interface Route {
   readonly body?: z.ZodType;
   /** Status of a successful answer. */
   readonly status: 200 | 201 | 204;
-  /** Undefined if the answer has no body. */
+  /** Schema of the answer's body. Undefined if the answer has no body. */
   readonly answer?: z.ZodType;
   /** If set, the response is a stream of server-sent events whose data matches this schema. */
   readonly event?: z.ZodType;
   handle(call: ApiCall): Promise<unknown>;
 }
 
-/** Infers the types of the query and the body from their schemas. */
+/** Defines a route. Returns `definition` unchanged; it only infers the types of the query and the body for `handle`. */
 export function route<Q, B>(
   definition: Omit<Route, 'handle' | 'query' | 'body'> & {
     readonly query?: z.ZodType<Q>;

@@ -1,4 +1,4 @@
-/** A row of a table, or an object of a JSON export. */
+/** The input of an import, as rows. A row comes from a table in an SQL dump, or from an object in a JSON export. */
 import { utf8Text } from '../json.js';
 
 /** Thrown if one job can't be imported. The import continues with the other jobs. */
@@ -11,12 +11,15 @@ export class Refusal extends Error {
   }
 }
 
-/** Strings from an SQL dump are stored as Buffers, because a dump may contain binary data. */
+/** The value of one column. Strings from an SQL dump are Buffers, because a dump can contain binary data. */
 export type Cell = string | Buffer | null;
 
 const keyOf = (column: string): string => column.toLowerCase().replace(/[_-]/g, '');
 
-/** `job_desc`, `JOB_DESC` and `jobDesc` name the same column. A missing column reads like NULL. */
+/**
+ * The cells of one row, by column name. Case, `_` and `-` are ignored in names: `job_desc`, `JOB_DESC` and `jobDesc`
+ * are the same column. A missing column and NULL both read as an empty cell.
+ */
 export class Row {
   readonly #cells = new Map<string, Cell>();
 
@@ -24,7 +27,7 @@ export class Row {
     for (const [column, cell] of cells) this.#cells.set(keyOf(column), cell);
   }
 
-  /** Nested objects and arrays become JSON text, as they are in the database. */
+  /** Makes a row from a JSON object. Nested objects and arrays become JSON text, as they would be in an SQL dump. */
   static ofJson(value: object): Row {
     const cellOf = (each: unknown): Cell => (each === null || typeof each === 'string' ? each : JSON.stringify(each));
     return new Row(Object.entries(value).map(([column, each]) => [column, cellOf(each)]));
@@ -51,7 +54,7 @@ export class Row {
     return this.bytes(column).toString().trim();
   }
 
-  /** Throws a Refusal unless the cell is empty or a whole number. */
+  /** Parses a whole number. Returns `ifEmpty` for an empty cell, and throws a Refusal for any other text. */
   integer(column: string, ifEmpty = 0): number {
     const text = this.word(column);
     if (text === '') return ifEmpty;
@@ -64,14 +67,14 @@ export class Row {
     return ['1', '\x01', 't', 'true', 'y'].includes(this.word(column).toLowerCase());
   }
 
-  /** The object in a column of JSON text. Throws a Refusal if the cell has something else. */
+  /** Parses the cell as a JSON object. An empty cell gives an empty row. Throws a Refusal for other content. */
   object(column: string): Row {
     const value = this.#json(column) ?? {};
     if (isObject(value)) return Row.ofJson(value);
     throw new Refusal(`${column} is not a JSON object`, 'correct it');
   }
 
-  /** The objects in a column with a JSON array. Throws a Refusal if the cell has something else. */
+  /** Parses the cell as a JSON array of objects. An empty cell gives no rows. Throws a Refusal for other content. */
   objects(column: string): Row[] {
     const value = this.#json(column) ?? [];
     if (Array.isArray(value) && value.every(isObject)) return value.map(Row.ofJson);

@@ -13,7 +13,7 @@ export type Tables = ReadonlyMap<string, readonly Row[]>;
 /** Keywords that start a constraint or an index in CREATE TABLE, rather than a column. */
 const constraints = /^(?:primary|unique|key|index|constraint|foreign|check|fulltext|spatial)$/i;
 
-/** `text` has one character for each byte. Reads the tables whose names match `wanted`. */
+/** Reads the tables whose names match `wanted`. `text` is the dump decoded as Latin-1: one character for each byte. */
 export function readDump(text: string, file: string, wanted: RegExp): Tables {
   const scanner = new SqlScanner(text, file);
   scanner.isPostgres = /^\s*(?:-- PostgreSQL database dump|Source Server Type\s*: PostgreSQL)/m.test(
@@ -23,8 +23,8 @@ export function readDump(text: string, file: string, wanted: RegExp): Tables {
 }
 
 /**
- * Returns the prefix of the table whose name ends with `suffix`, such as `qrtz_`. Throws if the dump has no such table,
- * or has several with rows.
+ * Finds the table of jobs, whose name ends with `suffix`, and returns the part of its name before that, such as
+ * `qrtz_`. Throws if the dump has no such table, or if several such tables contain rows.
  */
 export function prefixOf(tables: Tables, suffix: string, file: string, remedy: string): string {
   const names = [...tables.keys()].filter((name) => name.endsWith(suffix));
@@ -55,7 +55,7 @@ class DumpReader {
       if (start === 'INSERT' || start === 'REPLACE') this.#insert();
       else if (start === 'COPY') this.#copy();
       else if (start === 'CREATE' && sql.accept('TABLE')) this.#create();
-      // The commands of psql and mysql end at the line break.
+      // psql's backslash commands and mysql's DELIMITER end at the line break, not at a semicolon.
       else if (start === '\\' || start === 'DELIMITER') sql.line();
       else if (start !== ';') sql.skipStatement();
     }
@@ -65,7 +65,8 @@ class DumpReader {
   /** Reads the name of a table, and returns it if the table is wanted. */
   #table(): string | undefined {
     let name = this.#sql.next().text.toLowerCase();
-    // Also detect PostgreSQL by its default schema, `public`. Tools other than pg_dump may write no header.
+    // `readDump` detects PostgreSQL by the dump's header, but tools other than pg_dump might not write one. So also
+    // detect it by its default schema, `public`.
     if (name === 'public') this.#sql.isPostgres = true;
     while (this.#sql.accept('.')) name = this.#sql.next().text.toLowerCase();
     if (!this.#wanted.test(name)) return undefined;
@@ -140,8 +141,8 @@ class DumpReader {
   }
 
   /**
-   * Reads the entries of a list up to its closing parenthesis. `entry` reads the start of an entry. The rest is skipped,
-   * such as the type of a column, a cast, or the arguments of `now()`.
+   * Reads a comma-separated list up to its closing parenthesis. The callback `entry` reads the start of each entry. The
+   * rest of the entry is skipped, such as a column's type, a cast, or the parentheses of `now()`.
    */
   #list<T>(entry: () => T): T[] {
     const entries = [entry()];

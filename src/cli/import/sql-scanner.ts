@@ -2,19 +2,25 @@
 import { InvalidArgumentError } from 'commander';
 
 export interface Token {
-  /** A `name` is a quoted identifier. A `word` is a keyword, a number or a plain identifier. */
+  /**
+   * A `name` is a quoted identifier. A `word` is a keyword, a number or a plain identifier. A `sign` is a single other
+   * character, such as `(` or `;`.
+   */
   readonly kind: 'word' | 'name' | 'string' | 'sign' | 'end';
-  /** One character for each byte. Quotes and escapes are resolved. */
+  /** The token's bytes as Latin-1 characters, without the surrounding quotes and with escapes resolved. */
   readonly text: string;
 }
 
 const space = /[ \t\n\f\v]*/y;
-/** The UTF-8 bytes of a no-break space, common in text copied from a web page. `word` never matches the byte 0xC2. */
+/**
+ * The UTF-8 bytes of a no-break space, which is common in text copied from a web page. It is skipped like a space. The
+ * pattern `word` never matches the byte 0xC2, so a no-break space ends a word.
+ */
 const noBreakSpace = '\xc2\xa0';
 const word = /[\w\xc3-\xff][\w$\x80-\xbf\xc3-\xff]*/y;
 const dollarQuote = /\$\w{0,63}\$/y;
 const quoteOrEscape = /['"`\\]/g;
-/** Matches a semicolon, or the start of a quote or comment, inside which a semicolon doesn't end the statement. */
+/** Matches a semicolon, or the start of a quote or comment. A semicolon inside a quote or comment ends no statement. */
 const special = /[;'"`#$]|--|\/\*/g;
 
 const mysqlEscapes: Readonly<Record<string, string>> = {
@@ -32,13 +38,16 @@ export function postgresText(text: string): string {
 }
 
 export class SqlScanner {
-  /** In PostgreSQL, a backslash in a plain string is an ordinary character. In MySQL, it starts an escape. */
+  /**
+   * True if the dump is from PostgreSQL, false for MySQL. They differ in their syntax. For example, a backslash in a
+   * plain string is an ordinary character in PostgreSQL, but starts an escape in MySQL.
+   */
   isPostgres = false;
   readonly #text: string;
   readonly #file: string;
   #at = 0;
 
-  /** `text` has one character for each byte, and `\n` as its only line break. */
+  /** `text` is the dump decoded as Latin-1, with `\n` as its only line break. `file` is used in error messages. */
   constructor(text: string, file: string) {
     this.#text = text;
     this.#file = file;
@@ -84,7 +93,10 @@ export class SqlScanner {
     return line;
   }
 
-  /** Skips past the end of the statement. For speed, creates no tokens: most of a dump is usually log tables. */
+  /**
+   * Skips past the semicolon that ends the statement. It creates no tokens, for speed: most of a dump is usually
+   * skipped, because it consists of log tables.
+   */
   skipStatement(): void {
     for (;;) {
       special.lastIndex = this.#at;

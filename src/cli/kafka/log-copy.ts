@@ -12,7 +12,7 @@ import { loadCheckpoint } from '../../scheduler/shard-loader.js';
 
 /** Roughly how many bytes of a log are held in memory at a time. */
 const stretchBytes = 4 * 1024 * 1024;
-/** Give up if a log can't be read for this long. */
+/** How long the read of one chunk tolerates NOT_READY errors. Any other error fails the read at once. */
 const troubleMs = 60_000;
 
 export interface LogSource {
@@ -55,8 +55,8 @@ export async function sourceOf({ clock }: Runtime, log: TaskLog): Promise<LogSou
 export const endOf = ({ baseOffset, records }: CommittedBatch): number => baseOffset + records.length;
 
 /**
- * Returns a broker's whole run history as one log with new offsets. The history topic has only the latest runs. So this
- * reads the history files first, and then the runs that are only in the topic.
+ * Returns a broker's whole run history as one log, with new offsets from 0. The history topic has only the latest runs.
+ * So this reads the history files in `folder` first, and then the runs that are only in the topic.
  */
 export async function historySource(runtime: Runtime, folder: string, topic: LogSource): Promise<LogSource> {
   const { files } = runtime;
@@ -116,7 +116,7 @@ async function* blockBatches({ files }: Runtime, path: string): AsyncGenerator<O
 }
 
 export interface LogSummary {
-  /** SHA-256 of all records, with their offsets, classes and append times. */
+  /** SHA-256 of all records, with the offset, class and append time of each batch. */
   readonly digest: string;
   readonly records: number;
 }
@@ -144,7 +144,10 @@ export interface ShardSummary {
   readonly dead: number;
 }
 
-/** Loads a shard as a scheduler does. `wallMs` must be the same for shards that are compared. */
+/**
+ * Loads a shard from its log as a scheduler does, and returns the digest and the counts of its state. Two digests are
+ * comparable only if they were computed with the same `wallMs`.
+ */
 export async function summarizeShard(
   runtime: Runtime,
   log: TaskLog,

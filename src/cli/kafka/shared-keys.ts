@@ -1,10 +1,11 @@
 /**
  * Keys and tokens of a cluster on Kafka. The private keys are in a folder that the operator copies to the servers.
- * Kafka stores only the hash of the certificate authority, and the list of tokens without their secrets.
+ * Kafka stores only the hash of the certificate authority, and the list of tokens without their secrets. Writing that
+ * hash to Kafka *registers* the keys.
  *
- * A set of keys must be used by only one cluster, because another cluster wouldn't know which tokens are revoked. So a
- * server never registers its keys in Kafka. Only two commands do: `taskd keys` registers new keys, and `taskd move`
- * registers existing keys together with their token list.
+ * A set of keys must be used by only one cluster, because a second cluster wouldn't know which tokens are revoked. So a
+ * server never registers the keys that it finds in its folder: they might belong to another cluster. Only two commands
+ * register keys: `taskd keys` for new keys, and `taskd move` for existing keys together with their token list.
  */
 import { createPrivateKey } from 'node:crypto';
 import { readdir } from 'node:fs/promises';
@@ -18,7 +19,7 @@ import { ClusterKeeper, type ClusterKeys } from '../security/keeper.js';
 import { identityIn, SecurityFolder, textOfIdentity } from '../security/security-folder.js';
 import { newTokenKey } from '../security/tokens.js';
 
-/** Maximum number of tokens in one Kafka record. */
+/** Maximum number of new or changed tokens in one Kafka record. */
 const recordTokensMax = 200;
 
 export interface SharedKeys extends ClusterKeys {
@@ -65,7 +66,7 @@ export async function readKeys(path: string): Promise<SharedKeys> {
   return { authority, tokenKey: await read('token-key.pem'), hash: authorityHash(authority.certificate) };
 }
 
-/** Rejects with CONFLICT if the cluster has other keys. */
+/** Throws CONFLICT unless `keys` are the keys registered for the cluster. `path` is their folder, for the message. */
 export function assertSameKeys({ records, name }: KafkaCluster, keys: SharedKeys, path: string): void {
   if (records.authority === keys.hash) return;
   const text =
@@ -111,7 +112,10 @@ class KafkaTokens implements TokenStore {
     return [...this.#cluster.records.tokens.values()] as IssuedToken[];
   }
 
-  /** Writes only the differences, to avoid overwriting concurrent changes from other servers. */
+  /**
+   * Writes only the tokens that were added, changed or removed. Writing the whole list could overwrite concurrent
+   * changes from other servers.
+   */
   async save(tokens: readonly IssuedToken[]): Promise<void> {
     const known = this.#cluster.records.tokens;
     const kept = new Set(tokens.map(({ id }) => id));

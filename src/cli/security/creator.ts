@@ -1,7 +1,7 @@
 /**
- * Handles `--join` on a server that already has the cluster's keys. Such a server doesn't need to join, so it ignores
- * the setting. This applies to the server that created the cluster, and to a replicated broker that has received the
- * keys. They may have the setting because an administrator has set `TASKD_JOIN` for all servers.
+ * Handles `--join` on a server that already has the cluster's private keys: the server that created the cluster (the
+ * *creator*), or a replicated broker that has received the keys. Such a server doesn't need to join, so it skips that
+ * step. It can still have the setting, for example if an administrator has set `TASKD_JOIN` for all servers.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';
@@ -41,8 +41,9 @@ export async function hasClusterKeys(
 }
 
 /**
- * Returns the name server list for the cluster's creator. If the list comes from `--join` and has a single address,
- * that address is the creator's own, so the result is empty.
+ * Returns the name servers that the cluster's creator should connect to. If `nameServers` comes from `--join` and has a
+ * single address, that address is assumed to be the creator's own, and the result is empty. Otherwise returns
+ * `nameServers` unchanged.
  */
 export function withoutSelf({
   nameServers,

@@ -7,10 +7,11 @@ import { type Admission, keptAdmission, textOfTokenKey } from './member.js';
 import { type SecurityFolder, textOfIdentity } from './security-folder.js';
 import { publicTokenKey } from './tokens.js';
 
-/** Both fields are in PEM format. */
+/** The cluster's private keys, in PEM format. */
 export interface KeyCopy {
   /** The authority's certificate and its private key. */
   readonly authority: string;
+  /** The private key that signs tokens. */
   readonly tokenKey: string;
 }
 
@@ -21,9 +22,9 @@ export async function readKeyCopy(folder: SecurityFolder): Promise<KeyCopy> {
 
 /**
  * Stores the keys and tokens, which turns a *member* (a server without the private keys, see member.ts) into a *keeper*
- * (a server that has them, see keeper.ts). `authority.pem` identifies a keeper's folder, so it is written last. After a
- * crash before that write, the folder is still valid for a member. Rejects with INVALID if the keys don't belong to the
- * cluster.
+ * (a server that has them, see keeper.ts). A folder counts as a keeper's once it has `authority.pem`, so that file is
+ * written last. After a crash before that write, the server can still start as a member. Rejects with INVALID if the
+ * keys don't belong to the cluster.
  */
 export async function storeKeyCopy(
   folder: SecurityFolder,
@@ -42,14 +43,17 @@ export async function storeKeyCopy(
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }
   await (await TokenFile.open(folder)).save(tokens);
-  // Both members and keepers can read this format. A member reads the cluster's name, and derives the public key from
-  // the private key. A keeper's PEM parser skips the name.
+  // Write the cluster's name, followed by the private key. Both a member and a keeper can read that. A member reads the
+  // name, and derives the public key from the private key. A keeper's PEM parser skips the name.
   await folder.write('token-key.pem', textOfTokenKey(admission.cluster, keys.tokenKey));
   await folder.write('authority.pem', keys.authority);
   await folder.remove('revoked');
 }
 
-/** Returns the keys, stripped of any extra text. Undefined unless they match the public keys in `admission`. */
+/**
+ * Returns the keys, stripped of any text around the PEM blocks. Returns undefined if they are damaged, or don't match
+ * the authority and the public token key that this server received when it joined (`admission`).
+ */
 function matchingKeys(copy: KeyCopy, admission: Admission): KeyCopy | undefined {
   try {
     const certificate = new X509Certificate(copy.authority);
