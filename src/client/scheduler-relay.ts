@@ -14,7 +14,10 @@ import { callDeadlineMs, type SchedulerNetwork } from './schedulers.js';
 import type { CallerSource, LeaderDirectory, TopicDirectory, TopicMetadata } from './topic-directory.js';
 
 const retryMs = 200;
-/** Initial timeout before a batch is sent to another scheduler. It doubles with each timeout, until a call succeeds. */
+/**
+ * Initial timeout of a call to a scheduler. After a timeout, the relay switches to another scheduler and doubles the
+ * timeout. A successful call resets the timeout to this value.
+ */
 const silentMsMin = 2_000;
 /** Placeholder metadata. It lists no leaders, because the schedulers look them up themselves. */
 const jobsTopic: TopicMetadata = {
@@ -53,7 +56,10 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
 
   forget(): void {}
 
-  /** Called after a failed call. Picks a new scheduler, unless the relay has already switched to another. */
+  /**
+   * The producer calls this after a failed call. Picks a new scheduler, unless the relay has already switched away from
+   * the one that failed.
+   */
   stale(): void {
     const failed = this.#failed;
     if (failed !== undefined && this.#scheduler !== undefined && !isSame(failed, this.#scheduler)) return;
@@ -76,7 +82,10 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     );
   }
 
-  /** Makes a call with a short timeout. On timeout, switches schedulers, because this one may be paused or cut off. */
+  /**
+   * Makes a call whose timeout is at most `#silentMs`. If the call times out, switches to another scheduler, because
+   * the one at `address` might be paused or unreachable.
+   */
   async #timed<A>(address: Address, call: TimedCall<A>, deadlineMs: number): Promise<A> {
     try {
       const answer = await call(Math.min(deadlineMs, this.#silentMs));
@@ -97,7 +106,7 @@ export class SchedulerRelay implements LeaderDirectory, CallerSource {
     }
   }
 
-  /** Prefers a scheduler other than `failed`. */
+  /** Chooses the scheduler for the next calls and notifies the listeners. Avoids `failed` if there is another one. */
   async #findScheduler(failed?: Address): Promise<void> {
     if (this.#isSearching) return;
     this.#isSearching = true;

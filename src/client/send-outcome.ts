@@ -1,6 +1,6 @@
 import { ErrorCode, errorCodeName, Retry, TaskdError } from '../base/errors.js';
 
-/** True if the broker may have stored the batch although the attempt failed. */
+/** True if it is possible that the broker stored the batch, although the request failed with `error`. */
 export function mayBeStored(error: TaskdError): boolean {
   switch (error.code) {
     case ErrorCode.CONNECTION_LOST:
@@ -26,11 +26,14 @@ export function outcomeUnknown(cause: TaskdError): TaskdError {
 }
 
 /**
- * The error for records that were not stored within the delivery timeout. `problem` is the broker's last error, for
- * these records or for earlier ones. The error code is:
- * - the code of `problem` (with its retry advice), if `problem` proves that nothing was stored
+ * The error for records that were not acknowledged within the delivery timeout. `problem` is the last error of a
+ * request for these records, or of an earlier request that held them up. The error code is the first of these that
+ * applies:
+ * - the code of `problem`, if `mayBeStored(problem)` is false
  * - STORAGE_FULL, if `problem.hint` reports a full disk
- * - DEADLINE in all other cases
+ * - DEADLINE
+ *
+ * The first two keep the retry advice of `problem`.
  */
 export function timedOut(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const message = `the broker did not store the records within the delivery timeout of ${timeoutMs} ms`;
@@ -60,7 +63,10 @@ export function refusedBefore(error: TaskdError): TaskdError {
   return new TaskdError(error.code, message, { cause: error });
 }
 
-/** The error for records whose sequence number the broker rejected, although it acknowledged all earlier records. */
+/**
+ * The error for records that failed because the broker has lost its state for this producer. The producer detects the
+ * loss when the broker rejects a batch's sequence number or producer id, although no earlier batch is outstanding.
+ */
 export function producerStateLost(error: TaskdError): TaskdError {
   const message = `the broker has lost its state for this producer: ${error.message}`;
   return new TaskdError(error.code, message, { cause: error });

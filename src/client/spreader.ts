@@ -6,20 +6,21 @@ import { type App, appFields, type Schedulers } from './schedulers.js';
 
 /** How often the client refreshes an app's list of shards while it is submitting runs. */
 const refreshMs = 2_000;
-/** The list of shards expires after this time. Runs then go to the home shard. */
+/** The list of shards expires this long after it was requested. Runs then go to the home shard. */
 const validMs = 10_000;
-/** For an app that isn't split, the client considers a refresh only once per this many submissions. */
+/** While an app isn't known to be split, only one in this many submissions checks whether a refresh is due. */
 const submitsMin = 16;
 /**
- * A *series* of consecutive runs goes to one shard, to keep batches large. A series ends when it has lasted `seriesMs`
- * or has `seriesMax` runs.
+ * Maximum duration of a *series*: consecutive runs that all go to the same shard. Sending runs in series keeps batches
+ * large.
  */
 const seriesMs = 10;
+/** Maximum number of runs in a series. */
 const seriesMax = 256;
 
 /** What the client knows about the shards of one app. */
 class Spread {
-  /** The app's location in each shard that takes new runs. Empty if the app isn't split. */
+  /** A copy of the app's `App` for each shard that takes new runs, home shard first. Empty if the app isn't split. */
   targets: readonly App[] = [];
   processors: ReadonlySet<string> = new Set<string>();
   mark: LogMark | undefined;
@@ -42,7 +43,10 @@ export class Spreader {
     this.#schedulers = schedulers;
   }
 
-  /** Returns `app` with the shard for this run. The run must have no idempotency key and no artifact. */
+  /**
+   * Chooses the shard for a run. Returns `app` itself for the home shard, or a copy of `app` that names an extra shard.
+   * Call this only for runs that have no idempotency key and no artifact.
+   */
   target(app: App, record: taskd.RunSubmit.$Properties): App {
     if (record.policy != null || record.runAtMs != null || record.delayMs) return app;
     let spread = this.#spreads.get(app);
@@ -62,12 +66,14 @@ export class Spreader {
 
   async #refresh(app: App, spread: Spread, nowMs: number): Promise<void> {
     spread.askedMs = nowMs;
-    // Ignore errors, because the home shard accepts every run. For example, older schedulers lack this method.
+    // Ignore errors, because every run can go to the home shard instead. The call fails, for example, on older
+    // schedulers that lack this method.
     const answer = await this.#schedulers.ask(app.shard, submitTargets, appFields(app), refreshMs).catch(() => {});
     if (answer === undefined || app.mark === undefined) return;
     const { shards, processors, offset, appendMs } = answer;
-    // The mark identifies the record that split the app. If a restore removes that record, the mark makes submissions
-    // to the extra shards fail. Otherwise those runs would be stored in shards that no worker serves.
+    // The mark identifies the record that split the app. If that record is lost because the log was restored from an
+    // older copy, the mark's check fails, and so do submissions to the extra shards. Without the mark, those runs would
+    // be stored in shards that no worker serves.
     if (spread.mark?.offset !== offset) spread.mark = { ...app.mark, offset, appendMs, startId: undefined };
     const { mark } = spread;
     spread.targets = shards.length === 0 ? [] : [app, ...shards.map((shard) => ({ ...app, shard, mark }))];

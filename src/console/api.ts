@@ -1,7 +1,7 @@
 import { jsonText, parseJson } from './json.js';
 
 const tokenKey = 'taskd-token';
-/** Request timeout. Except for long polls, the server normally answers within seconds. */
+/** Timeout of every request, including long polls. Other requests are normally answered within seconds. */
 const timeoutMs = 30_000;
 
 /** Thrown when a request is refused or gets no answer. The message tells the user what to do. */
@@ -20,7 +20,7 @@ export class ApiError extends Error {
   }
 }
 
-/** Called when the server requires a token or rejects the current token. */
+/** Called when the server requires a token or rejects the current one. `reason` is empty if no token was sent. */
 let onSignIn: (reason: string) => void = () => {};
 
 export function whenSignInNeeded(listener: (reason: string) => void): void {
@@ -42,7 +42,7 @@ export function signOut(): void {
   sessionStorage.removeItem(tokenKey);
 }
 
-/** Builds a URL path, such as `/apps/a%20b/jobs` from `['apps', 'a b', 'jobs']`. Empty query values are omitted. */
+/** Builds a URL path and query. `['apps', 'a b']` becomes `/apps/a%20b`. Omits parameters whose value is empty. */
 export function pathOf(parts: readonly string[], query: Readonly<Record<string, string | undefined>> = {}): string {
   const defined = Object.entries(query).filter((entry): entry is [string, string] => Boolean(entry[1]));
   const search = defined.length === 0 ? '' : `?${new URLSearchParams(defined)}`;
@@ -53,7 +53,7 @@ export function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   return request('GET', path, undefined, signal);
 }
 
-/** Sends a write request. `body` defaults to an empty object. */
+/** Sends a write request. `body` defaults to an empty object. A DELETE request has no body. */
 export function send<T>(method: 'POST' | 'PUT' | 'PATCH' | 'DELETE', path: string, body?: unknown): Promise<T> {
   return request(method, path, body ?? {});
 }

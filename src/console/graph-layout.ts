@@ -1,10 +1,13 @@
-/** Places the jobs of a graph in columns, so that every arrow points to the right and passes between the boxes. */
+/**
+ * Lays out a graph of jobs. Each job is a box, and each dependency is an arrow. The boxes are placed in columns, so
+ * that every arrow points to the right and crosses no box.
+ */
 
 export const boxWidth = 200;
 export const boxHeight = 64;
 const columnGap = 56;
 const rowGap = 16;
-/** Height of a *lane*: the space reserved between boxes for an arrow that crosses their column. */
+/** Height of a *lane*: the space that a column reserves for an arrow that passes through that column. */
 const laneHeight = 4;
 
 export interface Layout {
@@ -16,7 +19,7 @@ export interface Layout {
   readonly arrows: readonly string[];
 }
 
-/** A box or a lane. `y` is its vertical center. */
+/** The place of one box or one lane in a column. `y` is its vertical center. */
 interface Slot {
   readonly column: number;
   readonly height: number;
@@ -28,7 +31,7 @@ interface Slot {
 /** For each job, the jobs that it runs after. */
 export type Edges = ReadonlyMap<string, readonly string[]>;
 
-/** Splits a graph into its connected components. Drops arrows from jobs that are not in `edges`. */
+/** Splits a graph into its connected components. Drops dependencies on jobs that are not keys of `edges`. */
 export function separate(edges: Edges): Edges[] {
   const groupOf = new Map([...edges.keys()].map((id) => [id, [id]]));
   for (const [id, earlier] of edges) {
@@ -73,7 +76,7 @@ export function layOut(edges: Edges): Layout {
 
   const heightOf = (slots: readonly Slot[]): number => slots.reduce((sum, slot) => sum + slot.height + rowGap, -rowGap);
   const height = Math.max(...columns.map(heightOf));
-  // Sort each column by the mean `y` of each slot's sources. This avoids most crossings.
+  // Order the slots of each column by `pull`, the mean `y` of a slot's sources. This avoids most crossed arrows.
   const pull = ({ sources }: Slot): number => sources.reduce((sum, { y }) => sum + y / sources.length, 0);
   for (const slots of columns) {
     let top = (height - heightOf(slots)) / 2;

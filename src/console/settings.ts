@@ -5,8 +5,8 @@ import { type TextKey, text } from './texts.js';
 import { durationText, localTimeText, parseDuration, parseLocalTime } from './times.js';
 
 /**
- * Converts between a setting's value and its text in a form. Empty text stands for the default, and neither function is
- * called for it.
+ * A type of setting: its form control, and how to convert between its value and the text in the form. Empty text stands
+ * for the default. `parse` is never called with empty text, and `format` is never called for an unset value.
  */
 interface Kind {
   readonly control: 'text' | 'number' | 'datetime-local' | 'checkbox' | 'lines' | 'json' | 'jobs';
@@ -17,8 +17,9 @@ interface Kind {
 export interface Setting {
   readonly title: TextKey;
   readonly kind: Kind;
-  /** Shown in the empty field: an example, or the default. */
+  /** Placeholder for the empty field: an example value, or the default value. */
   readonly example?: string;
+  /** A translated placeholder. If set, it is shown instead of `example`. */
   readonly hint?: TextKey;
   /** The values to choose from, with their titles. The first is the default. */
   readonly choices?: Readonly<Record<string, TextKey>>;
@@ -143,7 +144,10 @@ export function fieldsOf(values: Partial<Job>): Fields {
   };
 }
 
-/** Returns the value for a field's text, or null for the default. Throws an error that names the field. */
+/**
+ * Returns the value for a field's text, or null for the default. If the text is invalid, throws an error that names the
+ * field.
+ */
 export function parseField(name: SettingName, given: string): unknown {
   const { title, kind } = settings[name];
   try {

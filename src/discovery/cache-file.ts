@@ -21,9 +21,11 @@ export function checkCachePath(path: string): void {
 }
 
 /**
- * Keeps the latest lists of instances in a file. If no name server answers when the process starts again, the process
- * uses the lists from this file. Errors in reading or writing the file are logged, and writes are retried. Each
- * process needs its own file.
+ * Keeps the latest lists of instances in a file. A restarted process uses the lists from this file if no name server
+ * answers. Each process needs its own file.
+ *
+ * Errors in reading or writing the file are logged, not thrown. A failed write is retried, unless the lists are too
+ * large.
  */
 export class CacheFile {
   /** Resolves when the file has been read, or when reading it has failed. */
@@ -50,7 +52,7 @@ export class CacheFile {
     return this.#lists.find(target);
   }
 
-  /** Stores a list from a name server. It is on disk within about 5 s. */
+  /** Stores a list that a name server has sent. The list is written to the file within about 5 s. */
   put(target: WatchTarget, instances: readonly Instance[]): void {
     this.#lists.put(target, instances);
     this.#scheduleWrite();
@@ -104,7 +106,8 @@ export class CacheFile {
       const bytes = this.#lists.encode();
       isTooLarge = bytes.length > bytesMax;
       if (isTooLarge) throw new Error(`it would have ${bytes.length} bytes, more than ${bytesMax}`);
-      // Create the folder only once. It may be a data folder, which must not reappear after an operator has moved it.
+      // Create the folder only once per process. The file might be in a server's data folder. If an operator moves that
+      // folder away, a later write must not create it again.
       if (!this.#hasFolder) await files.makeFolder(path.slice(0, path.lastIndexOf('/')) || '/');
       this.#hasFolder = true;
       await replaceFile(files, path, bytes);

@@ -1,6 +1,9 @@
 /** Splits the bytes of a log file into records. Pure. */
 
-/** Longer lines are split. */
+/**
+ * Maximum size of a record. A longer line is split into several records. A record of several lines ends before the line
+ * that would make it too long.
+ */
 export const lineBytesMax: number = 1024 * 1024;
 /** Given at least this many bytes, `splitLines` always emits a record. */
 export const splitBytes: number = lineBytesMax + 2;
@@ -12,14 +15,18 @@ const LF = 10;
 const CR = 13;
 
 /**
- * What to do at the end of the bytes:
- * - `wait`: keep the last record, because more lines may belong to it.
+ * What `splitLines` does at the end of its input:
+ * - `wait`: don't emit a record that later input could extend. That is a line without a line break and, if
+ *   `recordStart` is given, the last record.
  * - `lines`: emit all complete lines.
  * - `all`: also emit a last line that has no line break.
  */
 export type Flush = 'wait' | 'lines' | 'all';
 
-/** Receives one record. `value` is a view into the input, not a copy. `isPartial` means that no line break follows. */
+/**
+ * Receives one record. `value` is a view into the input, not a copy. `isPartial` means that the record doesn't end at a
+ * line break: it is a piece of an overlong line, or an unfinished last line.
+ */
 export type Emit = (value: Uint8Array, isPartial: boolean) => void;
 
 /**

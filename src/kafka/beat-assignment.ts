@@ -12,18 +12,23 @@ import { ShardLoads } from '../scheduler/shard-loads.js';
 import { jsonOf, jsonRecord } from './cluster-record.js';
 import { type Beat, beatMs, type Plan, ShardPlanner } from './shard-plan.js';
 
-/** `isMine` returns undefined if the latest beat that this scheduler has sent and read back is older than this. */
+/**
+ * A scheduler confirms its view of the plan by reading back its own beats. If the last beat that it has read back was
+ * sent more than this long ago, `isMine` returns undefined.
+ */
 const unknownMs = 5_000;
 /**
- * A scheduler that can't read a shard for this long leaves the plan, because other schedulers may still be able to
- * reach that Kafka broker. If all schedulers leave, each keeps its shards.
+ * A scheduler that can't read a shard's log for this long announces that it is leaving. The others then take over its
+ * shards, because they might still reach the Kafka broker that has the log. If all schedulers are leaving, none
+ * proposes a new plan, so each keeps its shards.
  */
 const troubleMsMax = 15_000;
-/** `runningSchedulers` listens for this long. */
+/** How long `runningSchedulers` waits for beats. */
 const listenMs = 3 * beatMs;
 
 /**
- * `nonce` identifies the sending process. `sentMs` is that process's monotonic time, so other processes can't use it.
+ * A beat as it is stored in the log. `nonce` identifies the process that sent it. `sentMs` is the send time on that
+ * process's monotonic clock, and is meaningless to other processes.
  */
 type StampedBeat = Beat & { readonly nonce: number; readonly sentMs: number };
 
@@ -68,7 +73,10 @@ export class BeatAssignment implements ShardAssignment {
   readonly #loads: ShardLoads;
   #subscription: LogSubscription | undefined;
   #changed: () => void = () => {};
-  /** Send time of this scheduler's last beat that was read back. The plan is known to be current as of that time. */
+  /**
+   * When this scheduler sent the latest of its own beats that it has read back. The plan is known to be current as of
+   * that time.
+   */
   #confirmedMs = Number.NEGATIVE_INFINITY;
   /** True after a new plan was read, until this scheduler reads back its next beat. */
   #isNew = false;

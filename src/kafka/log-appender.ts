@@ -22,7 +22,10 @@ interface Append {
   readonly batch: NewBatch;
   readonly bytes: number;
   readonly expiresMs: number;
-  /** Called before each attempt. Rejects if the records must not be appended now. */
+  /**
+   * Called before each try to send the records. Returns a promise that rejects if they must not be appended now, or
+   * undefined if no check is needed.
+   */
   readonly verify: () => Promise<unknown> | undefined;
   /** The offsets of the records stored so far. */
   readonly offsets: number[];
@@ -41,14 +44,17 @@ export class LogAppender {
   #epoch = 0;
   #sequence = 0;
 
-  /** Appenders with the same `purpose` share requests. */
+  /** The batches of appenders with the same `purpose` and the same partition leader can be sent in one request. */
   constructor(client: KafkaClient, partition: KafkaPartition, purpose: string) {
     this.#client = client;
     this.#partition = partition;
     this.#purpose = purpose;
   }
 
-  /** See `TaskLog.append`. A batch that has `appendTimestampMs` is copied from another log, and is never split. */
+  /**
+   * See `TaskLog.append`. If `batch.appendTimestampMs` is set, the batch is a copy of a batch in another log, and is
+   * never split.
+   */
   append(batch: NewBatch, verify: Append['verify']): Promise<readonly number[]> {
     if (batch.records.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
@@ -98,8 +104,8 @@ export class LogAppender {
   }
 
   /**
-   * Returns the batches for the next request, one per append from the head of the queue. A large append is split over
-   * several requests.
+   * Returns the contents of the next Kafka batch: one `NewBatch` for each of the first appends in the queue. If the
+   * first append is too large for one Kafka batch, returns only its next part.
    */
   #nextBatches(): NewBatch[] {
     const batches: NewBatch[] = [];
@@ -121,7 +127,7 @@ export class LogAppender {
     return batches;
   }
 
-  /** Resolves with the offset of the first record. */
+  /** Sends `batches` as one Kafka batch, with retries. Resolves with the offset of the first record. */
   async #store(batches: readonly NewBatch[], appends: readonly Append[]): Promise<number> {
     const { brokers, queues, runtime } = this.#client;
     let bytes: Buffer | undefined;

@@ -1,8 +1,9 @@
 /**
- * One reader of a partition. It fetches until it has reached the end of the log, and then waits in the shared long
- * poll. In parallel, it asks Kafka for the end offset, so that it can report `caughtUp` (see offsets.ts).
+ * Reads one partition and passes its batches to the callbacks of a `LogReader`. It fetches without waiting until it
+ * reaches the end of the log. After that, it joins the long poll that all readers share per broker (see fetches.ts). In
+ * parallel, it asks Kafka for the end offset (see offsets.ts), so that it can report `caughtUp`.
  *
- * After a failure or a leader change, the reader first verifies that Kafka still has the last batch that was read.
+ * After a failure or a leader change, it first verifies that Kafka still has the last batch that was read.
  */
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import type { CommittedBatch, LogReader, LogSubscription } from '../coordinator/task-log.js';
@@ -14,7 +15,7 @@ import type { KafkaClient } from './kafka-client.js';
 const checkGapMs = 10;
 
 export class KafkaLogReader implements LogSubscription {
-  /** When the current streak of failures began. */
+  /** When the current series of failures began. Undefined while reading works. */
   troubleSinceMs: number | undefined;
   readonly #client: KafkaClient;
   readonly #partition: KafkaPartition;
@@ -22,11 +23,14 @@ export class KafkaLogReader implements LogSubscription {
   readonly #onClose: () => void;
   #offset: number;
   #hasReachedEnd = false;
-  /** The last batch that was read. */
+  /** The base offset and append time of the last batch that was read. */
   #mark: { readonly offset: number; readonly appendMs: number } | undefined;
   /** The leader epoch in which we last verified that Kafka still has the batch `#mark`. -1 after a failure. */
   #verifiedEpoch = -1;
-  /** The result of the last check of the end offset. Kept until the reader reaches `end` and reports `caughtUp`. */
+  /**
+   * The end offset that Kafka last reported, and when the request for it began. Cleared when `#offset` has reached
+   * `end` and `caughtUp` is reported.
+   */
   #check: { readonly end: number; readonly beganMs: number } | undefined;
   #isChecking = false;
   #isPoked = false;
@@ -42,7 +46,7 @@ export class KafkaLogReader implements LogSubscription {
     client.runtime.clock.defer(() => void this.#run());
   }
 
-  /** True if `verify` is not needed. */
+  /** True if `verify` has nothing to do: no batch was read yet, or `#mark` is verified for the current leader epoch. */
   get isVerified(): boolean {
     return this.#mark === undefined || this.#verifiedEpoch === this.#partition.epoch;
   }
@@ -170,7 +174,8 @@ export class KafkaLogReader implements LogSubscription {
   #lose(logStart: number, reason: string): void {
     this.close();
     const { topic, index: partition } = this.#partition;
-    // Falling behind a trim is expected, and the reader's `lost` callback handles it. So log it at debug level.
+    // If the next records were trimmed before we read them, log only at debug level. That is expected, and the `lost`
+    // callback handles it.
     const level = this.#offset < logStart ? 'debug' : 'error';
     this.#client.runtime.logger[level]({ topic, partition, logStart, reason }, 'a log cannot be read any further');
     this.#reader.lost(logStart, new TaskdError(ErrorCode.OFFSET_OUT_OF_RANGE, reason));

@@ -5,7 +5,7 @@ import { produceBytesMax } from '../base/limits.js';
 import { byTopic, type KafkaBrokers, type KafkaPartition } from './brokers.js';
 import { refusal, retryMs } from './connection.js';
 
-/** How long the leader waits for its followers. */
+/** How long the partition leader waits for its followers to replicate a batch. */
 const replicationMs = 10_000;
 const answerMs = replicationMs + 2_000;
 const producerIdMs = 3_000;
@@ -38,7 +38,9 @@ const notStored: Readonly<Record<string, ErrorCode>> = {
   TOPIC_AUTHORIZATION_FAILED: ErrorCode.NOT_READY,
 };
 
-/** Like the library's request, but for batches that are already encoded. */
+/**
+ * Encodes a Produce request. Unlike the encoder in @platformatic/kafka, this takes batches that are already encoded.
+ */
 function produceRequest(batches: readonly Queued[]): Writer {
   const writer = Writer.create().appendString(null).appendInt16(-1).appendInt32(replicationMs);
   writer.appendArray(
@@ -59,10 +61,16 @@ const produce = createAPI<[readonly Queued[]], produceV9.ProduceResponse>(
 );
 
 export class ProduceQueues {
-  /** Called before batches are acknowledged. If it returns a promise, the acknowledgements wait for that promise. */
+  /**
+   * Called when Kafka has answered a request, before the `send` promises of its batches are settled. If it returns a
+   * promise, they are settled only after that promise.
+   */
   beforeAnswers: () => Promise<void> | undefined = () => undefined;
   readonly #brokers: KafkaBrokers;
-  /** By leader and purpose. A queue exists while it has a request in flight, or is about to send one. */
+  /**
+   * The unsent batches, in one queue per leader and purpose. A queue exists while it has a request in flight, or is
+   * about to send one.
+   */
   readonly #queues = new Map<string, Queued[]>();
   #bytes = 0;
 
@@ -79,8 +87,11 @@ export class ProduceQueues {
   }
 
   /**
-   * Sends a batch after all earlier ones with the same partition and `purpose`. Rejects with OUTCOME_UNKNOWN if the
-   * batch may be stored, now or later. Any other error means that this attempt has stored nothing.
+   * Sends a batch after all earlier ones with the same partition and `purpose`. `purpose` selects the connection to the
+   * leader (see `KafkaBrokers.to`).
+   *
+   * Rejects with OUTCOME_UNKNOWN if Kafka might have stored the batch, or might still store it. Any other error means
+   * that this call has stored nothing.
    */
   send(purpose: string, partition: KafkaPartition, bytes: Buffer): Promise<Produced> {
     return new Promise((resolve, reject) => {
@@ -119,7 +130,7 @@ export class ProduceQueues {
           reject(failure(ErrorCode.NOT_READY, message));
         }
       }
-      // Yield, so that callers can queue their next batches for the same request.
+      // Yield, so that the callers that were just answered can queue their next batches in time for the next request.
       await new Promise<void>((resolve) => this.#brokers.runtime.clock.defer(resolve));
     }
     this.#queues.delete(key);

@@ -1,6 +1,6 @@
 /**
- * Examines one log on disk for `taskctl log`, without changing anything. Reads every batch, checks both CRCs, and
- * reports which ranges are intact, which bytes recovery would truncate, and which records are lost.
+ * Examines one log on disk for `taskctl log`, without changing anything. Reads every batch and checks the CRCs of its
+ * header and body. Reports which ranges are intact, which bytes recovery would truncate, and which records are lost.
  */
 import type { BatchHeader } from '../batch/header.js';
 import { readBatch } from '../batch/header.js';
@@ -29,9 +29,9 @@ export interface Fault {
   readonly gap: Gap;
   readonly path: string;
   readonly why: string;
-  /** An operator has accepted the loss. */
+  /** True if the gap is recorded in the `gaps` file, which means that an operator has accepted the loss. */
   readonly isRecorded: boolean;
-  /** No readable batch follows, so the number of lost records is unknown. */
+  /** True if no readable batch follows the gap. The number of lost records is then unknown. */
   readonly isEnd: boolean;
 }
 
@@ -55,7 +55,7 @@ export interface Examination {
   readonly intactRanges: readonly IntactRange[];
   readonly faults: readonly Fault[];
   readonly torn: TornTail | undefined;
-  /** One past the last record that can be read. */
+  /** The offset after the last readable record. If the log ends with a gap, the offset after that gap. */
   readonly end: number;
   /** Why the log can't be repaired. Undefined if a repair is possible. */
   readonly problem: string | undefined;
@@ -243,5 +243,5 @@ export async function* goodBatches(
   }
 }
 
-/** Large enough for the largest batch. */
+/** How many bytes `goodBatches` reads at a time. The largest possible batch must fit. */
 const windowBytes = 16 * 1024 * 1024;

@@ -1,8 +1,8 @@
 /**
  * Scans past a damaged part of a segment to find the next intact batches.
  *
- * A record may contain any bytes, even a copy of a whole batch. Valid CRCs are therefore not enough. The header's
- * `localCheck` must match too. That checksum ties a batch to one replica and one file position.
+ * A record can contain any bytes, even a copy of a whole batch. So valid CRCs don't prove that the bytes are a batch of
+ * this log. The header's `localCheck` must match too. That checksum ties a batch to one replica and one file position.
  */
 import {
   type BatchHeader,
@@ -20,7 +20,7 @@ const magicAt = 12;
 const magic = Buffer.alloc(4);
 magic.writeUInt32BE(batchMagic);
 
-/** A batch's `localCheck` is computed from these values and the batch's file position. */
+/** Identifies one segment of one replica. These values and a batch's file position go into the batch's `localCheck`. */
 export interface SegmentIdentity {
   readonly salt: number;
   readonly segmentBase: number;
@@ -49,7 +49,8 @@ export async function* findBatches(
     const start = found - magicAt;
     if (found < 0 || start + headerBytes > window.length) {
       if (windowFrom + window.length >= to) return;
-      // The magic number may begin in the last bytes of this window and end in the next window.
+      // Start the next window early enough to include a header that the end of this window has cut off. The cut can
+      // even be before or inside the header's magic number, in which case `found` is negative.
       if (found >= 0) at = windowFrom + start;
       else if (window.length > 0) at = Math.max(at, windowFrom + window.length - magicAt - magic.length + 1);
       window = await readRange(handle, at, Math.min(to, at + windowBytes));
@@ -75,9 +76,9 @@ export async function* findBatches(
 /**
  * Looks for proof that the unreadable bytes at position `bad` were once synced.
  *
- * Batches are written in groups, and each group is synced before the next is written. So a batch from a later group
- * proves that the unreadable bytes were synced. Returns the first such batch. If there is none, the bytes may just be a
- * torn write.
+ * Batches are written in groups, and each group is synced before the next is written. So a batch whose group begins
+ * after `bad` proves that the unreadable bytes were synced. Returns the first such batch. If there is none, the bytes
+ * might just be a torn write.
  */
 export async function findLaterGroup(
   handle: FileHandle,

@@ -10,10 +10,10 @@ interface Opening {
 
 /**
  * Segment files that are open for reading, shared by all logs of a store. They stay open to save a thread-pool round
- * trip on each read. If too many are open, the least recently used file is closed.
+ * trip on each read. If more than `handlesMax` are open, the least recently used files are closed.
  *
- * Callers must hold a reference to the segment (`Segment.acquire`) while they use its handle. The reference keeps the
- * handle from being evicted.
+ * Callers must hold a reference to the segment (`Segment.acquire`) while they use its handle. The file of a referenced
+ * segment is not closed to make room, so the number of open files can exceed `handlesMax`.
  */
 export class ReadHandles {
   readonly #files: Files;
@@ -55,7 +55,7 @@ export class ReadHandles {
     return opening;
   }
 
-  /** Like `open`, but synchronous. Returns undefined if the file isn't open yet. */
+  /** Returns the segment's handle if its file is already open, otherwise undefined. Never opens the file. */
   openNow(segment: Segment): FileHandle | undefined {
     return this.#use(segment)?.handle;
   }
@@ -69,7 +69,8 @@ export class ReadHandles {
   }
 
   /**
-   * Closes the file of an unreferenced segment. Also frees the segment's in-memory index if there is a copy on disk.
+   * Closes the segment's file, if it is open. In that case, also frees the segment's in-memory index if there is a copy
+   * on disk. Call this only for a segment that has no references.
    */
   drop(segment: Segment): void {
     const entry = this.#handles.get(segment);

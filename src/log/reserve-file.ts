@@ -2,7 +2,7 @@ import { FileError, type Files } from '../runtime/files.js';
 import type { Random } from '../runtime/random.js';
 
 const stepBytes = 1024 * 1024;
-/** Each block of this size is made unique, because ZFS can deduplicate identical blocks. */
+/** `grow` writes a different number into each block of this size. ZFS could otherwise deduplicate the blocks. */
 const blockBytes = 4 * 1024;
 /** Number of leading bytes that `find` reads to detect a zero-filled file. */
 const sampleBytes = 64;
@@ -50,7 +50,7 @@ export class ReserveFile {
     }
   }
 
-  /** True if `grow` has nothing to do. */
+  /** True if the file has at least `bytes` bytes and is not an old file of zeros. `grow` then has nothing to do. */
   isComplete(bytes: number): boolean {
     return this.#bytes >= bytes && !this.#hasZeros;
   }
@@ -71,7 +71,7 @@ export class ReserveFile {
     return this.#releasing;
   }
 
-  /** Stops growing. Resolves when the file is closed. */
+  /** Interrupts a running `grow` and disables later ones. Resolves when the file is closed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#growing?.catch(() => {});

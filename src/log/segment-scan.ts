@@ -15,18 +15,22 @@ export interface ScanPoint {
   readonly timestampMs: number;
 }
 
-/** Where a scan stopped, and why: at the limit (`end`), at zeros, or because the next batch has a defect. */
+/**
+ * Where a scan stopped, and why. `end`: the scan reached its `limit`. `zeros`: there are only zero bytes in place of
+ * the next header. Every other value names a defect of the next batch.
+ */
 export interface ScanEnd extends ScanPoint {
   readonly why: 'end' | 'zeros' | 'short' | 'magic' | 'length' | 'headerCrc' | 'field' | 'bodyCrc' | 'order';
 }
 
 /**
- * Reads a segment's batches, starting at `from.position` and ending at byte `limit`, and passes each to `visit`. Stops
- * at the first batch that is incomplete, fails a CRC check, or is out of order. To be in order, offsets must be
- * consecutive, and terms and timestamps must not decrease.
+ * Reads a segment's batches from byte `from.position` up to byte `limit`, and passes the header and position of each to
+ * `visit`. For a control batch, `visit` also gets the batch's bytes. Stops at the first batch that is incomplete, fails
+ * a CRC check, or is out of order. Batches are in order if their offsets are consecutive, and their terms and
+ * timestamps don't decrease.
  *
- * Keeps at most 1 MiB in memory, or one batch if that is larger. If `headersOnly` is true, the bodies of ordinary
- * batches are skipped. The bodies of control batches are always checked.
+ * Keeps at most 1 MiB in memory, or one batch if that is larger. If `headersOnly` is true, only control batches have
+ * their bodies checked.
  */
 export async function scanSegment(
   handle: FileHandle,

@@ -4,7 +4,8 @@ const intervalBytes = 4_096;
 
 /**
  * Finds batches in a segment. It maps offsets and append times to byte positions in the segment's file, with about one
- * entry for each 4 KiB of batches. So a search returns the position of the requested batch or of an earlier one.
+ * entry for each 4 KiB of batches. Not every batch has an entry, so a search can return the position of an earlier
+ * batch than the requested one.
  */
 export class SparseIndex {
   #offsets: number[] = [];
@@ -29,7 +30,7 @@ export class SparseIndex {
     this.#timestamps.push(timestampMs);
   }
 
-  /** Adds the entries of another index. They must all lie before the entries of this index. */
+  /** Inserts the entries of `earlier` at the front. They must all precede the existing entries. */
   prepend(earlier: SparseIndex): void {
     this.#offsets = earlier.#offsets.concat(this.#offsets);
     this.#positions = earlier.#positions.concat(this.#positions);
@@ -56,8 +57,10 @@ export class SparseIndex {
   }
 
   /**
-   * Returns a range of whole batches that contains `offset`. The range is limited to `bytesMax` bytes, except that it
-   * always extends at least to the next index entry. `limit` is the position at which the last readable batch ends.
+   * Returns a range of whole batches, starting at the last index entry at or before `offset`. The range has at most
+   * `bytesMax` bytes, unless the next entry is further away than that: the range then ends at that entry. It never
+   * extends beyond `limit`, the position at which the last readable batch ends. If there is no next entry, it ends at
+   * `limit`.
    */
   range(offset: number, bytesMax: number, limit: number): BatchRange {
     const positions = this.#positions;
@@ -76,7 +79,10 @@ export class SparseIndex {
   }
 }
 
-/** Index of the first element of the ascending `values` that is greater than `value`. */
+/**
+ * Returns the index of the first element that is greater than `value`, or `values.length` if there is none. `values`
+ * must be in ascending order.
+ */
 export function above(values: readonly number[], value: number): number {
   let low = 0;
   let high = values.length;

@@ -7,18 +7,25 @@ import { Roster } from './roster.js';
 const virtualTimeMax = 2 ** 30;
 
 /**
- * `least-active`: picks the candidate with the fewest calls in flight relative to its weight. Ties are common under
- * light load. Tied candidates take turns in proportion to their weights: `#keys` holds each candidate's next turn on a
- * virtual clock, and the earliest turn wins. The winner's next turn is then 1 / weight later (see `LeastDispatched`).
+ * `least-active`: picks the candidate with the fewest calls in flight relative to its weight.
+ *
+ * Ties are common under light load. Tied candidates take turns in proportion to their weights, by the algorithm of
+ * `LeastDispatched`. Each candidate has a *key*: the time of its next turn on a virtual clock. The tied candidate with
+ * the lowest key is picked, and the clock advances to that key unless it is already past it. The candidate's new key is
+ * the clock's time plus 1 / weight.
+ *
  * `pick` and `done` cost O(log n). A new list of candidates costs O(n log n).
  */
 export class LeastActivePicker implements Picker {
   readonly #random: Random;
   readonly #roster: Roster = new Roster();
-  /** Indexed by `Roster` row. */
+  /** The listed candidates. This array and the next three are indexed by the candidate's row in `#roster`. */
   readonly #candidates: (Candidate | undefined)[] = [];
+  /** Calls in flight. */
   readonly #active: number[] = [];
+  /** Calls in flight divided by the weight. */
   readonly #loads: number[] = [];
+  /** Virtual time of the candidate's next turn. */
   readonly #keys: number[] = [];
   readonly #order: MemberHeap = new MemberHeap((a, b) => {
     const difference = this.#loads[a]! - this.#loads[b]!;
@@ -69,7 +76,8 @@ export class LeastActivePicker implements Picker {
     for (const candidate of candidates) {
       const row = this.#roster.rowOf(candidate.id)!;
       this.#candidates[row] = candidate;
-      // The heap compares members by `#loads`. Change a member's load only right before `put` or `remove`.
+      // The heap `#order` compares rows by `#loads`. To keep it valid, call `put` or `remove` for a row right after
+      // changing that row's load.
       this.#loads[row] = this.#active[row]! / candidate.weight;
       // `ready` is a subset of `candidates`, in the same order.
       if (ready[next] === candidate) {
@@ -82,8 +90,8 @@ export class LeastActivePicker implements Picker {
   }
 
   /**
-   * Subtracts the virtual time from every key. Keys below the virtual time become 0. So two keys may become equal, but
-   * never change their order.
+   * Subtracts the virtual time from every key, and resets the virtual time to 0. A key that would be negative becomes
+   * 0. This can make two keys equal, but never reverses their order.
    */
   #rebase(): void {
     for (let row = 0; row < this.#keys.length; row++) {

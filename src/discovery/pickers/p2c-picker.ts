@@ -10,9 +10,12 @@ const decayMs = 10_000;
  * get more calls.
  */
 const failureMs = 1_000;
-/** Penalty latency for a candidate that has calls in flight but has never answered. */
+/** The latency assumed for a candidate that has calls in flight but hasn't completed any call yet. */
 const unknownMs = 60_000;
-/** Latencies are clamped to this minimum, so very fast candidates are compared by their calls in flight. */
+/**
+ * Lower latencies are raised to this value. Very fast candidates then have equal latencies, and only their calls in
+ * flight and their weights decide.
+ */
 const latencyMsMin = 0.05;
 const noAnswerYet = -1;
 
@@ -30,8 +33,9 @@ export class P2cPicker implements Picker {
   readonly #roster: Roster = new Roster();
   /** Calls in flight for each candidate, indexed by the row number that `Roster` gave the candidate. */
   readonly #active: number[] = [];
-  /** Peak EWMA, or `noAnswerYet`. */
+  /** The latency estimate for each row, or `noAnswerYet`. */
   readonly #latencyMs: number[] = [];
+  /** For each row, when the latency estimate was last updated. */
   readonly #atMs: number[] = [];
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
