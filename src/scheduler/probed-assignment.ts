@@ -3,11 +3,11 @@
  * whether workers can reach that scheduler. So this class probes schedulers by connecting as a worker would, and adds
  * two rules:
  *
- * - If the wrapped assignment is unavailable, take over any shard whose owner doesn't answer the probes. For example,
- *   the assignment is unavailable if the broker log that stores it is damaged.
+ * - If the wrapped assignment doesn't know whether a shard is ours, take over the shard if its owner doesn't answer the
+ *   probes. This case occurs, for example, if the broker's log that stores the assignments is damaged.
  * - If this scheduler's own advertised address stops answering, leave the shards to other schedulers until the address
- *   answers again. This rule applies only after a first successful probe: behind NAT, a scheduler may never reach its
- *   own address, although other machines can.
+ *   answers again. This rule applies only if a probe of that address has succeeded before. Behind NAT, a scheduler may
+ *   be unable to reach its own address, although other machines can reach it.
  */
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';
@@ -29,10 +29,10 @@ export class ProbedAssignment implements ShardAssignment {
   readonly #runtime: Runtime;
   readonly #create: () => ShardAssignment;
   readonly #probes: Probes;
-  /** Undefined while this scheduler's own address is unreachable. */
+  /** The wrapped assignment. Undefined while this scheduler's own address is unreachable. */
   #assignment: ShardAssignment | undefined;
   #changed: () => void = () => {};
-  /** The owners to probe in the next round. */
+  /** The shard owners to probe in the next round, keyed by formatted address. */
   readonly #wanted = new Map<string, Address>();
   #ownerFailures = new Map<string, number>();
   /** Consecutive failed probes of this scheduler's own address. Undefined until a probe has succeeded. */

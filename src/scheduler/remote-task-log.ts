@@ -21,16 +21,16 @@ export interface LogClients {
   readonly producer: Producer;
 }
 
-/** A `TaskLog` over the wire, for one partition. It finds the partition's leader by itself. */
+/** A `TaskLog` for one partition of a remote broker. It looks up the partition's leader itself. */
 export class RemoteTaskLog implements TaskLog {
   readonly #runtime: Runtime;
   readonly #clients: LogClients;
   readonly #topicId: number;
   readonly #partition: number;
   /**
-   * The open readers, oldest first. Each append and trim includes the offset and append time that the oldest
-   * reader last saw (its `mark`). The broker rejects the append if its log no longer matches, for example after a
-   * restore from backup.
+   * The open readers, in the order in which they were opened. Appends and trims are checked against the first reader's
+   * `mark`: the offset and append time of the last record that it read. They fail if the broker's log doesn't match the
+   * mark, for example after a restore from backup.
    */
   readonly #readers = new Set<Fetcher>();
 

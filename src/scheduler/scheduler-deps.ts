@@ -23,23 +23,29 @@ export interface SchedulerDeps {
   taskLog(topicId: number, partition: number): TaskLog;
   /** Returns, for each shard, the last run stored in the history. The result may be slightly stale. */
   historyEnds(): Promise<readonly taskd.HistoryEnd[]>;
-  /** See `HistoryStore.artifactsOf`. Only needed if artifacts and history are stored on different servers. */
+  /**
+   * Returns the digests of the artifacts that the app's runs in the history refer to. See `HistoryStore.artifactsOf`.
+   * Only needed if artifacts and history are stored on different servers.
+   */
   historyArtifacts?(app: string): Promise<readonly Uint8Array[]>;
-  /** Tells a broker in this process that the scheduler is idle, so now is a good time to index the history. */
+  /** Signals that the scheduler is idle, so that a broker in the same process can use the time to index the history. */
   indexHistory?(): void;
   /** Returns a run from the history, or undefined if the history doesn't have it. */
   pastRun(id: string): Promise<Run | undefined>;
   assignment(scheduler: AssignedScheduler): ShardAssignment;
   /**
-   * Stores the batches in the payload of `call`, and answers `call`. The payload is valid only until this method
-   * returns.
+   * Takes the batches from the payload of `call`, appends them to the partition that `request` names, and answers
+   * `call`. The payload is valid only until this method returns.
    */
   produce(request: ShardBatches, call: ProduceCall): void;
-  /** Forwards the request to the broker that hosts the topic taskd.jobs. */
+  /**
+   * Checks whether the logs still contain the records that the request's marks identify. The broker that hosts the
+   * topic taskd.jobs does the check.
+   */
   checkMarks(request: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse>;
 }
 
-/** The partition in which to store batches, and their class. */
+/** Describes batches to be appended: their target partition and their batch class. */
 export interface ShardBatches {
   readonly topicId: number;
   readonly partition: number;

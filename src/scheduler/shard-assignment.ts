@@ -6,14 +6,15 @@ import type { Address } from '../runtime/net.js';
  * owner: see shard-driver.ts.
  */
 export interface ShardAssignment {
-  /** The callback `changed` is called when shards are assigned to this process. */
+  /** Starts taking part in the assignment. `changed` is called when shards are assigned to this process. */
   start(changed: () => void): void;
   /**
    * True if this process should own the shard. Undefined if that isn't known.
    *
-   * `sinceMs` is when this process learned of the current `owner`. An assignment of the shard to this process counts
-   * only if it was confirmed after `sinceMs`. An earlier confirmation may be stale: the shard could have been
-   * reassigned to `owner` while this process was paused.
+   * `owner` is the address of the shard's current owner, if it has one. `sinceMs` is when this process learned of that
+   * owner. If a group coordinator has assigned the shard to this process, that counts only if the coordinator has
+   * confirmed it since `sinceMs`. An earlier confirmation may be stale: the shard could have been reassigned to `owner`
+   * while this process was paused.
    */
   isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined;
   /** Withdraws this scheduler, so that its shards are reassigned. */

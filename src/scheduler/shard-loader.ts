@@ -1,4 +1,4 @@
-/** Reads ranges of a shard's log, and loads the latest checkpoint from it. See cleaner.ts. */
+/** Reads ranges of a shard's log, and loads the log's latest checkpoint. cleaner.ts writes the checkpoints. */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
@@ -16,8 +16,9 @@ const searchOffsets = 65_536;
 type Read = (from: number, to: number, each: (batch: CommittedBatch) => void) => Promise<boolean>;
 
 /**
- * Calls `each` with every batch from offset `from` up to offset `to`. Resolves with false if the log ends before `to`.
- * Rejects if the log can't be read now, or no longer has these records.
+ * Calls `each` with every batch from offset `from` up to offset `to` (exclusive). The last batch can extend beyond
+ * `to`. Resolves with false if the log ends before `to`. Rejects if the log can't be read now, or no longer has these
+ * records.
  */
 export function readLog(
   log: TaskLog,
@@ -44,9 +45,11 @@ export function readLog(
 }
 
 /**
- * Loads the latest complete checkpoint into an empty core, which must then replay from its `nextOffset`. Does nothing if
- * the log has never been trimmed. Rejects with DATA_LOSS if there is no usable checkpoint. After any other error, the
- * core is still empty, and the call can be repeated. `onBatch` is called for each batch that is read.
+ * Loads the latest complete checkpoint into `core`, which must be empty. The caller must then replay the log from
+ * `core.nextOffset`. Does nothing if the log has never been trimmed. `onBatch` is called for each batch that is read.
+ *
+ * Rejects with DATA_LOSS if there is no usable checkpoint. After any other error, the core is still empty, and the call
+ * can be repeated.
  */
 export async function loadCheckpoint(
   log: TaskLog,
@@ -64,7 +67,8 @@ export async function loadCheckpoint(
   try {
     for (let to = await log.offsetAt(Number.MAX_SAFE_INTEGER); to > start; to -= searchOffsets) {
       for (const checkpoint of await checkpointsIn(read, Math.max(start, to - searchOffsets), to)) {
-        // Skip a checkpoint whose state predates the start of the log. A previous owner may have written it late.
+        // Skip a checkpoint if records that must be replayed after it (from `asOf` on) have been trimmed. Such a
+        // checkpoint can exist if a previous owner's write reached the log late.
         const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
         if (bytes !== undefined) return load(core, bytes, clock);
       }

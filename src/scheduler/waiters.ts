@@ -1,8 +1,8 @@
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 
 /**
- * `done` is called when the awaited event has happened. If this process can't wait for the event any more, `done` gets
- * an error.
+ * A caller that waits for an event. `done` is called with undefined when the event has happened, or with an error if
+ * this process can't wait for it any more.
  */
 export interface Waiter {
   readonly done: (error: TaskdError | undefined) => void;
@@ -29,10 +29,10 @@ export class Waiters {
   }
 
   /**
-   * Calls `done` once the record at `offset` has been applied. `arrivedMs` is when the caller's request arrived.
+   * Calls `waiter.done` once the record at `offset` has been applied. `arrivedMs` is when the caller's request arrived.
    *
-   * The log may have no such record. So `done` is also called when a read reaches the end of the log, provided that the
-   * read began after `arrivedMs`.
+   * The caller could name an offset that the log doesn't have. To avoid waiting forever, `waiter.done` is also called
+   * when a read that began after `arrivedMs` reaches the end of the log.
    */
   awaitApplied(offset: number, arrivedMs: number, waiter: Waiter): () => void {
     if (offset < this.#lowestOffset) this.#lowestOffset = offset;

@@ -3,8 +3,8 @@ import { LoggedReasons } from '../base/logged-reasons.js';
 import type { Runtime } from '../runtime/runtime.js';
 
 /**
- * The log counts as blocked if our Acquire record, which claims the shard, isn't in the log after this long. A healthy
- * broker needs milliseconds.
+ * The log counts as blocked if our Acquire record, which takes ownership of the shard, is still missing from the log
+ * after this long. A healthy broker stores the record within milliseconds.
  */
 const blockedMs = 3_000;
 

@@ -4,11 +4,13 @@ import type { CronRules } from './cron-fields.js';
 import { cronMacros } from './cron-text.js';
 
 /**
- * Reads cron expressions as the first release did, for jobs that were stored under its rules. These rules are frozen:
- * the accepted expressions and their fire times must not change, even where they are odd. For example:
- * - If day-of-month and day-of-week are both restricted, a day only has to match one of them. Even a field that starts
- *   with `*`, such as `*` with a step of 2, counts as restricted.
- * - In day-of-week, steps run up to 7 (Sunday), so `1/2` means Monday, Wednesday, Friday and Sunday.
+ * Reads cron expressions as taskd's first release did, for jobs that were stored under that release's rules. These
+ * rules are frozen: the accepted expressions and their fire times must not change, even where they are surprising. For
+ * example:
+ * - If day-of-month and day-of-week are both restricted (not a wildcard), a day only has to match one of them. Even `*`
+ *   with a step, such as a step of 2, counts as restricted.
+ * - In day-of-week, a step without an end value continues up to 7 (Sunday). So `1/2` means 1, 3, 5 and 7: Monday,
+ *   Wednesday, Friday and Sunday.
  *
  * Only this file uses the package cron-parser.
  */

@@ -2,8 +2,9 @@ import type { Clock, Timer } from '../runtime/clock.js';
 import { TimingWheel } from './timing-wheel.js';
 
 /**
- * Multiplexes any number of timeouts onto a single `Clock` timer. Time is monotonic. The timer wakes only for non-empty
- * slots of the `TimingWheel`, so even a distant timeout causes at most four extra wake-ups.
+ * Multiplexes any number of timeouts onto a single `Clock` timer, using the monotonic clock. The timeouts are kept in a
+ * `TimingWheel`, and the `Clock` timer fires only for the wheel's non-empty slots. So even a timeout far in the future
+ * causes at most four wake-ups before it is due.
  *
  * No timeout fires early. Due callbacks run in order of their due times. Callbacks with the same due time run in the
  * order in which they were set. If a callback throws, the others still run.
@@ -30,8 +31,8 @@ export class Timers {
   }
 
   /**
-   * Calls `callback` once, at least `delayMs` from now. Returns a handle above 0. After `close`, returns 0 and never
-   * calls `callback`.
+   * Calls `callback` once, at least `delayMs` from now. Returns a positive handle for `cancel`. After `close`, returns
+   * 0 and never calls `callback`.
    */
   after(delayMs: number, callback: () => void): number {
     if (this.#isClosed) return 0;

@@ -52,7 +52,10 @@ const shortNames: ReadonlySet<string> = new Set([
   'IRAN',
 ]);
 
-/** Extra place names for suggestions, grouped by zone. The IANA database lacks them or spells them differently. */
+/**
+ * Extra place names, grouped by zone, from which error messages suggest a zone. The list of zones in `Intl` lacks these
+ * places or spells them differently.
+ */
 const moreCities: readonly (readonly [zone: string, names: string])[] = [
   ['Asia/Shanghai', 'China Beijing Shenzhen Guangzhou Hangzhou Chengdu'],
   ['Asia/Kolkata', 'India Kolkata Delhi New_Delhi Mumbai Bangalore Bengaluru Chennai'],
@@ -73,8 +76,9 @@ const moreCities: readonly (readonly [zone: string, names: string])[] = [
 ];
 
 /**
- * Reads a zone as a person writes it: an IANA name (case-insensitive), an offset such as `+08:00` or `-0330`, or
- * nothing for UTC. Throws INVALID if the zone is unknown or ambiguous. The message says what to write instead.
+ * Parses a time zone from user input: an IANA name (case-insensitive), an offset such as `+08:00` or `-0330`, or an
+ * empty string for UTC. Throws INVALID if the zone is unknown or ambiguous. The error message says what to write
+ * instead.
  */
 export function readZone(zone: string): NamedZone {
   const text = plainText(zone);
@@ -119,7 +123,7 @@ function readOffset(zone: string, [, prefix, sign, hours, minutes]: RegExpExecAr
   return fixedZone(offset);
 }
 
-/** A zone whose clocks never change. */
+/** Returns a zone with a constant offset from UTC. */
 function fixedZone(offsetMinutes: number): NamedZone {
   const minutes = Math.abs(offsetMinutes);
   const digits = [Math.floor(minutes / 60), minutes % 60].map((part) => String(part).padStart(2, '0'));
@@ -134,7 +138,10 @@ function fixedZone(offsetMinutes: number): NamedZone {
   };
 }
 
-/** Returns the zones that a misspelt name may mean, the likeliest first. Empty if no name is similar. */
+/**
+ * Returns the zones whose names resemble the misspelt `text`, joined with " or ", best match first. Returns an empty
+ * string if no name is similar.
+ */
 function nearest(text: string): string {
   const [city, area] = text.toLowerCase().replaceAll(' ', '_').split('/').reverse() as [string, string?];
   const errorsMax = 1 + city.length / 5;
@@ -155,7 +162,7 @@ function nearest(text: string): string {
 
 let cities: readonly (readonly [name: string, zone: string])[] | undefined;
 
-/** Every city in lower case, with its zone. Created when it is first needed. */
+/** Returns all known place names in lower case, each with its zone. The list is built on the first call. */
 function cityNames(): NonNullable<typeof cities> {
   if (cities === undefined) {
     const known = Intl.supportedValuesOf('timeZone').map((zone) => [zone.slice(zone.lastIndexOf('/') + 1), zone]);

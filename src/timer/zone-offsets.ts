@@ -3,14 +3,15 @@ import { daysFromCivil } from './civil-date.js';
 
 /** A period in which a zone's offset from UTC is constant. Neighbouring segments may have the same offset. */
 export interface ZoneSegment {
-  /** Seconds since the epoch; the end is exclusive. */
+  /** Start of the segment (inclusive), in Unix seconds. */
   readonly startSec: number;
+  /** End of the segment (exclusive), in Unix seconds. */
   readonly endSec: number;
   /** Wall time = UTC + offset. */
   readonly offsetSec: number;
 }
 
-/** The offsets of a place from UTC. */
+/** A time zone. Gives the offset from UTC at any instant. */
 export interface Zone {
   /** Returns the segment that contains this instant. To get the next segment, pass the `endSec` of this one. */
   segmentAt(sec: number): ZoneSegment;
@@ -20,11 +21,11 @@ export interface Zone {
 export const offsetSecMax: number = 16 * 3_600;
 
 const daySec = 86_400;
-/** Length of a block. Segments are calculated one block at a time. */
+/** Time is divided into blocks of this length. All segments of a block are computed and cached together. */
 const blockSec = 366 * daySec;
 /**
- * Interval at which offsets are sampled. If a zone changed its offset twice within this time, the changes could be
- * missed, but known changes are weeks apart.
+ * Interval at which a zone's offset is sampled to find its changes. Two changes within one interval could be missed,
+ * but known changes are weeks apart.
  */
 const sampleSec = 3 * daySec;
 const blocksMax = 256;
@@ -33,11 +34,12 @@ const zonesMax = 1_024;
 const zones = new Map<string, ZoneOffsets>();
 
 /**
- * The offsets of one zone of the IANA database. They come from the `Intl` of this Node.js, so they depend on its ICU
- * data. They are computed on demand, one block at a time, and cached. This takes about a millisecond per block.
+ * The UTC offsets of one zone of the IANA database. They come from `Intl`, so they depend on the ICU data of the
+ * running Node.js. They are computed on demand, one block (`blockSec`) at a time, and cached. Computing a block takes
+ * about a millisecond.
  */
 export class ZoneOffsets implements Zone {
-  /** The name that `Intl` uses for the zone. It differs from the given name if that name is an alias. */
+  /** The name that `Intl` uses for the zone. If an alias was passed to `of`, this name differs from it. */
   readonly intlName: string;
   readonly #format: Intl.DateTimeFormat;
   readonly #blocks = new Map<number, ZoneSegment[]>();

@@ -1,7 +1,10 @@
 /**
- * Detects dead connections. A side that has sent nothing for one interval sends PING. A side that has received nothing
- * for three intervals closes the connection. Any byte counts, so a busy connection needs no pings. If this process was
- * paused, bytes from the peer may be waiting unread in the socket. So after a pause, both timeouts start again.
+ * Detects dead connections. A side that has sent nothing for one heartbeat interval sends PING. A side that has
+ * received nothing for three intervals closes the connection. Any traffic counts as a sign of life, so a busy
+ * connection needs no pings.
+ *
+ * If this process was paused, bytes from the peer may be waiting unread in the socket. So after a pause, the time until
+ * the next PING and the time until closing are both counted from zero.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -13,10 +16,11 @@ import { TokenBucket } from './token-bucket.js';
 
 const intervalsMax = 3;
 /**
- * The rate limit for received PINGs and PONGs, which are counted together. A correct peer sends at most one of each per
- * interval.
+ * Burst size of the rate limit for received PINGs and PONGs, which are counted together. A correct peer sends at most
+ * one of each per heartbeat interval.
  */
 const pingBurst = 100;
+/** Sustained rate of the limit for received PINGs and PONGs. */
 const pingsPerSecond = 10;
 
 export class Heartbeat extends Handler {
@@ -27,7 +31,7 @@ export class Heartbeat extends Handler {
   readonly #pings = new TokenBucket(pingBurst, pingsPerSecond);
   #heardMs = 0;
   #wroteMs = 0;
-  /** Infinite until `begin`. */
+  /** The heartbeat interval. Infinite until `begin` is called. */
   #intervalMs = Number.POSITIVE_INFINITY;
   #hasHeard = false;
   #hasWritten = false;
@@ -40,7 +44,10 @@ export class Heartbeat extends Handler {
     this.#clock = clock;
   }
 
-  /** Call this when the hello has succeeded. The server chooses the interval and sends it in its answer. */
+  /**
+   * Starts the heartbeat. Call this when the hello (the handshake) has succeeded. The server chooses `intervalMs`, and
+   * sends it in its answer to the hello.
+   */
   begin(intervalMs: number): void {
     this.#intervalMs = intervalMs;
     this.#heardMs = this.#clock.monotonicMs();
@@ -79,8 +86,8 @@ export class Heartbeat extends Handler {
   }
 
   override tick(nowMs: number, wasPaused: boolean): void {
-    // While we have stopped reading the socket, we can't hear the peer, so its silence doesn't count. `StallWatch`
-    // limits how long reading can stay stopped.
+    // While we aren't reading the socket, the peer's silence doesn't count. We stop reading when the peer doesn't read
+    // what we send. If that lasts too long, `StallWatch` detects it, and the channel closes the connection.
     if (this.#hasHeard || wasPaused || !this.channel.isReading) this.#heardMs = nowMs;
     if (this.#hasWritten || wasPaused) this.#wroteMs = nowMs;
     this.#hasHeard = false;
@@ -96,7 +103,10 @@ export class Heartbeat extends Handler {
     this.next.tick(nowMs, wasPaused);
   }
 
-  /** One PONG answers all PINGs from the same read of the socket. The PONG echoes the last PING's `opaque` field. */
+  /**
+   * Schedules a PONG for a received PING. One PONG answers all PINGs from the same read of the socket, and echoes the
+   * last PING's `opaque` field.
+   */
   #ping(frame: Frame): void {
     this.#opaque = frame.decode(taskd.Heartbeat).opaque;
     this.#isPongDue = true;

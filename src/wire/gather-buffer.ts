@@ -8,11 +8,11 @@ const firstBytesMin = 256;
 export const gatherBlockBytes: number = 256 * 1024;
 
 /**
- * Collects ("gathers") a frame that arrives in several chunks from the socket. The memory grows with the bytes that
- * arrive.
+ * Collects ("gathers") a frame that arrives in several chunks from the socket. Memory is allocated as the bytes arrive,
+ * not in advance for the whole frame.
  *
- * If a `GatherBudget` is given, buffers are pooled. A buffer is never reused in the same event-loop turn, because
- * handlers may still hold views of it.
+ * If a `GatherBudget` is given, buffers are pooled. A buffer that was returned to the pool is not reused until the next
+ * event-loop turn, because handlers may still hold views of it.
  */
 export class GatherBuffer {
   readonly #budget: GatherBudget | undefined;
@@ -32,12 +32,12 @@ export class GatherBuffer {
     return this.#length;
   }
 
-  /** Size of all buffers. */
+  /** Total size of the buffers that are held now, including their unused space. */
   get capacityBytes(): number {
     return this.#capacity;
   }
 
-  /** The first buffer. It holds all gathered bytes, or at least the first 256 KiB. */
+  /** The first buffer. If the gathered bytes span several buffers, it holds at least the first 256 KiB. */
   get start(): Buffer {
     return this.#full[0] ?? this.#last!;
   }
@@ -88,7 +88,9 @@ export class GatherBuffer {
     this.#grantedBytes = 0;
   }
 
-  /** Makes room for more bytes. The new room may be smaller than `count`, but is at least one byte. */
+  /**
+   * Makes room for at least one more byte. `count` bytes are waiting; if they don't all fit, `add` calls this again.
+   */
   #grow(count: number, lengthMax: number): void {
     const old = this.#last;
     const length = this.#length + count;

@@ -1,7 +1,10 @@
 /**
- * The table of all RPC methods. The client, the server, the decoder and the metrics all use these rows. The id of a
- * method is `service << 8 | number`. The comments between the rows give the service numbers. Ids are never reused.
- * Service 6, services 9 and above, and some methods of service 4 are in separate files.
+ * The table of all RPC methods. Each `method(…)` call defines one row. The client, the server, the decoder and the
+ * metrics all use these rows.
+ *
+ * Methods are grouped into numbered services, and a comment such as "2: the broker" begins each service. A method's id
+ * is `service << 8 | number`, where `number` identifies the method within its service. Ids are never reused. Service 6,
+ * services 9 and above, and some methods of service 4 are defined in the `*-methods.ts` files.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';

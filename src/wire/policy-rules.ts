@@ -16,7 +16,7 @@ export const shareMax = 1_000;
 export const tagsMax = 32;
 export const partsMax = 10_000;
 export const mapItemsMax = 1_000_000;
-/** Maximum size of a key or an idempotency key. */
+/** Maximum size of a run's key (`RunPolicy.key`), and of an idempotency key. */
 export const runKeyBytesMax = 256;
 export const idempotencyMsMax: number = 366 * dayMs;
 export const queueMaxDefault = 1_000;
@@ -25,7 +25,10 @@ export const everyMsMin = 100;
 /** Maximum length of a job's intervals and time windows, such as `everyMs` and `missedWithinMs`. */
 export const periodMsMax: number = 10 * 366 * dayMs;
 export const jitterMsMax: number = dayMs;
-/** Maximum number of jobs in `after`. All their results must fit into one dispatch. */
+/**
+ * Maximum number of jobs in a job's `after` list. The results of all these jobs must fit into one dispatch, the message
+ * that sends a run to a worker.
+ */
 export const afterMax = 10;
 export const jobCalendarsMax = 16;
 export const sharedWithMax = 100;
@@ -33,7 +36,7 @@ export const calendarDaysMax = 10_000;
 export const calendarsMax = 100;
 
 export const strategies = ['least-dispatched', 'round-robin', 'random', 'consistent-hash', 'failover'] as const;
-/** A strategy with this prefix names a picker that a plugin of the scheduler has registered. */
+/** Prefix of a strategy name that refers to a picker (a load-balancing strategy) registered by a scheduler plugin. */
 export const pluginPrefix = 'plugin:';
 
 const firstOf = (...problems: (string | false)[]): string =>
@@ -94,7 +97,7 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
   );
 }
 
-/** `cron` is the job's cron expression, and `name` is its name. */
+/** Checks a job's policy. `cron` is the job's cron expression, and `name` is the job's name. */
 export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: string): string {
   const { overlap, queueMax, everyMs, afterEndMs, startMs, endMs, jitterMs, calendars, after } = policy;
   const triggers = Object.entries({ cron: cron.length, everyMs, afterEndMs, after: after.length })
@@ -138,7 +141,7 @@ export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: st
 /** The end of the year 9999. */
 export const lastDateMs = 253_402_300_799_999;
 
-/** `job`, or `app/job` for a job of another app. */
+/** Formats a reference to a job as `job`, or as `app/job` if the job belongs to another app. */
 export function referenceName({ app, job }: taskd.JobReference.$Properties): string {
   return app ? `${app}/${job}` : job!;
 }
@@ -152,7 +155,8 @@ export function calendarProblem({ name, days }: taskd.Calendar): string {
 }
 
 /**
- * A decoded run policy with its validation error, which is empty if it is valid. Shared by runs with equal policies.
+ * A decoded run policy and the result of its check. `problem` is empty if the policy is valid. Runs with equal policies
+ * share one such object.
  */
 export interface CheckedPolicy {
   readonly policy: taskd.RunPolicy;

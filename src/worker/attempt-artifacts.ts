@@ -12,15 +12,17 @@ import { NonRetryable } from './run-error.js';
 
 const retryMs = 2_000;
 
-/** The artifacts of the worker's app. */
+/** Loads and stores the artifacts of the worker's app. */
 export interface PayloadStore {
   load(digest: string): Promise<Uint8Array>;
-  /** Resolves with the digest. */
+  /** Stores `bytes` as an artifact, and resolves with the artifact's digest. */
   store(bytes: Uint8Array): Promise<string>;
 }
 
 export class AttemptArtifacts {
-  /** True if the shard's log accepts reports that name an artifact. */
+  /**
+   * True if results can be stored as artifacts. That requires a shard that accepts reports which refer to an artifact.
+   */
   mayStore = false;
   readonly #store: PayloadStore;
   readonly #changed: () => void;
@@ -65,9 +67,12 @@ export class AttemptArtifacts {
   }
 
   /**
-   * Retries the transfer until the attempt ends, so that an outage of the artifact server doesn't use up an attempt.
-   * Also retries while the quota or the disk is full, because a new attempt would repeat the work and fail in the same
-   * way. Logs the cause at the first failure, and whenever the cause changes.
+   * Runs the transfer `work`, and retries it as long as the attempt is running:
+   * - if the artifact server is unavailable, so that an outage doesn't use up one of the run's attempts;
+   * - if the quota is used up or the disk is full, because a new attempt would run the processor again and then fail in
+   *   the same way. These retries end at `attempt.deadline`.
+   *
+   * Logs the first failure, and logs again whenever the cause switches between these two kinds.
    */
   async #transfer<T>(attempt: Attempt, kind: 'loading' | 'storing', work: () => Promise<T>): Promise<T> {
     const { clock, logger } = this.#runtime;

@@ -15,12 +15,12 @@ export interface ProcessorTypeCases<S> {
   readonly succeeds: readonly { readonly args: unknown; readonly value: unknown }[];
   /** Arguments with which a run must fail. */
   readonly fails: unknown;
-  /** Arguments with which a run lasts until its signal is aborted. */
+  /** Arguments that make a run wait until its `context.signal` is aborted. */
   readonly waits: unknown;
   /** Counts open resources, such as connections. After `close`, the count must be the same as before `start`. */
   readonly openCount?: () => number;
   readonly codec?: PayloadCodec;
-  /** Time limit for each call. Default 5 s. */
+  /** Time limit for each run, and for each call of a processor's `start` or `close`. Default 5 s. */
   readonly limitMs?: number;
 }
 
@@ -94,7 +94,7 @@ class Trial<S> {
     if (openCount() !== before) throw new Error(`openCount is ${openCount()} after close, but was ${before} at first`);
   }
 
-  /** Closes what a failed check has left open, so that the test's process can end. */
+  /** Closes the processors that a failed check has left open, so that the test's process can exit. */
   async cleanUp(): Promise<void> {
     await Promise.allSettled([...this.#open].map((processor) => this.#close(processor)));
   }

@@ -1,15 +1,15 @@
 import type { LogMark } from '../client/log-mark.js';
 
-/** Copy `byToken` after at least this many deletions. */
+/** Minimum number of deletions before `byToken` is replaced with a copy. `delete` explains why it is copied. */
 const deletionsPerCopy = 1_024;
 
 /**
  * The leases that a worker received while the broker was using one particular data folder. Run ids and lease tokens are
- * log offsets, so they are meaningless in any other folder.
+ * offsets in a log of that folder, so they become meaningless if the broker switches to another folder.
  */
 export class FolderLeases<L> {
   byToken: Map<number, L> = new Map<number, L>();
-  /** Leases in the order in which their reports were created. Some reports may be acknowledged already. */
+  /** The leases that have a report, oldest report first. Can still include leases whose report was acknowledged. */
   finished: L[] = [];
   unreportedCount = 0;
   acknowledgedOffset: number | undefined;
@@ -24,9 +24,12 @@ export class FolderLeases<L> {
   #deletions = 0;
 
   /**
-   * Removes a lease, and now and then replaces the map with a copy. Once a Map is in V8's old generation, V8 allocates
-   * all of the Map's future hash tables there too. Discarded tables then keep removed leases alive until the next full
-   * garbage collection, which makes each minor collection several times slower. A copy starts in the young generation.
+   * Removes a lease, and periodically replaces `byToken` with a copy, to keep garbage collection fast.
+   *
+   * A Map allocates new internal hash tables as entries are added and removed. Once the Map is in V8's old generation,
+   * V8 allocates these tables there too. Discarded tables then keep removed leases alive until the next full garbage
+   * collection, which makes each minor collection several times slower. A copy of the Map avoids this, because it
+   * starts in the young generation.
    */
   delete(token: number): void {
     this.byToken.delete(token);

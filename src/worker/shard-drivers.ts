@@ -6,16 +6,16 @@ interface Driver {
 }
 
 /**
- * The drivers of one worker: one for the app's home shard, and one for each extra shard of a split app. Tokens, epochs
- * and run ids are offsets in one shard's log, so each driver has its own leases and session. All drivers share the
- * worker's slots.
+ * The `WorkerDriver`s of one worker: one for the app's home shard, and one for each extra shard of a split app. Lease
+ * tokens, epochs and run ids are offsets in one shard's log, so each driver has its own leases and session. All drivers
+ * share the worker's slots (one slot runs one attempt at a time).
  *
- * Drivers are never removed. When a shard no longer needs this worker, its driver only closes the session. The driver
- * must remember which of its reports were acknowledged. Otherwise a later session could receive a lease that this
- * worker has already executed.
+ * Drivers are never removed. When a shard no longer needs this worker, the shard's driver closes its session but
+ * remains, because it must remember which of its reports were acknowledged. Without that knowledge, a later session
+ * could receive a lease that this worker has already executed.
  */
 export class ShardDrivers<D extends Driver> {
-  /** The driver of the home shard is first. */
+  /** All drivers, beginning with the driver of the home shard. */
   readonly all: D[];
   readonly #link: OwnerLink;
   readonly #create: (link: OwnerLink) => D;
@@ -40,7 +40,10 @@ export class ShardDrivers<D extends Driver> {
     return this.#extra.has(shard);
   }
 
-  /** True if the driver's shard may have runs for this worker. */
+  /**
+   * True if the driver's shard can have runs for this worker. That applies to the home shard, and to the shards in the
+   * latest list passed to `follow`.
+   */
   isWanted(driver: D): boolean {
     return driver === this.all[0] || this.#wanted.includes(driver);
   }
@@ -57,7 +60,10 @@ export class ShardDrivers<D extends Driver> {
     this.#wanted = shards.map((shard) => this.#extra.get(shard));
   }
 
-  /** Offers a slot freed by `driver` to each driver in turn. `driver` comes last, so it can't starve the others. */
+  /**
+   * Call this when `driver` has freed a slot. Calls `offer` for each driver in turn. `driver` comes last, so that it
+   * can't starve the others.
+   */
   inTurnAfter(driver: D, offer: (driver: D) => void): void {
     const { all } = this;
     const at = all.indexOf(driver);
@@ -65,7 +71,7 @@ export class ShardDrivers<D extends Driver> {
   }
 }
 
-/** Returns a link to an extra shard. It uses the connections of `link`, and leaves them open. */
+/** Returns a link to an extra shard. The new link shares the connections of `link`, so its `close` does nothing. */
 function linkTo(link: OwnerLink, shard: number): OwnerLink {
   return {
     payloads: link.payloads,

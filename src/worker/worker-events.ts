@@ -1,6 +1,6 @@
 import type { StopCause } from './run-error.js';
 
-/** An attempt, as listeners see it. */
+/** Describes an attempt to the listeners of a worker's events. */
 export interface AttemptInfo {
   /** The run's id, `shard:offset`. */
   readonly id: string;
@@ -27,8 +27,8 @@ export interface WorkerEvents {
   /** The attempt was cancelled, the worker lost its lease, or the worker is stopping. */
   stopped: [run: AttemptInfo, cause: StopCause];
   /**
-   * A problem with the worker itself. The possible causes are: a scheduler is unreachable, a report can't be stored,
-   * the retry rule has failed, or a processor's `close` has failed. The worker keeps running.
+   * A problem with the worker itself. The possible causes are: a scheduler is unreachable, a report or a heartbeat
+   * can't be stored, the retry rule has failed, or a processor's `close` has failed. The worker keeps running.
    */
   error: [error: Error];
 }

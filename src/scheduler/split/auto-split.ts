@@ -11,8 +11,9 @@ import type { Splits } from './splits.js';
 const periodMs = 5_000;
 /** A process is near its limit if its event loop is busy for this share of the time. */
 const busyShareMin = 0.8;
-/** An app gets another shard after being hot for 30 s (see `#checkHot`). It is merged after 10 quiet minutes. */
+/** An app gets another shard after this many hot periods in a row (30 s). `#checkHot` defines "hot". */
 const hotPeriods = 6;
+/** An app is merged after this many quiet periods in a row (10 minutes). `#checkQuiet` defines "quiet". */
 const quietPeriods = 120;
 
 /**
@@ -52,7 +53,10 @@ export class AutoSplit {
     this.#timer?.cancel();
   }
 
-  /** An app is hot if this process is near its limit, and most of the attempts here belong to the app. */
+  /**
+   * Tries to add a shard to an app that has been hot for `hotPeriods`. An app is hot if this process is near its limit
+   * (`busyShareMin`), and the app has more than half of the attempts in the shards that this process owns.
+   */
   #checkHot(): void {
     const rates = new Map<number, number>();
     let load = 0;
@@ -74,14 +78,18 @@ export class AutoSplit {
 
   /**
    * Tries to give the app one more shard, and returns false if it can't. The new shard must belong to a scheduler that
-   * owns none of the app's shards yet. That scheduler's load must be less than half of this process's `load`.
+   * owns none of the app's shards yet. That scheduler's load must be less than half of `load`.
+   *
+   * `load` is the number of attempts per second in the shards that this process owns. `appRate` is the app's part of
+   * it.
    */
   #addShard(appId: number, appRate: number, load: number): boolean {
     const app = this.#apps.withId(appId);
     const { open = [], byHand = false, offset: replaces = 0 } = this.#apps.splits.of(appId) ?? {};
     if (app === undefined || byHand || open.length + 1 >= appShardsMax) return false;
     const taken = [app.shard, ...open];
-    // If the load here comes only from a shard that is being merged, another shard wouldn't help.
+    // If this process owns none of the `taken` shards, the app's load here comes from a shard that is being merged.
+    // That shard takes no new runs anyway, so adding a shard wouldn't help.
     if (!taken.some((shard) => this.#drivers[shard]!.state === 'active')) return false;
     if (this.#drivers[app.shard]!.state === 'active' && this.#splits.spreadProcessors(app).length === 0) return false;
     const candidates = this.#splits.candidates(appId);
@@ -93,7 +101,10 @@ export class AutoSplit {
     return true;
   }
 
-  /** Merges quiet apps. An app is quiet while its total attempt rate is below half the rate that caused its split. */
+  /**
+   * Merges apps that have been quiet for `quietPeriods`. An app is quiet while its attempt rate over all its shards is
+   * below half of `limitPerSecond`, the rate that caused its latest split.
+   */
   #checkQuiet(): void {
     const quiet = new Map<number, number>();
     for (const { app, open, used, byHand, limitPerSecond, offset } of this.#apps.splits.all()) {
@@ -108,7 +119,10 @@ export class AutoSplit {
     this.#quiet = quiet;
   }
 
-  /** Writes the change to the log. If the write fails, the count of hot or quiet periods starts over. */
+  /**
+   * Appends the change to the topic taskd.apps. A failed write isn't retried at once: the app must first be hot or
+   * quiet for the full number of periods again.
+   */
   async #write(change: taskd.IAppSplit & { appId: number }, message: string): Promise<void> {
     const { logger } = this.#runtime;
     const fields = { app: this.#apps.nameOf(change.appId), extraShards: change.shards ?? [] };

@@ -1,9 +1,10 @@
 /**
- * Splits an app over several shards, and merges those shards again.
+ * Splits an app over several shards, and merges the app back into its home shard.
  *
  * A shard's core accepts the runs of any app, so a split is only a list of extra shards in the topic taskd.apps. Each
- * change of the list is one record, and no run moves. So a crash leaves nothing half done. The owner of the app's home
- * shard tells clients where they may write runs, and tells workers where they must have sessions.
+ * change of the list is one record, and existing runs stay in their shards. So a crash can't leave a change half done.
+ * The owner of the app's home shard tells clients to which shards they can submit runs, and tells workers with which
+ * shards they need sessions.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
@@ -28,7 +29,10 @@ export class Splits {
     this.#meter = meter;
   }
 
-  /** The extra shards that take new runs, or still have unfinished ones. Workers need a session with each. */
+  /**
+   * Returns the extra shards that take new runs of the app, or still have unfinished runs of it. The app's workers need
+   * a session with each of these shards.
+   */
   activeShards(appId: number): readonly number[] {
     const split = this.#apps.splits.of(appId);
     if (split === undefined) return none;
@@ -48,7 +52,10 @@ export class Splits {
     return { ...app, extraShards: [...open], mergingShards, byHand };
   }
 
-  /** Call this only in the owner of the app's home shard. */
+  /**
+   * Returns the extra shards to which clients can submit the app's runs, and the processors for which that is allowed.
+   * Call this only if this process owns the app's home shard.
+   */
   targets(appId: number): taskd.ISubmitTargetsResponse {
     const split = this.#apps.splits.of(appId);
     if (split === undefined || split.open.length === 0) return {};
@@ -57,9 +64,9 @@ export class Splits {
   }
 
   /**
-   * Returns the processors whose runs may go to extra shards. A processor qualifies if it has at least one worker, and
-   * all its workers support split apps. The list is empty for an app with limits. Call this only in the owner of the
-   * app's home shard.
+   * Returns the processors whose runs are allowed in extra shards. A processor qualifies if it has at least one worker,
+   * and all its workers support split apps. The list is empty if the app has limits (see shared-limits.ts). Call this
+   * only if this process owns the app's home shard.
    */
   spreadProcessors({ appId, shard }: BoundApp): string[] {
     const { core, sessions } = this.#drivers[shard]!;
@@ -85,7 +92,10 @@ export class Splits {
     }));
   }
 
-  /** Handles `SplitAppRequest`. Resolves with the shards that take new runs. */
+  /**
+   * Handles `SplitAppRequest`. `groups` is the requested number of shards, including the home shard. 0 merges the app
+   * and re-enables automatic splitting. Resolves with the shards that take new runs, home shard first.
+   */
   async setByHand(app: BoundApp, groups: number): Promise<number[]> {
     const { core } = this.#drivers[app.shard]!;
     const most = Math.min(appShardsMax, this.#drivers.length);
@@ -115,7 +125,10 @@ export class Splits {
   }
 }
 
-/** True if the shard can take runs. The check of the replay rules ensures that all schedulers support splits. */
+/**
+ * True if the shard can take runs of a split app. A shard uses `replayRulesCheckpoints` only once all schedulers know
+ * these rules, and every scheduler that knows them also supports splits.
+ */
 function isUsable({ isCurrent, isDamaged, core }: ShardDriver): boolean {
   return isCurrent && !isDamaged && core.owner !== undefined && core.rules >= replayRulesCheckpoints;
 }
