@@ -154,7 +154,7 @@ export class Replayer {
         if (put === undefined) return this.#malformed(offset);
         if (!isJobName(put.name)) return this.#misnamed(offset, put.name);
         // Copy the arguments, so that the job doesn't keep the whole batch in memory.
-        put.arguments = put.arguments.slice();
+        put.arguments = new Uint8Array(put.arguments);
         put.argumentsArtifact = this.#state.hasArtifacts ? put.argumentsArtifact.slice(0, digestTextLength) : '';
         if (!this.#state.hasPolicies) put.policy = put.jobPolicy = null;
         return this.#jobs.proposed(put.appId, put.name, { offset, kind: 'put', put });
