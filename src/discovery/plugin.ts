@@ -8,15 +8,16 @@ import type { PickerDeps } from './pickers/picker-names.js';
  */
 export interface WorkerCandidate extends Candidate {
   readonly tags: readonly string[];
-  /** Number of runs that the worker has now. */
+  /** Number of attempts that are leased to the worker and haven't ended. */
   readonly leases: number;
 }
 
 /** A strategy that chooses the worker for a run. */
 export interface WorkerPicker {
   /**
-   * Must return a worker that isn't disabled. The list always contains at least one. If `pick` throws or returns
-   * anything else, the run waits. `pick` is called in the scheduler's event loop, so it must be fast.
+   * Chooses the worker for a run. Must return one of `workers` that isn't disabled. There is always at least one such
+   * worker. If `pick` throws or returns anything else, the run waits. `pick` is called in the scheduler's event loop,
+   * so it must be fast.
    */
   pick(key: string | undefined, workers: readonly WorkerCandidate[]): WorkerCandidate | undefined;
 }

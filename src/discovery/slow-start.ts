@@ -9,7 +9,7 @@ export interface SlowStartOptions {
 
 export const slowStartDefaults: SlowStartOptions = { windowMs: 30_000, aggression: 1, floor: 0.1 };
 
-/** A candidate's age is clamped to this minimum. */
+/** A candidate younger than this gets the weight that it would have at this age. */
 const ageMsMin = 1_000;
 
 /**

@@ -10,14 +10,15 @@ import { KafkaOffsets } from './offsets.js';
 import { ProduceQueues } from './produce-queues.js';
 
 /**
- * Interval at which readers check the end of their logs. One timer triggers all readers, so that they share requests.
+ * Interval at which each reader asks Kafka for the end offset of its log. One timer triggers all readers, so that they
+ * share requests.
  */
 const checkMs = 500;
 const trimMs = 10_000;
 
 /**
- * The Kafka connections and request queues that all logs of a process share. All offsets here are taskd offsets: see
- * `KafkaPartition.base`.
+ * The Kafka connections and request queues that all logs of a process share. The methods take taskd offsets. A taskd
+ * offset is the Kafka offset plus `KafkaPartition.base`.
  */
 export class KafkaClient {
   readonly runtime: Runtime;

@@ -1,8 +1,8 @@
 /**
- * Everything that a scheduler needs from Kafka.
+ * Sets up a scheduler whose logs are in Kafka: its topics, its shard assignment, its run history and its gateway.
  *
- * The history is the topic `PREFIX.history`. Each scheduler indexes it in its data folder, to answer searches. That
- * index is only a cache: if it is missing, the scheduler rebuilds it.
+ * The history (copies of ended runs) is stored in the topic `PREFIX.history`. Each scheduler keeps an index of that
+ * topic in its data folder, to answer searches. The index is only a cache: if it is missing, the scheduler rebuilds it.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { historyTopicName } from '../base/history-limits.js';
@@ -22,7 +22,10 @@ import { BeatAssignment, runningSchedulers } from './beat-assignment.js';
 import { Gateway } from './gateway.js';
 import { beatsTopicName, type KafkaCluster, type KafkaTopic, schedulerTopics } from './kafka-cluster.js';
 
-/** How long a running scheduler may take to appear at the name servers. */
+/**
+ * How long `checkOthers` waits for another running scheduler to appear at the name servers. After that, it assumes that
+ * the scheduler belongs to another cluster.
+ */
 const registrationMs = 10_000;
 
 export interface KafkaLogsOptions {
@@ -33,11 +36,14 @@ export interface KafkaLogsOptions {
   readonly history: HistoryOptions;
   readonly services: ServiceRegistry;
 
-  /** Resolves once this process may act as a scheduler. */
+  /** Resolves with the registry client, after this process has checked that no running scheduler has its node id. */
   readonly discovery: Promise<Registry>;
 }
 
-/** Opens the topics, and registers the gateway's handlers. */
+/**
+ * Opens the topics, and returns the scheduler's dependencies that use them. Also registers the RPC handlers of the
+ * gateway, which answers clients in place of a broker.
+ */
 export async function openKafkaLogs(
   cluster: KafkaCluster,
   options: KafkaLogsOptions,
@@ -98,7 +104,11 @@ export async function openKafkaLogs(
   };
 }
 
-/** Rejects with CONFLICT if the topics and the name servers belong to different clusters. */
+/**
+ * Checks that the Kafka topics and the name servers belong to the same taskd cluster. Rejects with CONFLICT if:
+ * - another registered broker or artifact server doesn't use these topics, or
+ * - a scheduler writes heartbeats to the log `beats`, but is unknown to the name servers.
+ */
 async function checkOthers(
   { id, name, client }: KafkaCluster,
   beats: TaskLog,
@@ -129,8 +139,9 @@ async function checkOthers(
 }
 
 /**
- * Suppresses the `trouble` callback. `HistoryStore` treats it as permanent damage and would serve an incomplete
- * history, but Kafka read errors are transient.
+ * Wraps `log` so that its readers never get the `trouble` callback, which reports a failed read. `HistoryStore` would
+ * assume permanent damage, stop waiting for the remaining records, and serve an incomplete history. Kafka read errors
+ * are transient, so it should keep waiting.
  */
 function withoutTrouble(log: TaskLog): Pick<TaskLog, 'read'> {
   return { read: (offset, reader) => log.read(offset, { ...reader, trouble: () => {} }) };

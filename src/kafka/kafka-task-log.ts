@@ -34,7 +34,7 @@ export class KafkaTaskLog implements TaskLog {
     );
   }
 
-  /** How long the oldest reader has been unable to read. */
+  /** How long the oldest open reader has been unable to read. 0 if it can read, or if no reader is open. */
   get troubleMs(): number {
     const sinceMs = this.#oldestReader?.troubleSinceMs;
     return sinceMs === undefined ? 0 : this.#client.runtime.clock.monotonicMs() - sinceMs;
@@ -54,8 +54,8 @@ export class KafkaTaskLog implements TaskLog {
   }
 
   /**
-   * The result can be too low for copied batches, because Kafka indexes them by the time of copying, not by their
-   * original append time.
+   * See `TaskLog.offsetAt`. The result can be too low if the log has batches from `appendCopy`, because Kafka indexes
+   * those by the time of copying, not by their original append time.
    */
   offsetAt(timeMs: number): Promise<number> {
     const { brokers, offsets } = this.#client;

@@ -1,4 +1,4 @@
-/** The settings that taskd's topics must have in Kafka. Pure. */
+/** The settings that taskd's topics must have in Kafka. This module does no I/O. */
 
 /** Retention limits of a topic, by age and by size. An omitted field means no limit. */
 export interface Retention {
@@ -8,12 +8,18 @@ export interface Retention {
 
 export interface TopicRule {
   readonly partitions: number;
-  /** Undefined if the records are cluster state, which only taskd may delete. */
+  /**
+   * When Kafka may delete old records. Undefined if it must never do so: the records are cluster state, which only
+   * taskd may delete.
+   */
   readonly retention?: Retention;
 }
 
 const MIB = 1024 * 1024;
-/** A taskd batch has at most 8 MiB and 65,535 records. Kafka adds at most 16 bytes per record. */
+/**
+ * The lowest safe value of `max.message.bytes`. The largest taskd batch must fit: it has 8 MiB and 65,535 records, and
+ * Kafka adds at most 16 bytes per record.
+ */
 const messageBytesMin = 10 * MIB;
 
 /** Returns the settings with which taskd creates a topic. */

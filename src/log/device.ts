@@ -6,7 +6,10 @@ import { PrioritySemaphore } from '../base/priority-semaphore.js';
  */
 export const syncsMax = 24;
 
-/** Limits concurrent syncs on the disk that all logs of a store share. `PrioritySemaphore` chooses the next one. */
+/**
+ * Limits concurrent syncs on the disk that all logs of a store share. In this class, writes count as syncs too.
+ * `PrioritySemaphore` decides which waiting sync runs next.
+ */
 export class Device {
   readonly #queue = new PrioritySemaphore<() => void>(syncsMax);
 
@@ -24,8 +27,8 @@ export class Device {
   }
 
   /**
-   * Runs `work`, which writes or syncs a file, as soon as a slot is free. Each log uses one slot at a time, so all logs
-   * get the same share.
+   * Runs `work`, which writes or syncs a file, as soon as one of the `syncsMax` slots is free. Urgent work has
+   * priority. Each log uses one slot at a time, so logs with the same priority take turns.
    */
   async sync(isUrgent: boolean, work: () => Promise<void>): Promise<void> {
     this.onSync();

@@ -20,7 +20,10 @@ const head = 'taskd gaps 1\n';
 const bytesMax = 1 << 20;
 const linePattern = /^gap (\d{1,16}) (\d{1,16}) segment (\d{1,16}) byte (\d{1,10}) resume (\d{1,10}|end)$/;
 
-/** True for the files that a repair creates in a log's folder: the gaps file and segments renamed to `.cut`. */
+/**
+ * True for the files that a repair creates in a log's folder: the gaps file, its temporary version, and removed
+ * segments, which get the suffix `.cut`.
+ */
 export const isGapsName = (name: string): boolean =>
   name === gapsName || name === freshName || /^\d{20}\.log\.cut$/.test(name);
 

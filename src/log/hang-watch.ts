@@ -25,7 +25,7 @@ export class HangWatch {
     return this.#checks >= checksMin;
   }
 
-  /** Call this when a sync begins. Starts the periodic checks, which stop once no sync is running. */
+  /** Call this when a sync is requested. Starts the periodic checks, which stop once no sync is running. */
   watch(): void {
     this.#timer ??= this.#clock.timer(checkMs, () => this.#check());
   }

@@ -12,7 +12,7 @@ export interface LogHost {
   readonly handles: ReadHandles;
   readonly device: Device;
   readonly space: DiskSpace;
-  /** Decides when records and deleted topics are old enough to be removed from the disk. */
+  /** The clock for measuring whether records and deleted topics are old enough to be removed from the disk. */
   readonly ages: AgeClock;
   readonly segmentBytes: number;
   /**

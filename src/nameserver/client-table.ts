@@ -2,8 +2,11 @@ import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { Peer } from '../rpc/service.js';
 import { TokenBucket } from '../transport/token-bucket.js';
 
-/** Limits for the writes of one connection. Writes are registrations, deregistrations and overrides. */
+/**
+ * Number of writes that one connection may send in a burst. Writes are registrations, deregistrations and overrides.
+ */
 export const writeBurst = 2_000;
+/** Maximum sustained rate of writes on one connection. */
 export const writesPerSecond = 200;
 export const watchersPerConnectionMax = 1_000;
 export const watchersMax = 50_000;
@@ -24,8 +27,8 @@ export class ClientTable {
   }
 
   /**
-   * Returns the client connection with this id, or undefined if it is closed. A registry session has the same id as its
-   * connection.
+   * Returns the client connection with this id. Undefined if it is closed, or has never written or watched. `id` can
+   * also be the id of a registry session, because a session has the same id as its connection.
    */
   peer(id: number): Peer | undefined {
     return this.#clients.get(id)?.peer;

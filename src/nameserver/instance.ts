@@ -57,13 +57,13 @@ export function versionFrom(message: taskd.InstanceVersion.$Properties | null | 
 }
 
 /**
- * Maximum incarnation and counter in a client's version. Real incarnations are start times in milliseconds, which are
- * far lower. Without this limit, a client could use the highest possible number, and no later registration could have a
- * higher version.
+ * Maximum for both the incarnation and the counter of a version that a client sends. Real incarnations are start times
+ * in milliseconds, which are far lower. Without this limit, a client could use the highest possible number, and no
+ * later registration could have a higher version.
  */
 const versionMax: number = 2 ** 48;
 
-/** Throws INVALID if the version is above `versionMax`. */
+/** Throws INVALID if the incarnation or the counter is above `versionMax`. */
 export function checkVersion({ incarnation, counter }: InstanceVersion): void {
   if (incarnation <= versionMax && counter <= versionMax) return;
   throw invalid(`a version's incarnation and counter must be at most 2^48; got ${incarnation} and ${counter}`);

@@ -48,7 +48,7 @@ export class StaticEntries {
     return [...(this.#claims.get(serviceKey(namespace, group, service))?.keys() ?? [])];
   }
 
-  /** Yields one entry per service, so that the caller can list the services. */
+  /** Yields the first static entry of each service, so that the caller can list the services. */
   *services(): Generator<InstanceClaim> {
     for (const service of this.#claims.values()) yield service.values().next().value!;
   }

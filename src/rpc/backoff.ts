@@ -1,6 +1,9 @@
 import type { Random } from '../runtime/random.js';
 
-/** The backoff stays at this limit for a second or two, the typical length of a failover or a restart. */
+/**
+ * When the doubling backoff limit reaches this value, it stays there for `plateauFailures` more failures. Those take a
+ * second or two, the typical length of a failover or a restart.
+ */
 const plateauMs = 160;
 const plateauFailures = 20;
 

@@ -13,7 +13,10 @@ export class CallQueue {
     return this.#calls.length - this.#head;
   }
 
-  /** A lower bound on the deadlines of the queued calls. Infinity if the queue is empty. */
+  /**
+   * No queued call has a deadline before this time. It can be the deadline of a call that has already left the queue.
+   * Infinity if the queue is empty.
+   */
   get earliestDueMs(): number {
     return this.#earliestDueMs;
   }
@@ -54,7 +57,10 @@ export class CallQueue {
     return undefined;
   }
 
-  /** Fails the calls whose deadline has passed. `errorOf` says why a call could not be sent. */
+  /**
+   * Removes and fails the calls whose deadline has passed. `errorOf` creates the error for each of them, which says why
+   * the call could not be sent.
+   */
   expire(nowMs: number, errorOf: (call: PendingCall) => TaskdError): void {
     if (nowMs < this.#earliestDueMs) return;
     const kept: PendingCall[] = [];

@@ -20,8 +20,8 @@ export function taskdErrorInfo(error: TaskdError): taskd.ErrorInfo.$Properties {
 }
 
 /**
- * Converts an error for the peer. A `TaskdError` is sent as it is. For any other error, the peer gets only an id, and
- * the details are logged with this id.
+ * Converts an error to the message that is sent to the peer. A `TaskdError` keeps its code and text. Any other error
+ * becomes INTERNAL with a random id. Its details are only logged, under that id.
  */
 export function toErrorInfo(error: unknown, runtime: Runtime, where: string): taskd.ErrorInfo.$Properties {
   if (error instanceof TaskdError) return taskdErrorInfo(error);

@@ -5,17 +5,18 @@ import type { Dispatcher } from './dispatcher.js';
 import type { Peer, ServerCall } from './service.js';
 
 /**
- * A call being served.
+ * The server's end of a call.
  *
- * States: running → (cancelled →) answered. `reply` and `fail` answer the call. A cancelled call counts as running
- * until its handler answers it. This keeps a peer from evading the concurrency limit by cancelling calls.
+ * States: running → answered, or running → cancelled → answered. `reply` and `fail` answer the call. A cancelled call
+ * still counts towards the concurrency limit until its handler answers it. Otherwise a peer could evade that limit by
+ * cancelling calls.
  */
 export class InboundCall implements ServerCall<unknown> {
   readonly peer: Peer;
   readonly method: Method;
   readonly correlation: number;
   readonly payload: Uint8Array;
-  /** For the audit log: the logged fields of an administrative call. */
+  /** The request fields to write to the audit log. Set only for administrative calls. */
   subject: Subject | undefined;
   readonly #dispatcher: Dispatcher;
   /** The call's deadline, on the monotonic clock. */

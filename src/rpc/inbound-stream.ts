@@ -19,7 +19,8 @@ export class InboundStream implements ServerStream<unknown> {
   #credit: number;
   #isOpen = true;
   /**
-   * True if `push` returned false. In that case, `wake` calls the `onWritable` callback once pushing is possible again.
+   * True if a `push` was refused because there was no credit or the connection wasn't writable. Once pushing is
+   * possible again, `wake` clears this flag and calls the `onWritable` callback.
    */
   #isBlocked = false;
   #onWritable: (() => void) | undefined;
@@ -77,7 +78,7 @@ export class InboundStream implements ServerStream<unknown> {
     this.wake();
   }
 
-  /** Called when pushing may be possible again. */
+  /** Calls the `onWritable` callback if a `push` was refused and would now succeed. */
   wake(): void {
     if (!this.#isBlocked || !this.#isOpen || this.#credit === 0 || !this.#dispatcher.isWritable) return;
     this.#isBlocked = false;

@@ -9,7 +9,7 @@ import type { Peer } from './service.js';
 export class PeerConnection implements Peer {
   readonly id: number;
   readonly address: Address;
-  /** Set during the hello handshake. */
+  /** The id that the client sent in the hello handshake. That handshake also sets `kind` and `principal`. */
   clientId = '';
   kind = '';
   principal: Principal | undefined;
@@ -22,8 +22,9 @@ export class PeerConnection implements Peer {
   /** Number of calls, streams and one-way requests so far. */
   requests = 0;
   readonly acceptedMs: number;
-  /** `RpcServer` sets both `channel` and `heartbeat`. */
+  /** Undefined until `RpcServer` sets it, right after accepting the connection. */
   channel: Channel | undefined;
+  /** Set together with `channel`. */
   heartbeat: Heartbeat | undefined;
   readonly #clock: Clock;
   readonly #closeCallbacks: (() => void)[] = [];

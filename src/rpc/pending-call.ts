@@ -7,7 +7,10 @@ type Reject = (error: Error) => void;
 
 let lastResolve: Resolve | undefined;
 let lastReject: Reject | undefined;
-/** Promise executor shared by all calls. A closure per call would cost more than the promise itself. */
+/**
+ * The promise executor of all calls. It stores its arguments in `lastResolve` and `lastReject`, where the constructor
+ * of `PendingCall` picks them up. A closure per call would cost more than the promise itself.
+ */
 function keep(resolve: Resolve, reject: Reject): void {
   lastResolve = resolve;
   lastReject = reject;
@@ -19,7 +22,7 @@ export class PendingCall {
   /** Undefined after the call was sent. */
   request: unknown;
   payload: readonly Uint8Array[] | undefined;
-  /** On the monotonic clock; Infinity for a stream. */
+  /** The call's deadline, on the monotonic clock. Infinity for a stream. */
   readonly dueMs: number;
   readonly promise: Promise<Answer<unknown>> | undefined;
   readonly events: StreamEvents<unknown> | undefined;
@@ -67,7 +70,7 @@ export class PendingCall {
     this.#resolve?.(answer);
   }
 
-  /** The server ended the stream without an error. */
+  /** Called when the server has ended the stream without an error. */
   end(): void {
     if (this.isDone) return;
     this.isDone = true;

@@ -1,4 +1,7 @@
-/** Counters of an RPC server or client since its start. */
+/**
+ * Statistics of an RPC server or client. `connectionsOpen` and `connectionsPending` are current values. The other
+ * fields are totals since its start.
+ */
 export class RpcStats {
   connectionsAccepted = 0;
   /** Open connections that have completed the hello handshake. */

@@ -9,8 +9,8 @@ export interface UnreadQueue {
 }
 
 /**
- * Limits the memory for data that a server's peers have not read yet. Each connection has its own limit, but thousands
- * of slow peers together could still use up the memory. When the total exceeds `unreadBytesMax`, peers are
+ * Limits the total memory that a server holds for peers that are slow to read. Each connection has its own limit, but
+ * thousands of slow peers together could still use up the memory. When the total exceeds `unreadBytesMax`, peers are
  * disconnected, starting with the one that has been stalled the longest.
  */
 export class UnreadBudget implements Ticking {

@@ -1,6 +1,7 @@
 /**
- * Groups connections by remote host, so that one host can't exhaust a shared limit. All IPv6 addresses with the same
- * first 64 bits count as one host, because a single machine can use all of them.
+ * A set of connections (*items*), grouped by remote host. Servers use it to keep one host from using up a connection
+ * limit that all hosts share. All IPv6 addresses with the same first 64 bits count as one host, because a single
+ * machine can use all of them.
  */
 export class ByHost<T> {
   readonly #items = new Map<string, Set<T>>();
@@ -10,7 +11,7 @@ export class ByHost<T> {
     return this.#size;
   }
 
-  /** Returns the number of items that the host now has. */
+  /** Adds an item, and returns the number of items that its host now has. */
   add(host: string, item: T): number {
     const key = networkOf(host);
     let items = this.#items.get(key);
@@ -31,7 +32,10 @@ export class ByHost<T> {
     if (items.size === 0) this.#items.delete(key);
   }
 
-  /** Returns the item to evict when over the limit: the oldest item of the host with the most items. */
+  /**
+   * Returns the oldest item of the host with the most items, without removing it. The caller evicts this item when it
+   * has too many connections.
+   */
   surplus(): T | undefined {
     let most: Set<T> | undefined;
     for (const items of this.#items.values()) if (items.size > (most?.size ?? 0)) most = items;

@@ -1,6 +1,6 @@
 import type { Candidate } from '../picker.js';
 
-/** How a picker updates its arrays when the list of candidates changes. */
+/** Callbacks through which `Roster.update` reports assigned and freed rows, so that a picker can update its arrays. */
 export interface RosterListener {
   /** The row now belongs to this candidate. It may have belonged to another candidate before. */
   joined(row: number, candidate: Candidate): void;

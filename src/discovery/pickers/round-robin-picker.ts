@@ -2,14 +2,14 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, usable } from '../picker.js';
 import { SmoothRoundRobin } from './smooth-round-robin.js';
 
-/** To randomize the starting point, skip up to this many picks per candidate. */
+/** A new picker skips a random number of picks, which is below this constant times the number of candidates. */
 const startPicksEach = 4;
 
 /**
- * `round-robin`: weighted round robin in nginx's order (see `SmoothRoundRobin`). It begins at a random point, so that
- * callers that start together don't all begin with the same candidate. When the list changes, candidates that are still
- * listed keep their place in the order. A new list of n candidates takes O(n log n) time. A pick takes O(number of
- * different weights).
+ * `round-robin`: nginx's smooth weighted round robin (see `SmoothRoundRobin`). It begins at a random point, so that
+ * callers that start together don't all begin with the same candidate. When the list changes, each remaining candidate
+ * stays as many picks ahead of or behind its share as it was. A new list of n candidates takes O(n log n) time. A pick
+ * takes O(number of different weights).
  */
 export class RoundRobinPicker implements Picker {
   readonly #random: Random;

@@ -7,7 +7,7 @@ import type { Tombstone } from './instance-table.js';
 import type { ReceivedTombstone } from './log-table.js';
 import type { Change } from './owner-log.js';
 
-/** Approximate maximum size of a frame. */
+/** Target size of a frame to another name server. A sender stops adding entries once the frame has reached it. */
 export const frameBytesAim: number = 256 * 1_024;
 export const frameChangesMax = 2_000;
 const endBytes = 64;
@@ -18,7 +18,7 @@ export function entryFrom(message: taskd.Instance.$Properties): { claim: Instanc
   return { claim, health: message.health === taskd.Health.HEALTH_UP ? 'up' : 'suspect' };
 }
 
-/** Reads a tombstone. Throws INVALID if the message is invalid. */
+/** Decodes a tombstone (the record that an instance has ended). Throws INVALID if the message is invalid. */
 export function endFrom(message: taskd.InstanceEnd.$Properties): ReceivedTombstone {
   const { namespace = '', group = '', service = '', instanceId = '' } = message;
   checkName('namespace', namespace ?? '');
@@ -36,7 +36,7 @@ export function endFrom(message: taskd.InstanceEnd.$Properties): ReceivedTombsto
   };
 }
 
-/** Reads a change. Throws INVALID if the message is invalid. */
+/** Decodes a change from another name server's log. Throws INVALID if the message is invalid. */
 export function changeFrom(message: taskd.Change.$Properties): Change {
   if (message.put) return { kind: 'put', ...entryFrom(message.put) };
   if (message.end) {
@@ -60,8 +60,8 @@ export function endMessage(key: InstanceKey, version: InstanceVersion): taskd.In
 }
 
 /**
- * Encodes a tombstone (the record that an instance has ended) for sending on its own, rather than as a change in a log.
- * The message includes the log position at which the tombstone was first written.
+ * Encodes a tombstone for sending on its own, rather than as a change in a log. The message includes the log position
+ * at which the tombstone was first written, if that is known.
  */
 export function tombstoneMessage(instance: InstanceKey, tombstone: Tombstone): taskd.InstanceEnd.$Properties {
   const { version, origin } = tombstone;

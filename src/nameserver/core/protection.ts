@@ -7,13 +7,16 @@ import type { KnownService } from './instance-table.js';
 const protectedMin = 3;
 
 /**
- * Updates `service.isProtected`, and returns true if it changed. Clients use all instances of a *protected* service,
- * even the unhealthy ones. The health of each instance is still reported as observed.
+ * Updates `service.isProtected`, and returns true if it changed. The flag advises clients to use all instances of the
+ * service, even the unhealthy ones. It doesn't change the health that is reported for each instance. (taskd's own
+ * `Balancer` doesn't read the flag. It has a similar rule: see `panicBelow`.)
  *
- * A service becomes protected when the share of its healthy instances drops below half. Instances rarely fail together,
- * so this node's view is then probably wrong. Protection ends when at least half of the instances are healthy again, or
- * when fewer than `protectedMin` are visible. A service that never had half of its instances healthy doesn't become
- * protected.
+ * A service becomes *protected* when the share of its healthy instances drops from at least half to below half.
+ * Instances rarely fail together, so this name server is then probably wrong about their health. A service that never
+ * had half of its instances healthy doesn't become protected.
+ *
+ * Protection ends when at least half of the instances are healthy again, or when clients can see fewer than
+ * `protectedMin` instances.
  */
 export function updateProtection(service: KnownService): boolean {
   const isHealthy = service.healthyCount * 2 >= service.visibleCount;

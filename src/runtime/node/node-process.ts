@@ -20,8 +20,9 @@ export class NodeProcess implements Process {
   }
 
   exit(code: number): never {
-    // At exit, the koffi library syncs stdout and stderr, and hangs if the sync fails, for example on a broken disk. So
-    // redirect both to the null device. This exit listener runs last, after all log lines have been written.
+    // At exit, koffi (the library for native calls) syncs stdout and stderr. It hangs if the sync fails, for example on
+    // a broken disk. To prevent that, redirect each of them to the null device if it is a file. This exit listener runs
+    // last, after all log lines have been written.
     process.once('exit', () => {
       for (const fd of [1, 2]) discard(fd);
     });
@@ -29,7 +30,10 @@ export class NodeProcess implements Process {
   }
 }
 
-/** If `fd` is a file, redirects it to the null device. This works because `open` reuses the lowest free descriptor. */
+/**
+ * If `fd` is a regular file, redirects it to the null device: closes `fd`, then opens the null device. `open` returns
+ * the lowest free descriptor, which is now `fd`.
+ */
 function discard(fd: number): void {
   try {
     if (!fstatSync(fd).isFile()) return;

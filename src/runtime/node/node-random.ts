@@ -3,7 +3,7 @@ import { WordRandom } from '../word-random.js';
 
 const poolWords = 1024;
 
-/** The cryptographic random generator of Node.js. Reads 4 KiB at a time. */
+/** The cryptographic random generator of Node.js. Fetches 4 KiB of random bytes at a time into a pool. */
 export class NodeRandom extends WordRandom {
   readonly #pool = new Uint32Array(poolWords);
   #next = poolWords;

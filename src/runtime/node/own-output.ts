@@ -32,7 +32,7 @@ export function watchOutput(onText: OnOutput): void {
     }) as Write;
   }
   if (isMainThread) return;
-  // A thread doesn't print its uncaught exception, so capture it separately.
+  // A thread's uncaught exception is not written to the thread's `process.stderr`, so pass it to `onText` here.
   process.on('uncaughtExceptionMonitor', (error: unknown) => {
     onText('stderr', `${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`);
   });

@@ -1,6 +1,6 @@
 /**
- * Functions that also work in the shared folders of Docker Desktop and virtual machines (virtiofs and other FUSE file
- * systems).
+ * File system operations with workarounds for folders that a host shares with Docker Desktop or a virtual machine
+ * (virtiofs and other FUSE file systems). They work on ordinary file systems too.
  */
 import { execFile } from 'node:child_process';
 import * as fs from 'node:fs';
@@ -23,7 +23,7 @@ export async function syncFolder(folder: string): Promise<void> {
   }
 }
 
-/** On file systems with blocks up to this size, `bsize` and `frsize` are equal. */
+/** If statfs reports a `bsize` up to this value, `blockBytes` assumes that it equals `frsize`. */
 const plainBlockBytes = 4_096;
 const statMsMax = 5_000;
 
