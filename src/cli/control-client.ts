@@ -14,7 +14,7 @@ import type { Runs } from '../client/runs.js';
 import type { TopicProducer } from '../client/topic-producer.js';
 import type { Topics } from '../client/topics.js';
 
-/** The part of `TaskdClient` that taskctl uses. Tests replace it. */
+/** The part of `TaskdClient` that taskctl and the HTTP API use. Tests can supply a fake implementation. */
 export interface ControlClient {
   readonly jobs: Pick<Jobs, keyof Jobs>;
   readonly runs: Pick<Runs, Exclude<keyof Runs, 'find'>>;

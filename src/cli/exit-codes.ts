@@ -1,9 +1,9 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 
-/** The exit codes of taskd and taskctl. Scripts rely on them, so only add new ones at the end. */
+/** The exit codes of taskd and taskctl. Scripts rely on the numbers, so never change them. Add new codes at the end. */
 export const ExitCode = {
   OK: 0,
-  /** Any other failure. */
+  /** A failure that has no more specific code below. */
   FAILED: 1,
   /** A wrong flag, argument or environment variable. */
   USAGE: 2,

@@ -1,6 +1,9 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
-/** Up to this size, the heap may grow quickly. */
+/**
+ * The heap is allowed to grow to about this size between full collections, as long as that growth is between 20% and
+ * 300% of its present size.
+ */
 const smallHeapBytes = 140 * 1024 * 1024;
 /** Check often, because loading a large shard can make the heap large within a second. */
 const checkMs = 200;
@@ -8,10 +11,12 @@ const checkMs = 200;
 /**
  * Tunes how far the heap may grow between full garbage collections.
  *
- * A small heap may grow to four times its live size. V8 counts buffers towards this growth, and a server with a heap of
- * about 30 MB fills buffers quickly. By default, V8 would then collect garbage several times a second under load.
+ * A small heap is allowed to reach four times its live size. V8 counts buffer allocations as growth, and a busy server
+ * allocates many buffers compared with its heap of about 30 MB. With its default setting, V8 would run a full
+ * collection several times a second.
  *
- * A large heap may grow by only a fifth, to save memory. V8's default would allow up to four times the live size.
+ * A large heap is allowed to grow by only a fifth, to save memory. For a large heap, V8's default would allow up to
+ * four times the live size.
  */
 export function keepHeapHeadroom(): void {
   let percent = 0;

@@ -31,7 +31,10 @@ export function withoutNull(options: object): Record<string, unknown> {
 
 const flagsByOption = new Map(Object.keys(jobSettings).map((name) => [optionName(name), flagOf(name)]));
 
-/** Awaits `call`. If it is refused, replaces names such as `everyMs` in the message by their flags. */
+/**
+ * Awaits `call`. If it rejects with INVALID, rewrites the error message: each option name, such as `everyMs`, becomes
+ * the name of its flag.
+ */
 export async function withFlagNames<T>(call: Promise<T>): Promise<T> {
   try {
     return await call;

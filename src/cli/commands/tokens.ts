@@ -136,8 +136,9 @@ export async function issueNew(
 }
 
 /**
- * Rotates the token `name` by issuing a new token with the same name and rights. `periodMs` is the new token's
- * lifetime, and defaults to the old token's lifetime. Also returns the old tokens that are still valid.
+ * Issues a new token with the name and rights of the newest unrevoked token called `name`. `periodMs` is the new
+ * token's lifetime, and defaults to the old token's lifetime. Revokes nothing: `old` lists the earlier tokens with this
+ * name that are still valid.
  */
 export async function issueAgain(
   tokens: TokenManager,

@@ -21,7 +21,9 @@ function periodsOf(name: string, nowMs: number): Period[] {
   return periods;
 }
 
-/** The hours of the day that the clocks skip or repeat, in whole or in part. */
+/**
+ * Returns the hours of the day (0 to 23) that a clock change in the next two years skips or repeats, fully or partly.
+ */
 export function changingHours(zone: string, nowMs: number): number[] {
   const periods = periodsOf(zone, nowMs);
   return periods.slice(1).flatMap(({ startSec, offsetSec }, at) => {
@@ -31,7 +33,7 @@ export function changingHours(zone: string, nowMs: number): number[] {
   });
 }
 
-/** True if both zones always show the same time, as Europe/Berlin and Europe/Paris do. */
+/** True if both zones show the same time throughout the next two years, as Europe/Berlin and Europe/Paris do. */
 export function haveSameClocks(one: string, other: string, nowMs: number): boolean {
   return JSON.stringify(periodsOf(one, nowMs)) === JSON.stringify(periodsOf(other, nowMs));
 }

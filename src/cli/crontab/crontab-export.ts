@@ -12,7 +12,7 @@ import { differsAtClockChanges } from './schedule.js';
 export interface ExportOptions {
   /** If true, writes a system crontab, which has a user column. */
   readonly system: boolean;
-  /** The crontab's owner, if there is no user column. */
+  /** The user who will install the crontab. Ignored if `system` is true. */
   readonly owner: string;
   /** The user for jobs that don't specify one. If undefined, such jobs are not exported. */
   readonly defaultUser: string | undefined;
@@ -25,7 +25,10 @@ export type Exported =
   | { readonly name: string; readonly line: string; readonly differences: readonly Finding[] }
   | { readonly name: string; readonly refusal: Finding };
 
-/** Job settings that a crontab line can't express. Each entry has a test for the setting, a reason and a remedy. */
+/**
+ * Job settings that a crontab line can't express. If `has(job)` is truthy, the job is still exported, and the reason
+ * and remedy are reported as a difference.
+ */
 const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, remedy: string])[] = [
   [(job) => job.attemptsMax !== 1, "cron doesn't retry", 'let the command retry'],
   [(job) => job.timeoutMs, 'cron has no timeout', 'start the command with timeout(1)'],

@@ -2,7 +2,7 @@
 import { isObject, Refusal } from '../import/row.js';
 import { isUserName } from './entries.js';
 
-/** Debian's cron ignores a crontab with a longer command. */
+/** Maximum length of a command. Debian's cron ignores the whole crontab if one of its commands is longer. */
 const commandBytesMax = 998;
 
 type Word = string | number;
@@ -30,7 +30,7 @@ const checks: ReadonlyMap<string, (value: unknown) => boolean> = new Map([
   ['cwd', (value) => isText(value) && String(value).startsWith('/')],
   ['user', (value) => typeof value === 'string' && isUserName(value)],
   ['input', isText],
-  // These two define what an exit code means. Accept any value, because cron ignores exit codes.
+  // `success` and `retry` define what an exit code means. Accept any value, because cron ignores exit codes.
   ['success', () => true],
   ['retry', () => true],
 ]);
@@ -62,8 +62,8 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
     String(each).includes('\n'),
   );
   const line = [
-    // A crontab line can't contain a line break, so store one in $1. The trailing dot keeps the shell from stripping
-    // the line break.
+    // A crontab line can't contain a line break, so generate one and store it in $1. Append a dot, because `$(...)`
+    // strips trailing line breaks. The text from `escaped` removes the dot where it uses $1.
     ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
     ...(cwd === undefined ? [] : ['cd', cronWord(cwd), '&&']),
     ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),
@@ -74,14 +74,14 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
   throw new Refusal(`its command is longer than cron's limit of ${commandBytesMax} bytes`, 'move it into a script');
 }
 
-/** Quotes one word for cron and then for the shell. */
+/** Quotes one word so that it survives both parsers: first cron's, then the shell's. */
 function cronWord(given: Word): string {
   const word = String(given);
   if (/^[\w@+=:,./-]+$/.test(word)) return word;
   return `'${word.replace(/['%\\\p{Cc}]/gu, escaped)}'`;
 }
 
-/** Writes a special character inside single quotes. */
+/** Returns the text that stands for `character` in a single-quoted word of a crontab line. */
 function escaped(character: string): string {
   if (character === "'") return "'\\''";
   if (character === '%') return '\\%';

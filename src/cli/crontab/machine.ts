@@ -1,4 +1,4 @@
-/** What the commands for crontabs need to know about the machine on which they run. */
+/** Facts about the local machine, for the commands that import and export crontabs. */
 import { spawnSync } from 'node:child_process';
 import { homedir, hostname, userInfo } from 'node:os';
 import { InvalidArgumentError } from 'commander';
@@ -49,7 +49,7 @@ function account(): { username: string; uid: number } {
   }
 }
 
-/** Asks `id`, which also knows users from LDAP and similar directories. */
+/** Looks up the user's primary group with the program `id`, which also finds users in LDAP and similar directories. */
 function findGroup(user: string): Group | undefined {
   const ask = (flag: string): string => {
     const { error, stdout } = spawnSync('id', [flag, user], { encoding: 'utf8', timeout: 10_000 });
@@ -61,8 +61,9 @@ function findGroup(user: string): Group | undefined {
 }
 
 /**
- * The id includes the user name, except for root. Each non-root user needs a separate worker, and the workers of an app
- * need different ids.
+ * Returns the default id of the worker that runs this user's cron jobs: `host` for root, otherwise `user@host`. The
+ * user name keeps the ids distinct: each non-root user needs a separate worker, and two workers of an app can't share
+ * an id.
  */
 export function defaultWorkerId({ host, user, isRoot }: Machine): string {
   return isRoot ? host : `${user}@${host}`;

@@ -5,7 +5,10 @@
 import { shellWord } from '../shell-word.js';
 import type { Load, Readings, SysctlName } from './readings.js';
 
-/** Only `fix` affects the exit code. A `note` is worth knowing, but needs no action for this load. */
+/**
+ * The outcome of a check. Only `fix` affects the exit code. A `note` is worth knowing, but needs no action for the
+ * expected workload.
+ */
 export type Status = 'ok' | 'note' | 'fix' | 'unavailable';
 
 export interface Remedy {
@@ -19,7 +22,7 @@ export interface Remedy {
 
 export interface Result extends Remedy {
   readonly status: Status;
-  /** The measured value, compared with what the workload needs. */
+  /** A sentence for the report: the measured value and, where it applies, the value that the workload needs. */
   readonly found: string;
 }
 

@@ -9,10 +9,13 @@ import { type Check, count, counted, fix, note, ok, type Result, sysctl, unavail
 import type { DiskProblem, Load } from './readings.js';
 
 const GIB = 2 ** 30;
-/** A single sync this slow is worth a note, even if the median is fine. */
+/** If the slowest sync exceeds both this and --sync-time, the check reports a `note`, even if the median is fine. */
 const slowSyncMs = 500;
 const freeInodesMin = 1_000;
-/** The kernel throttles writers at about half of the dirty limit. One write group should fit below that point. */
+/**
+ * The lowest acceptable limit on dirty pages (`vm.dirty_bytes`). The kernel throttles writers at about half of that
+ * limit, and one write group should fit without being throttled.
+ */
 const dirtyBytesMin = 2 * writeGroupBytesMax;
 const moveData = 'Move the data folder to a disk or a volume, and give taskd the new path with --data.';
 
@@ -138,8 +141,8 @@ const dirtyPages: Check = {
     "taskd's syncs wait for seconds behind it. With a very low limit, the kernel slows down every writer.",
   run({ sysctls, totalMemoryBytes: memory }) {
     if (memory === undefined) return unavailable();
-    // Only one of the two forms is in effect; the other reads as 0. A ratio applies to the free and reclaimable
-    // memory, so the total memory gives an upper bound.
+    // Each limit is set either by its `_bytes` sysctl or by its `_ratio` sysctl; the unused one reads as 0. The kernel
+    // applies a ratio to the free and reclaimable memory. We apply it to the total memory, which gives an upper bound.
     const [hard, background] = (['vm.dirty', 'vm.dirty_background'] as const).map((name) => {
       const [bytes = 0, ratio] = [sysctls[`${name}_bytes`], sysctls[`${name}_ratio`]];
       if (bytes > 0) return { bytes, text: `${name}_bytes is ${byteSize(bytes)}` };

@@ -76,7 +76,7 @@ const synAckRetries: Check = {
     let seconds = 0;
     for (let retry = 0; retry <= value; retry++) seconds += Math.min(2 ** retry, 120);
     const found = `net.ipv4.tcp_synack_retries is ${value}: a handshake is abandoned after ${duration(seconds * 1_000)}`;
-    // Two retries take 7 s, which covers the 5 s that a client waits for a connection.
+    // With two retries, the kernel gives up after 7 s. That is longer than a client's connect timeout of 5 s.
     if (value >= 2 && value <= 5) return ok(found);
     return fix(`${found}; 2 to 5 retries suit taskd`, { commands: [sysctl({ 'net.ipv4.tcp_synack_retries': 5 })] });
   },
@@ -117,7 +117,7 @@ const listenDrops: Check = {
       const commands = [sysctl({ 'net.core.somaxconn': acceptBacklog })];
       return fix(found + capacity, { commands, advice: `${restart} ${cause}`, inspect });
     }
-    // Every overflow is also counted as a drop, so these drops have other causes.
+    // Every overflow is also counted as a drop. But there was no recent overflow, so any recent drop has another cause.
     if (drops.recent > 0) {
       return fix(`${counted(drops.recent, 'drop')} ${during}, although no accept queue overflowed`, {
         advice: 'The usual causes are a full SYN queue (see syn-cookies and syn-backlog) and a lack of memory.',

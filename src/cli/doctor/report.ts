@@ -22,7 +22,9 @@ export interface Report {
 }
 
 const checks: readonly Check[] = [...listenChecks, ...connectionChecks, ...diskChecks, ...processChecks];
-/** In the order of printing. Problems come last, so that they stay on the screen. */
+/**
+ * The label of each status. Findings are printed in this order: problems come last, so that they stay on the screen.
+ */
 const labels: Readonly<Record<Status, string>> = { ok: 'ok', unavailable: 'n/a', note: 'note', fix: 'FIX' };
 const labelWidth = 6;
 const idWidth = Math.max(...checks.map(({ id }) => id.length)) + 2;

@@ -65,8 +65,8 @@ export class ApiClients {
   }
 
   /**
-   * Schedules the next sweep, which closes idle clients and those whose token is expired or revoked. Such a client
-   * would otherwise reconnect forever, and the servers would log each refusal.
+   * Schedules the next sweep, which closes idle clients, and clients whose token is expired or revoked. A client with
+   * an invalid token would otherwise reconnect forever, and the servers would log each refusal.
    */
   #sweepLater(): void {
     if (this.#sweep !== undefined || this.#entries.size === 0) return;

@@ -28,7 +28,8 @@ export function clusterApi(
     access: protection?.access,
     connect: (token) => {
       const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs });
-      // Limit the payload size, here and for workers below. Converting larger payloads to JSON would block the server.
+      // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger
+      // payloads to JSON would block the event loop.
       client.payloads.loadedBytesMax = bodyBytesMax;
       return { client, names: new NameServerClient(parseServers(serversFor(token))) };
     },

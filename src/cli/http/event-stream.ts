@@ -14,8 +14,9 @@ export class EventStreams {
   #count = 0;
 
   /**
-   * Calls `read` every second, and sends each changed result as an event. Resolves when the client disconnects. Polling
-   * pauses while a slow client is still receiving the previous event.
+   * Calls `read` every second. Sends the first result as an event, and then each result that differs from the previous
+   * one. Resolves when the client disconnects, which aborts `gone`. Polling pauses while a slow client is still
+   * receiving the previous event.
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     if (this.#count >= streamsMax) {

@@ -39,7 +39,10 @@ export const routes: readonly Route[] = [
   ...tokenRoutes,
 ];
 
-/** Finds the operation for a method and a path. If none matches, returns the methods allowed for that path. */
+/**
+ * The routing table. `find` returns the route for a method and a path. If there is none, it returns the methods that
+ * the path allows; the list is empty for an unknown path.
+ */
 export class RouteTable {
   readonly #routes: readonly { readonly route: Route; readonly parts: readonly string[] }[];
 

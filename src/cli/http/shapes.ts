@@ -117,7 +117,7 @@ export const jobDefinition: z.ZodType<JobBody> = z.strictObject({ processor, ...
 
 export type JobChangeBody = Omit<JobBody, 'processor'> & { readonly processor?: string | undefined };
 
-/** Omitted settings stay as they are. */
+/** The body of a request that changes a job. Omitted settings stay as they are. */
 export const jobChange: z.ZodType<JobChangeBody> = z.strictObject({ processor: processor.optional(), ...jobShape });
 
 export const newRun: z.ZodType = z.strictObject({ id: text.describe('Id of the new run, such as 3:1742') });

@@ -3,7 +3,7 @@ import type { Draft } from './draft.js';
 import { quoted, Refusal } from './row.js';
 
 export interface DailyWindow {
-  /** Seconds since midnight. Both ends are included. */
+  /** The window lasts from `fromSec` to `toSec`, inclusive. Both are seconds since midnight. */
   readonly fromSec: number;
   readonly toSec: number;
   readonly everySec: number;
@@ -50,7 +50,7 @@ function timeFields(times: readonly number[]): string | undefined {
   return matches === times.length ? fields.map(fieldText).join(' ') : undefined;
 }
 
-/** Formats sorted values as a list, or as a range if they are evenly spaced. */
+/** Formats sorted values as a cron field: a range if there are three or more evenly spaced values, otherwise a list. */
 export function fieldText(values: readonly number[]): string {
   const [first = 0, second = 0] = values;
   const step = second - first;

@@ -6,7 +6,10 @@ import { readDump, rowsMax, type Tables } from './sql-dump.js';
 import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;
-/** Lower than the limit for SQL dumps: JSON and XML exports contain no logs, and need much more memory to parse. */
+/**
+ * Maximum size of a JSON or XML export. It is lower than the limit for SQL dumps, because these exports contain no
+ * execution logs, and need much more memory to parse.
+ */
 export const documentBytesMax: number = 16 * 1024 * 1024;
 
 /** The first bytes of gzip, zip and the custom format of pg_dump. */
@@ -17,12 +20,15 @@ export type ExportFile =
   | { readonly format: 'JSON'; readonly rows: readonly Row[]; readonly total: number }
   | { readonly format: 'XML'; readonly root: XmlElement };
 
-/** `wanted` selects the tables of a dump. */
+/**
+ * Detects the format of an export, and parses it. From an SQL dump, reads only the tables whose names match `wanted`.
+ */
 export function readExport(bytes: Buffer, file: string, wanted: RegExp): ExportFile {
   if (archiveStarts.some((start) => bytes.toString('latin1', 0, start.length) === start)) {
     throw new InvalidArgumentError(`${file} is an archive: unpack it, or convert it with pg_restore --file`);
   }
-  // A dump may have binary columns, so it is not decoded as a whole.
+  // An SQL dump can have binary columns, so don't decode it as UTF-8. Read it as Latin-1, which keeps every byte. A
+  // file in another encoding is first converted to UTF-8 bytes.
   const utf8 = encodingOf(bytes) === 'utf-8' ? bytes : Buffer.from(decodeText(bytes, file));
   const text = utf8.toString('latin1').replace(/^\xef\xbb\xbf/, '');
   const first = /\S/.exec(text)?.[0];

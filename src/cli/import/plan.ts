@@ -10,7 +10,10 @@ export type System = 'xxl-job' | 'powerjob' | 'quartz';
 
 const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz: convertQuartz };
 
-/** Throws InvalidArgumentError if the file as a whole can't be read. A draft without a refusal is valid. */
+/**
+ * Converts an export to drafts, in an order in which the jobs can be created. A draft without a `refusal` has a valid
+ * job definition. Throws InvalidArgumentError if the file as a whole can't be read.
+ */
 export function planImport(system: System, bytes: Buffer, options: ImportOptions): Conversion {
   return planConversion(converters[system](bytes, options), options.active);
 }
@@ -33,7 +36,7 @@ export function planConversion({ drafts, warnings }: Conversion, active: boolean
   return { drafts: ordered, warnings };
 }
 
-/** The first job with a name keeps it. Later ones get a number. */
+/** Renames duplicates within an app. The first job keeps the name, and later ones get a suffix, such as `-2`. */
 function makeNamesUnique(drafts: readonly Draft[]): void {
   const keyOf = (app: string, name: string): string => `${app}\n${name}`;
   const taken = new Set(drafts.map(({ app, name }) => keyOf(app, name)));

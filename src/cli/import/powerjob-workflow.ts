@@ -17,7 +17,8 @@ export interface Workflow {
 const nodesMax = 1_000;
 
 /**
- * If any node can't be converted, returns a single refused draft, because a partial workflow would behave differently.
+ * Returns one draft for each enabled node. If any node can't be converted, returns a single refused draft instead,
+ * because a partial workflow would behave differently.
  */
 export function convertWorkflow(workflow: Workflow, options: ImportOptions): Draft[] {
   const whole = new Draft(`workflow ${workflow.id}`, workflow.app, workflow.row.word('wf_name'));
@@ -38,7 +39,7 @@ function stepsOf(workflow: Workflow, whole: Draft, options: ImportOptions): Draf
   const before = new Map<string, Set<string>>();
   const used: string[] = [];
   for (const entry of nodes) {
-    // In version 3, the graph consists of jobs, and there is no table of nodes.
+    // In PowerJob 3, the graph refers directly to jobs, and there is no table of nodes.
     const id = entry.word('nodeId') || entry.word('jobId');
     const node = entry.has('nodeId') ? workflow.nodes.get(id) : entry;
     if (node === undefined) throw new Refusal(`its node ${id} is missing`, 'dump the table workflow_node_info too');
@@ -50,7 +51,8 @@ function stepsOf(workflow: Workflow, whole: Draft, options: ImportOptions): Draf
   for (const edge of graph.objects('edges')) before.get(edge.word('to'))?.add(edge.word('from'));
   const first: Draft[] = [];
   for (const [id, step] of steps) {
-    // PowerJob skips a disabled node, so depend on its predecessors instead. The loop also visits the entries it adds.
+    // PowerJob skips a disabled node, so a step after that node depends on the node's predecessors instead. The loop
+    // also visits the ids that it adds to `earlier`, which handles several disabled nodes in a row.
     const earlier = new Set(before.get(id));
     for (const each of earlier) {
       if (steps.has(each)) step.after.push(steps.get(each)!);

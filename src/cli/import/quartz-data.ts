@@ -3,7 +3,9 @@ import { utf8Text } from '../json.js';
 
 export type JobData = ReadonlyMap<string, string>;
 
-/** Returns undefined if the data can't be read, for example if it is a serialized map with non-string values. */
+/**
+ * Parses one JOB_DATA cell. Returns undefined if it can't be read, for example a serialized map with non-string values.
+ */
 export function readJobData(cell: Buffer): JobData | undefined {
   const text = byteaText(cell.toString('latin1'));
   if (text.startsWith('\xac\xed')) return serializedStrings(Buffer.from(text, 'latin1'));
@@ -39,9 +41,11 @@ function properties(text: string): JobData | undefined {
 const stringTag = 0x74;
 
 /**
- * Reads a JobDataMap in Java's serialization format, if it has only plain strings. Its entries are in a HashMap, which
- * is written as: the class with its last field `threshold`, "xp", two fields of 4 bytes, "w\x08", the capacity, the
- * size, and then keys and values.
+ * Reads a JobDataMap in Java's serialization format. Returns undefined unless all keys and values are plain strings.
+ *
+ * The entries are in a HashMap, which is serialized in this order: the class description, which ends with the field
+ * name `threshold`; the bytes "xp"; two field values of 4 bytes each; the bytes "w\x08"; the capacity and the size, of
+ * 4 bytes each; then alternating keys and values.
  */
 function serializedStrings(bytes: Buffer): JobData | undefined {
   const marker = 'thresholdxp';

@@ -14,7 +14,7 @@ const unitsMs = new Map(
 );
 
 interface Period {
-  /** 0 if the trigger has none. */
+  /** 0 if the trigger has no start time. Likewise, `endMs` is 0 if it has no end time. */
   readonly startMs: number;
   readonly endMs: number;
 }
@@ -41,7 +41,7 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   } else if (type === 'SIMPLE') period = setSimple(draft, row, schedule, period);
   else if (type === 'CAL_INT') setCalendarInterval(draft, schedule, period.startMs, options);
   else setDaily(draft, schedule, options);
-  // Drop a start time in the past, unless the job has an interval, which is counted from the start.
+  // Drop a start time in the past. But keep it for a job with `everyMs`, whose fires are counted from the start time.
   const isStartNeeded = period.startMs > options.nowMs || draft.job.everyMs !== undefined;
   draft.setPeriod(isStartNeeded ? period.startMs : 0, period.endMs, options.nowMs);
 }
@@ -88,7 +88,10 @@ function zoneOf(draft: Draft, id: string, options: ImportOptions): string {
   }
 }
 
-/** taskd has no repeat count, so the time of the last repetition becomes the end. */
+/**
+ * Converts a SIMPLE trigger, and returns the job's start and end. taskd has no repeat count, so the time of the last
+ * repetition becomes the end.
+ */
 function setSimple(draft: Draft, row: Row, schedule: Row, period: Period): Period {
   const repeats = schedule.integer('repeat_count');
   // Express a single fire as an interval whose end equals its start. The length of the interval doesn't matter.

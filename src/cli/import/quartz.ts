@@ -82,7 +82,8 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
     draft.differs("a run can't change the arguments of later runs", 'keep that state in your own database');
   }
   if (row.flag('requests_recovery')) {
-    // With a single attempt, taskd doesn't repeat a run whose worker was lost.
+    // `requests_recovery` makes Quartz repeat a job after a crash. taskd repeats a run whose worker was lost only if
+    // the run has more than one attempt.
     draft.setAttempts(2);
     draft.differs(
       'it gets 2 attempts so that it can recover from a lost worker; failures are then retried too',

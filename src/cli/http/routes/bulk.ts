@@ -57,8 +57,8 @@ async function step({ dryRun, ...next }: Step, gone: AbortSignal, select: () => 
   const beganMs = performance.now();
   const { ids, apply } = await select();
   const selectedMs = performance.now();
-  // Each step repeats the search. By default, spend at least as long on changes, so that searching takes at most half
-  // of the time.
+  // Each step repeats the search. By default, allow at least as much time for changes as the search took, so that
+  // searching takes at most half of the total time.
   const endMs = selectedMs + (next.stepMs ?? Math.max(stepMsDefault, selectedMs - beganMs));
   let hasChanged = false;
   const signal = {
@@ -101,8 +101,8 @@ export const bulkRoutes: readonly Route[] = [
       const app = path['app']!;
       const { action, states, job, processor, key, since } = body;
       // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise replayed runs that
-      // die again would be replayed forever. Consider the newest run's time too, because the broker's clock may be
-      // ahead of ours.
+      // die again would be replayed forever. Creation times come from the broker's clock, which can be ahead of ours,
+      // so make sure that `nowMs` is after the creation of the newest run.
       const [newest] = await client.runs.list(app, { limit: 1 });
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));

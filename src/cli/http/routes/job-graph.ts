@@ -30,7 +30,10 @@ async function loadNode(client: ControlClient, { app, job }: Reference): Promise
   }
 }
 
-/** Collects the jobs that are connected to `job`, nearest first. Without `job`, collects each graph of the app in turn. */
+/**
+ * Collects `job` and the jobs that are connected to it through `after`, nearest first. Without `job`, does this for
+ * each job of the app that has `after`. Stops at `jobsMax` jobs.
+ */
 async function graphOf(client: ControlClient, app: string, job: string | undefined): Promise<object> {
   const own = new Map((await client.jobs.list(app)).map(nodeOf).map((each) => [keyOf(each), each]));
   const followers = new Map<string, Node[]>();

@@ -78,7 +78,10 @@ function recordOf({ key, value, headers, deliverAt, ...rest }: z.infer<typeof ne
   });
 }
 
-/** Shorter than the usual timeouts of proxies, 30 or 60 s, so that the caller gets taskd's own error. */
+/**
+ * How long the HTTP API tries to deliver a record. Proxies usually time out after 30 or 60 s. This limit is shorter, so
+ * that the caller gets taskd's error instead of the proxy's.
+ */
 export const deliveryTimeoutMs = 25_000;
 
 /** One cached producer per client. Closing the client also closes its producer. */

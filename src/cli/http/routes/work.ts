@@ -15,7 +15,7 @@ export function present<T extends object>(fields: T): Present<T> {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value != null)) as Present<T>;
 }
 
-/** Passes a value on as JSON text, so that large numbers stay exact. */
+/** Encodes a value as JSON bytes. Large numbers from a request body stay exact. */
 export function jsonBytes(value: unknown): Uint8Array {
   return Buffer.from(jsonText(value));
 }
