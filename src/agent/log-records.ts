@@ -10,7 +10,7 @@ import type { OutgoingBatch } from './agent-state.js';
 
 /** Header for text that has no line break at its end: a piece of a long line, or the end of a file. */
 export const partialHeader = 'partial';
-/** Header for a record that reports lost bytes instead of a line. Its value is the number of lost bytes. */
+/** Header for a record that reports lost bytes instead of a line. The header's value is the number of lost bytes. */
 export const lostHeader = 'lost';
 
 const roundBytes = 4 * 1024 * 1024;
@@ -51,7 +51,9 @@ export class Round implements LineSink {
     this.#add({ key: this.#select(name).key, value: Buffer.from(`${bytes} bytes are lost: ${why}`), headers });
   }
 
-  /** The batches of each partition are in order. */
+  /**
+   * Ends the round and returns its batches. The batches of each partition are in the order in which they must be sent.
+   */
   finish(): OutgoingBatch[] {
     for (const [partition, builder] of this.#builders) this.#cut(partition, builder);
     return this.#batches;

@@ -15,7 +15,10 @@ export const artifactPageMax = 1_000;
 export const folderEntriesMax = 500_000;
 /** Maximum size of a folder's encoded entry list. */
 export const folderListBytesMax: number = 128 * MIB;
-/** The longest lease: 100 years. */
+/** Maximum duration of an artifact's lease, the time for which it is kept even if nothing refers to it: 100 years. */
 export const keepMsMax: number = 36_525 * 86_400_000;
-/** Maximum size of the arguments or the result of a run. Above `runArgumentsBytesMax`, they become artifacts. */
+/**
+ * Maximum size of a run's payload (its arguments or its result). A payload larger than `runArgumentsBytesMax` is stored
+ * as an artifact instead of in the log.
+ */
 export const payloadBytesMax: number = 64 * MIB;

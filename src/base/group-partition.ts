@@ -17,7 +17,7 @@ export function groupPartition(group: string, partitions: number): number {
 export const schedulersGroup = 'taskd.schedulers';
 
 /**
- * A scheduler whose process is paused loses its shards after this long. A killed scheduler loses them immediately,
- * because its connection closes.
+ * Session timeout in the schedulers' group. A scheduler whose process is paused loses its shards after this long. A
+ * killed scheduler loses them immediately, because its connection closes.
  */
 export const schedulerSessionMs = 1_250;

@@ -11,8 +11,8 @@ export const historyPayloadBytesMax: number = 8 * KIB;
 /** Text search looks at this many leading bytes of each field: arguments, result and error. */
 export const historyTextBytesMax: number = 1 * KIB;
 /**
- * Retention size of taskd.history. It can be small, because the broker copies new runs from this topic to its history
- * files within seconds.
+ * Retention limit of taskd.history, in bytes. The limit can be low, because the broker copies new runs from this topic
+ * to its history files within seconds.
  */
 export const historyTopicBytes: number = 256 * MIB;
 

@@ -66,7 +66,7 @@ export function checkName(what: string, name: string): void {
   );
 }
 
-/** A weight in the message `Instance`. */
+/** The two fields of the Protobuf message `Instance` that encode a weight. See `weightFields`. */
 export interface WeightFields {
   readonly weight?: number | null | undefined;
   readonly exactWeight?: number | null | undefined;
@@ -74,8 +74,8 @@ export interface WeightFields {
 
 /**
  * Encodes a weight. The field `weight` holds only whole numbers, and 0 in that field means "use the default". So a
- * weight of 0 or a fractional weight is stored in `exactWeight`. Older versions of taskd read only the field `weight`,
- * which is then set to the nearest whole number above 0.
+ * weight of 0 or a fractional weight is stored in `exactWeight`. In that case, `weight` is set to the nearest whole
+ * number above 0, because older versions of taskd read only that field.
  */
 export function weightFields(weight: number): { weight: number; exactWeight: number | null } {
   if (weight > 0 && Number.isInteger(weight)) return { weight, exactWeight: null };

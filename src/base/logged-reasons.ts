@@ -5,7 +5,7 @@ const reasonsMax = 10;
 export class LoggedReasons {
   readonly #reasons = new Set<string>();
 
-  /** Returns true if this reason must be logged. */
+  /** Remembers a reason. Returns true if the caller should log it: it is new, and `reasonsMax` has not been reached. */
   add(reason: string): boolean {
     if (this.#reasons.has(reason) || this.#reasons.size >= reasonsMax) return false;
     this.#reasons.add(reason);

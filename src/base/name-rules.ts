@@ -6,14 +6,14 @@
 /** Characters that are invisible or that reorder the text around them. */
 const invisible: RegExp = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\u115f\u1160\u3164\uffa0]|\u034f/u;
 /**
- * Emoji and some scripts need joiners and tag characters. These characters are allowed, but only after a non-ASCII
- * character.
+ * Matches the invisible characters that are allowed: joiners and Unicode tag characters, which emoji and some scripts
+ * need. They are allowed only after a non-ASCII character.
  */
 const allowedFormat: RegExp = /(?<=[^\p{ASCII}\p{Cf}])[\u200c\u{e0020}-\u{e007f}\u200d]+/gu;
 
 /**
- * Returns what is wrong with a new name, or '' if the name is valid. The text is a sentence without its subject, which
- * the caller prepends: "the job's name" + "is empty: give it a name".
+ * Returns what is wrong with a new name, or '' if the name is valid. The result is a sentence without a subject. The
+ * caller prepends the subject: "the job's name" + "is empty: give it a name".
  */
 export function newNameProblem(name: string): string {
   if (name.trim() === '') return 'is empty: give it a name';

@@ -1,7 +1,7 @@
 /**
- * Matches text that may be an access token:
- * - the text between `taskd://` and the next `@`;
- * - any other text directly before an `@`, unless `isName` accepts it;
+ * Matches text that could be an access token:
+ * - the text after `taskd://`, up to the next `@`, whitespace or delimiter;
+ * - any other text directly before an `@` (`withoutTokens` keeps such a match if `isName` accepts it);
  * - text that begins like a JWT.
  */
 const tokens = /(?<=taskd:\/\/)(?!: )[^\s"';,)@]+|(?<![^\s"'/@])[^\s"'/@]+(?=@)|\beyJ[\w.-]{16,}/gi;
@@ -21,8 +21,8 @@ export function withoutTokens(text: string): string {
 }
 
 /**
- * True if `found` is a user name, such as `ann` in the worker id or mail address `ann@web1`. False if it follows the
- * `//` of a URL, or if the host has a port.
+ * True if `found` is a user name, such as `ann` in the worker id or mail address `ann@web1`. False if `found` looks
+ * like a token or follows the `//` of a URL, or if the host after the `@` has a port.
  */
 function isName(text: string, found: string, at: number): boolean {
   if (found.length > nameLengthMax || /:|eyJ/.test(found) || text.endsWith('//', at)) return false;

@@ -1,7 +1,7 @@
 /**
- * Base class of the contexts that are passed to processors and handlers. `signal` is a getter for `source.signal`, so
- * the source can create the signal lazily. The getter is defined on each instance, because `{ ...context }` doesn't
- * copy getters from the prototype.
+ * Base class of the contexts that are passed to processors and handlers. `signal` is a getter for `source.signal`,
+ * which lets the source create the signal lazily. The getter is defined on each instance rather than on the prototype,
+ * so that a copy made with `{ ...context }` also has `signal`.
  */
 export class SignalContext {
   declare readonly signal: AbortSignal;

@@ -1,7 +1,7 @@
 /**
- * UNAUTHENTICATED has two causes: a server has refused our token, or we could not verify the server's certificate. A
- * bad certificate says nothing about our token or the other servers, so a running process treats it as an outage of
- * that one server.
+ * UNAUTHENTICATED has two possible causes: a server has refused our token, or we could not verify the server's
+ * certificate. This file tells them apart. A bad certificate says nothing about our token or about other servers. A
+ * process that is already running therefore treats it as an outage of that one server.
  */
 import { ErrorCode, isTaskdError, TaskdError } from './errors.js';
 
@@ -16,7 +16,7 @@ export function isUnverifiedServer(error: unknown): boolean {
   return isTaskdError(error, ErrorCode.UNAUTHENTICATED) && error.hint === hint;
 }
 
-/** True if a server has refused our token, because it is invalid or lacks a right. */
+/** True if a server has refused our token, because the token is invalid or doesn't grant a required right. */
 export function isTokenRefused(error: unknown): boolean {
   return isTaskdError(error, ErrorCode.UNAUTHENTICATED, ErrorCode.FORBIDDEN) && !isUnverifiedServer(error);
 }

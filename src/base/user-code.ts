@@ -9,8 +9,8 @@ export function thrownLine(thrown: unknown): string {
 }
 
 /**
- * Describes an invalid value returned by a function that must be synchronous. If the value is a promise, its rejection
- * is ignored, because an unhandled rejection would end the process.
+ * Describes an invalid value returned by a function that must be synchronous. If the value is a promise, also attaches
+ * an empty rejection handler to it, because an unhandled rejection would end the process.
  */
 export function wrongReturn(value: unknown): string {
   if (!(value instanceof Promise)) return shown(value);

@@ -1,7 +1,8 @@
 /** Buffers smaller than this are not reused. */
 const reusedBytesMin = 64 * 1024;
-/** Limits of the buffers kept for reuse. */
+/** Maximum number of buffers kept for reuse. */
 const sparesMax = 8;
+/** Maximum total size of the buffers kept for reuse. */
 const spareBytesMax = 8 * 1024 * 1024;
 
 /**

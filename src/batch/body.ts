@@ -8,7 +8,7 @@ import { RecordLimitError } from './record-walk.js';
 export const Compression = { NONE: 0, GZIP: 1 } as const;
 export type Compression = (typeof Compression)[keyof typeof Compression];
 
-/** A compressed body that expands to more than its reader allows. */
+/** Thrown by `batchBody` if the decompressed body would be larger than the caller's limit. */
 export class RecordExpandedError extends RecordLimitError {}
 
 /** Returns the codec number from a header. A newer taskd may use numbers that are not in `Compression`. */

@@ -4,7 +4,10 @@ import { RecordError } from './record.js';
 /** Thrown by `walkRecords` for a record above a limit. */
 export class RecordLimitError extends RecordError {}
 
-/** The byte position in the batch. All calls share this variable, which is safe because they are synchronous. */
+/**
+ * The current byte position in the batch. All functions in this file share it, which is safe because they are
+ * synchronous.
+ */
 let at = 0;
 
 /**

@@ -27,15 +27,18 @@ export interface BrokerOptions {
   readonly groups?: GroupLogOptions;
   readonly history?: HistoryOptions;
   readonly artifacts?: ArtifactOptions;
-  /** Used to ask the schedulers which artifacts are in use. If absent, jobs and runs don't keep artifacts alive. */
+  /**
+   * Used to ask the schedulers which artifacts are in use. If absent, an artifact can be deleted even though a job or a
+   * run refers to it.
+   */
   readonly schedulers?: Schedulers;
-  /** For the role `artifacts`: serve only artifacts, and leave all other topics in the data folder as they are. */
+  /** For the role `artifacts`: serve only artifacts. Topics unrelated to artifacts are not opened or changed. */
   readonly isArtifactsOnly?: boolean;
   /** With replicas: copies artifacts and history blocks to the other brokers. */
   readonly mirror?: FileMirror;
 }
 
-/** Opens the data folder. The process exits if the folder can no longer be written safely. */
+/** Opens the data folder. Also makes the process exit if, at any later time, the folder can't be written safely. */
 export async function openStore(
   runtime: Runtime,
   options: BrokerOptions,

@@ -1,6 +1,6 @@
 import type { TaskdError } from '../base/errors.js';
 
-/** Waits until the log has reached `endOffset`. On success, `committed` is called. On error, `failed` is called. */
+/** A request that waits for the log to reach `endOffset`. It is answered by a call of `committed` or `failed`. */
 export interface CommitWaiter {
   readonly endOffset: number;
   /** True: fail when the disk is full, instead of waiting for space. */
@@ -14,8 +14,8 @@ export class CommitWaiters {
   #waiters: CommitWaiter[] = [];
 
   /**
-   * Queues a waiter. The parameter `reached` is the log's current position. If the queue was empty and the log has
-   * already reached the waiter's `endOffset`, the waiter is answered synchronously.
+   * Queues a waiter. `reached` is the offset that the log has reached so far. If the queue was empty and `endOffset` is
+   * at most `reached`, the waiter is answered synchronously.
    */
   add(waiter: CommitWaiter, reached: number): void {
     this.#waiters.push(waiter);

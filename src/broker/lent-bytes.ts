@@ -8,8 +8,9 @@ const viewBytesMin = 32 * 1024;
  * responses reference the slabs without copying. If a client stops reading, its unsent responses keep those slabs in
  * memory, even after the log has dropped them. Above the limit, fetches are served from files instead.
  *
- * Connections don't report when bytes have been sent, so the counts here can be too high. Before refusing a request,
- * `lend` caps each peer's count at the current size of its send queue.
+ * Connections don't report when bytes have been sent, so the count of bytes lent to a peer can be too high. When the
+ * limit seems to be reached, `lend` lowers each peer's count to at most the size of that peer's send queue, and then
+ * checks the limit again.
  */
 export class LentBytes {
   readonly #bytesMax: number;
@@ -25,7 +26,10 @@ export class LentBytes {
     return this.#bytes;
   }
 
-  /** Returns `chunks` for sending to `peer`, or undefined if the limit is reached. */
+  /**
+   * Counts `chunks` as lent to `peer`, and returns the chunks to send (short ones are copies). Returns undefined if
+   * they would exceed the limit.
+   */
   lend(peer: Peer, chunks: readonly Uint8Array[]): readonly Uint8Array[] | undefined {
     let bytes = 0;
     for (const chunk of chunks) bytes += chunk.length;

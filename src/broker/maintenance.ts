@@ -3,7 +3,7 @@ import type { LogStore } from '../log/log-store.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import type { Partitions } from './partitions.js';
 
-/** Pause between two rounds. Records may outlive their retention by this long. */
+/** Pause between two rounds. As a result, expired records can remain for this long before they are deleted. */
 const roundMs = 10_000;
 
 /** Periodically enforces retention on all partitions, and finishes interrupted deletions of old records. */

@@ -22,7 +22,10 @@ export async function answerMarks(
   return { replaced, startId: partitions.startId };
 }
 
-/** Deleted or damaged records don't count as replaced. A client that reads them gets a more specific error anyway. */
+/**
+ * True if the log doesn't reach the mark's offset, or has a different append time there. False if the marked record was
+ * deleted or is damaged: a client that reads such a record gets a more specific error anyway.
+ */
 async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
   const partition = partitions.find(mark.topicId, mark.partition);
   if (partition === undefined || partition.problem !== undefined) return false;

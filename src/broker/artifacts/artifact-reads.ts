@@ -33,7 +33,10 @@ export class ArtifactReads {
     this.#store = store;
   }
 
-  /** The caller must send or release the pieces. */
+  /**
+   * Reads the ranges. Returns one `ArtifactInfo` per range, and the data as one piece per non-empty range. The caller
+   * must send or release the pieces, because a piece can keep a file open.
+   */
   async get(
     app: string,
     ranges: readonly ReadRange[],
@@ -63,7 +66,11 @@ export class ArtifactReads {
     return { artifacts, pieces: pieces.filter(({ length }) => length > 0) };
   }
 
-  /** Checks one artifact, or a page of the artifacts whose file numbers are below `before`. */
+  /**
+   * Checks that stored files still match their digests. Checks the artifact `only` if it is given. Otherwise checks one
+   * page of artifacts, newest first; `before` is the file number that the previous page returned as `next`. A damaged
+   * artifact is restored from another broker if possible, and deleted otherwise.
+   */
   async verify(app: string, only: Uint8Array | undefined, before: number): Promise<taskd.IVerifyArtifactsResponse> {
     const one = only === undefined ? undefined : this.#store.need(app, only)[1];
     const table = this.#store.log.tables.get(app);
@@ -88,7 +95,10 @@ export class ArtifactReads {
     };
   }
 
-  /** Returns undefined if the file is missing or has the wrong size. */
+  /**
+   * Returns a range of a local file, as bytes or as a `FileRegion`. Returns undefined if the file is missing or is
+   * found to have the wrong size.
+   */
   async #piece(file: ArtifactFile, offset: number, length: number): Promise<Piece | undefined> {
     const handle = await this.#files.open(this.#store.files.pathOf(file), 'read').catch((error: unknown) => {
       if (isMissing(error)) return undefined;

@@ -8,7 +8,11 @@ import { namedArtifacts } from '../../wire/methods.js';
 import type { HistoryService } from '../history/history-service.js';
 import type { FindNamed } from './collector.js';
 
-/** `schedulers` returns undefined if the cluster has no jobs. Runs that ended more than `historyMs` ago are ignored. */
+/**
+ * Creates the `FindNamed` function, which asks the schedulers and then the history. The callback `schedulers` returns
+ * undefined if there are no schedulers to ask, for example because the cluster has no jobs. The schedulers ignore runs
+ * that ended more than `historyMs` ago, except dead letters.
+ */
 export function namedFinder(
   clock: Clock,
   schedulers: () => Schedulers | undefined,
@@ -25,7 +29,10 @@ export function namedFinder(
   };
 }
 
-/** Asks the owner of each of the app's shards. Returns undefined if there is no such app. */
+/**
+ * Asks the owner of each of the app's shards which `digests` the app's jobs and runs refer to. Returns one byte per
+ * digest, 1 if the digest is in use. Returns undefined if there is no such app.
+ */
 async function namedByRuns(
   schedulers: Schedulers,
   app: string,

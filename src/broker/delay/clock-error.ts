@@ -5,10 +5,10 @@ const jumpMs = 60_000;
 
 /**
  * Notices when the wall clock jumps ahead and is set back later. While the clock is ahead, delayed records get due
- * times that are too late, so these times must be corrected afterwards.
+ * times that are too late. The caller uses `aheadMs` to correct these times afterwards.
  *
- * A backward jump counts only if it undoes a forward jump. Any other backward jump is ignored, because the new time may
- * be the wrong one.
+ * A backward jump counts as a correction only if it undoes the previous forward jump. After any other backward jump, we
+ * can't tell whether the old time or the new time is right, so `aheadMs` returns 0.
  */
 export class ClockError {
   readonly #clock: Clock;
@@ -22,7 +22,10 @@ export class ClockError {
     this.#offsetMs = clock.wallMs() - clock.monotonicMs();
   }
 
-  /** How far the clock was ahead before it was corrected, or 0. Jumps are detected only when this method is called. */
+  /**
+   * If the most recent jump was a correction, returns how far the clock was ahead before it. Otherwise returns 0. Jumps
+   * are detected only when this method is called.
+   */
   aheadMs(): number {
     const offsetMs = this.#clock.wallMs() - this.#clock.monotonicMs();
     const stepMs = Math.round(offsetMs - this.#offsetMs);

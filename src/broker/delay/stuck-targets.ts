@@ -9,7 +9,8 @@ const repeatMs = 3_600_000;
 
 /**
  * Tracks target partitions that keep refusing delayed records, and logs a warning for each. A *target* is the partition
- * to which a delayed record goes when it is due. Delivery is retried indefinitely, so an operator may need to step in.
+ * to which a delayed record goes when it is due. The broker never gives up on a delivery, so the records stay stuck
+ * until the target recovers or an operator steps in.
  */
 export class StuckTargets {
   readonly #clock: Clock;

@@ -4,8 +4,9 @@ import type { Partitions } from '../partitions.js';
 
 export interface PartitionEnds {
   readonly start: number;
+  /** The high watermark: one past the last committed record. */
   readonly end: number;
-  /** The high watermark, like `end`, but without trailing control records (the broker's own bookkeeping). */
+  /** One past the last committed record that is not a control record (the broker's own bookkeeping). */
   readonly recordsEnd: number;
   /** One past the last written record, committed or not. No reader can have a position beyond it. */
   readonly logEnd: number;
@@ -16,7 +17,7 @@ export interface GroupTopics {
   named(name: string): TopicInfo | undefined;
   byId(topicId: number): TopicInfo | undefined;
   has(topicId: number): boolean;
-  /** Undefined while the partition is not active. */
+  /** Returns a partition's start and end offsets, or undefined if this broker isn't serving the partition now. */
   ends(topicId: number, partition: number): PartitionEnds | undefined;
   /** The first offset whose append time is at or after `timeMs`. Rejects with NOT_FOUND or STORAGE_FAILED. */
   offsetForTime(topicId: number, partition: number, timeMs: number): Promise<number>;

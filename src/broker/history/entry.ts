@@ -5,10 +5,12 @@ const view = range();
 
 /**
  * The fields of an encoded `EndedRun` that the history's index needs. For speed, only these fields are decoded, and one
- * `Entry` is reused for many runs. A full decode would cost more than scheduling the run did.
+ * `Entry` is reused for many runs. Decoding the whole message would take more CPU time than it took to schedule the
+ * run.
  */
 export class Entry {
   value: Uint8Array = new Uint8Array(0);
+  /** Offset of the record that ended the run, in the log of its shard. */
   cause = 0;
   shard = 0;
   run = 0;
@@ -24,7 +26,7 @@ export class Entry {
   readonly result: Range = range();
   readonly error: Range = range();
 
-  /** Returns false if `value` is not a valid `EndedRun`, or lacks the `run` field. */
+  /** Decodes `value` into this entry. Returns false if `value` is not a valid `EndedRun`, or lacks `EndedRun.run`. */
   read(value: Uint8Array): boolean {
     this.value = value;
     this.cause = 0;

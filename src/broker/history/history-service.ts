@@ -24,7 +24,7 @@ export class HistoryService {
   #searches = 0;
   #isStopped = false;
 
-  /** `open` is a callback that returns the opened store, or undefined if there is no history yet. */
+  /** The callback `open` opens the store. It returns undefined if there is no history yet. */
   constructor(clock: Clock, open: () => Promise<HistoryStore> | undefined) {
     this.#clock = clock;
     this.#open = open;

@@ -20,7 +20,7 @@ export class Lifetime {
     return this.#isEnded;
   }
 
-  /** Like `promise`, but rejects with DRAINING as soon as the lifetime ends. */
+  /** Returns a promise that settles like `promise`, but rejects with DRAINING as soon as the lifetime ends. */
   wait<T>(promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const interrupt = (): void => reject(stopping());
@@ -44,7 +44,7 @@ export class Lifetime {
     await this.waitAtMost(ms, new Promise(() => {}));
   }
 
-  /** Runs `work`, which `end` will await. Rejects with DRAINING if the lifetime has ended. */
+  /** Runs `work`, and makes `end` wait for it. If the lifetime has already ended, rejects with DRAINING instead. */
   run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#isEnded) return Promise.reject(stopping());
     const running = work().finally(() => this.#running.delete(running));

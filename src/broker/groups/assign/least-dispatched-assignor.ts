@@ -12,8 +12,9 @@ const idleShare = 0.25;
  * Balances the load that members report, not the number of partitions. Meant for schedulers, whose shards differ in
  * load. It works in two steps:
  * 1. Give each unassigned partition to the least busy member, heaviest partition first.
- * 2. Move partitions away from the busiest member. Stop when no move would lower the peak load by more than
- *    `tolerance / 2` of the mean load.
+ * 2. Repeatedly move one partition away from the busiest member. Stop when that member's load is within `tolerance` of
+ *    the mean, or when no move helps enough. After a move, both members involved must be below the previous peak by
+ *    more than `mean * tolerance / 2`.
  */
 export class LeastDispatchedAssignor implements Assignor {
   readonly name = 'least-dispatched';

@@ -2,9 +2,9 @@ import type { Assignor, AssignQuestion } from './assignor.js';
 
 /**
  * Gives each member one contiguous range of each topic's partitions, in the order of the members' names. Topics with
- * the same number of partitions and the same members are split in the same way. So partition n of all these topics goes
- * to the same member, which is needed to join streams by key. When a member joins or leaves, more partitions move than
- * necessary.
+ * the same number of partitions and the same subscribers are split in the same way. Partition n of all these topics
+ * then goes to the same member, which is needed to join streams by key. The drawback: when a member joins or leaves,
+ * more partitions move than necessary.
  */
 export class RangeAssignor implements Assignor {
   readonly name = 'range';

@@ -7,10 +7,12 @@ import { topicPartitionsOf } from './topic-partitions.js';
 type Piece = Omit<taskd.GroupPiece.$Properties, 'after' | 'index' | 'count'>;
 
 /**
- * A snapshot is stored as several records, called *pieces* (see group-log.ts). These two limits keep each piece far
- * below the size limit of a record. A *seat* says which member owns a partition, and which member is to get it next.
+ * Maximum number of seat entries in one piece. A group's snapshot is stored as several records, called *pieces* (see
+ * group-log.ts), and each must stay far below the size limit of a record. A *seat* says which member owns a partition,
+ * and which member is to get it next.
  */
 const seatsPerPiece = 500;
+/** A piece with committed offsets ends once it reaches this size. */
 const offsetBytesMax = 256 * 1024;
 
 /** Approximate size of a committed offset in a message. */
@@ -54,7 +56,7 @@ function memberState(member: Member): taskd.GroupMemberState.$Properties {
   return { joined, epoch: member.epoch, joinEpoch: member.joinEpoch };
 }
 
-/** Partitions with the same owner, target and epochs share one entry. */
+/** Returns the group's seats in their wire form. Partitions with the same owner, target and epochs share one entry. */
 function seatsOf(group: Group): taskd.GroupSeats.$Properties[] {
   const alike = new Map<string, { readonly seat: SeatState; readonly keys: number[] }>();
   for (const [key, seat] of group.seats()) {
