@@ -14,7 +14,7 @@ const notices: Readonly<Record<Notice, string>> = {
   dead: 'a run failed for the last time and is a dead letter now: see `taskctl dlq show`',
 };
 
-/** By SkipReason. */
+/** The warning for a skipped fire, indexed by `SkipReason`. */
 const skipTexts: readonly string[] = [
   'a job did not fire, because its previous run had not ended: see its "overlap" setting',
   'a job did not fire, because it was too late: see its "missed" and "missedWithinMs" settings',
@@ -37,7 +37,10 @@ export class ShardWarnings {
     this.#shard = shard;
   }
 
-  /** Logs new problems, according to the core's counters. The shard's driver calls this after each of its turns. */
+  /**
+   * Warns if the core has dropped dead letters or ignored forbidden records (see `logEach`). The shard's driver calls
+   * this after each of its turns.
+   */
   check(core: ShardCore): void {
     const shard = this.#shard;
     const dropped = core.deadLettersDroppedTotal;

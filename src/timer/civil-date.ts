@@ -39,7 +39,7 @@ export function civilFromDays(days: number): CivilDate {
   return { year: yearOfEra + era * 400 + (month <= 2 ? 1 : 0), month, day };
 }
 
-/** The weekday of a day; 0 is Sunday. */
+/** Returns the weekday, where 0 is Sunday. `days` counts from 1970-01-01. */
 export function weekday(days: number): number {
   return (((days + 4) % 7) + 7) % 7;
 }

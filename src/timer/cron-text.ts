@@ -4,7 +4,7 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 
 const expressionLengthMax = 256;
 
-/** Macros. Their expressions have the same meaning in every dialect. */
+/** Maps each macro to the expression that it stands for. These expressions mean the same in every cron dialect. */
 export const cronMacros: ReadonlyMap<string, string> = new Map([
   ['@yearly', '0 0 0 1 1 ?'],
   ['@annually', '0 0 0 1 1 ?'],
@@ -29,7 +29,10 @@ export function refuseCron(expression: string, why: string): never {
   throw new TaskdError(ErrorCode.INVALID, `cron "${expression.slice(0, expressionLengthMax)}": ${why}`);
 }
 
-/** Replaces special characters from word processors, web pages and East Asian keyboards, and removes outer quotes. */
+/**
+ * Cleans up pasted text: removes zero-width characters and outer quotes, and converts full-width characters and dashes
+ * to ASCII. These come from word processors, web pages and East Asian keyboards.
+ */
 export function plainText(text: string): string {
   return text
     .replace(/\u200b|\u200c|\u200d|\u2060|\ufeff/g, '')
@@ -40,7 +43,7 @@ export function plainText(text: string): string {
     .trim();
 }
 
-/** Returns the 5, 6 or 7 fields, as they were written. */
+/** Returns the 5, 6 or 7 fields without parsing them. Applies `plainText` first, and expands a macro. */
 export function splitCron(expression: string): string[] {
   if (expression.length > expressionLengthMax) {
     refuseCron(expression, `it has ${expression.length} characters; write at most ${expressionLengthMax}`);

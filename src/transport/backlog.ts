@@ -2,18 +2,18 @@ import type { Clock } from '../runtime/clock.js';
 
 /** Time budget for handling one connection's frames per event-loop turn. Further frames wait for a later turn. */
 export const shareMs: number = 2;
-/** After a chunk of this size, the socket probably has more data waiting. */
+/** If a received chunk has at least this many bytes, the socket probably has more data waiting. */
 export const bulkBytes: number = 16 * 1024;
-/** Maximum pause after a turn that took too long. */
+/** Maximum time that the backlog pauses after a connection has exceeded `shareMs`. */
 const pauseMsMax = 20;
 
 /**
- * Shares the event loop between connections that send large bursts. Each turn of the event loop handles a limited part
- * of the input of one connection, round-robin.
+ * A round-robin queue of connections whose input was postponed because they send large bursts. In each turn of the
+ * event loop, one of them handles its input for about `shareMs`.
  *
- * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time. The pause lets other
- * connections finish their calls. Without it, a call that takes several turns could wait behind an expensive request in
- * every turn.
+ * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time, up to `pauseMsMax`.
+ * Meanwhile, connections that aren't in the backlog can finish their calls. Without the pause, a call that takes
+ * several turns could wait behind an expensive request in every turn.
  */
 export class Backlog {
   readonly #clock: Clock;
@@ -23,7 +23,7 @@ export class Backlog {
     this.#clock = clock;
   }
 
-  /** True if any connection has input waiting. Further large chunks must then wait, too. */
+  /** True if any connection has postponed input. New chunks of at least `bulkBytes` must then be postponed, too. */
   get isBusy(): boolean {
     return this.#waiting.length > 0;
   }

@@ -80,7 +80,7 @@ export class EmbeddedChannel {
     this.#connection.events!.end();
   }
 
-  /** Simulates the end of the connection. */
+  /** Simulates the event that the socket has closed. */
   closed(error?: Error): void {
     this.#connection.events!.closed(error);
   }

@@ -9,7 +9,7 @@ import { Handler, type Inbound } from './handler.js';
 
 /** Thrown when the peer doesn't speak our protocol. The peer gets no answer. */
 export class WrongProtocolError extends Error {
-  /** The protocol that the peer seems to speak. */
+  /** A guess at the protocol that the peer speaks instead, such as "TLS" or "HTTP". */
   readonly guess: string;
 
   constructor(guess: string) {

@@ -1,9 +1,10 @@
 import { writeStallBytes, writeStallMs } from '../base/limits.js';
 
 /**
- * Detects a peer that doesn't read the data that we send. In each period of `writeStallMs`, the peer must read at least
- * `writeStallBytes`, or all waiting data if there is less. So a peer that only reads a byte now and then is detected,
- * too.
+ * Detects a peer that doesn't read the data that we send, or that reads only a byte now and then.
+ *
+ * While data waits in the send queue, the peer has a period of `writeStallMs` to read `writeStallBytes`. If less was
+ * waiting when the period began, it only has to read that amount. As soon as it has done so, a new period begins.
  */
 export class StallWatch {
   #sinceMs: number | undefined;
@@ -28,7 +29,9 @@ export class StallWatch {
     return this.#sinceMs !== undefined && nowMs - this.#sinceMs >= writeStallMs;
   }
 
-  /** Restarts the period after a pause of our own process. */
+  /**
+   * Restarts the period. Call this after our own process was paused, so that the pause doesn't count against the peer.
+   */
   restart(nowMs: number): void {
     if (this.#sinceMs !== undefined) this.#sinceMs = nowMs;
   }

@@ -6,10 +6,10 @@ export interface Ticking {
 
 /** Time between two ticks. This is also the resolution of the timeouts that are checked on each tick. */
 const tickMs = 500;
-/** If a tick is this late, our own process was paused. */
+/** If a tick is at least this late, assume that our own process was paused. */
 const lateMs = 2_000;
 
-/** A timer shared by all connections of a process. Drives coarse timeouts such as heartbeats. */
+/** One timer that many connections share, such as all those of a server. Drives coarse timeouts such as heartbeats. */
 export class Ticker {
   readonly #clock: Clock;
   readonly #members = new Set<Ticking>();

@@ -1,6 +1,7 @@
 /**
- * A token bucket that limits how often a peer may do something: `burst` times in a row, and on average `perSecond`
- * times a second.
+ * A token bucket that limits how often something happens: on average `perSecond` times a second. It holds at most
+ * `burst` tokens, and is refilled only when it is empty. After an idle time, up to twice `burst` calls in a row can
+ * therefore succeed: first with the remaining tokens, then with the refill.
  */
 export class TokenBucket {
   readonly #burst: number;

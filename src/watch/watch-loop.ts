@@ -3,19 +3,19 @@ import { SideScript } from '../runtime/node/side-script.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { WatchedLoop } from './loop-watch.js';
 
-/** One thread for all workers and consumers of this process. */
+/** The watchdog thread (see `LoopWatch`). All workers and consumers of this process share it. */
 let thread: SideScript | undefined;
 let isRefused = false;
 let lastId = 0;
 
 /**
- * Lets another thread keep a session alive while this thread's event loop is blocked. Returns a function that ends the
- * watch.
+ * Registers this thread's event loop with the watchdog thread, which keeps `loop.session` alive while the event loop is
+ * blocked. Returns a function that ends the watch.
  */
 export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'id'>): () => void {
   // Start no thread under a simulated clock, because simulations must be single-threaded.
   if (isRefused || !(clock instanceof NodeClock)) return () => {};
-  // The thread can fail to start, for example in a bundled program. Don't retry.
+  // Called if the thread ends or can't start, for example in a bundled program. The thread is never started again.
   const onEnd = (how: string, cause: unknown): void => {
     isRefused = true;
     thread = undefined;

@@ -2,7 +2,7 @@
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 
-/** For calls that read many files or records. */
+/** Default deadline of the calls that read many files or records. */
 const longMs = 600_000;
 
 export const findMissingArtifacts: MethodOf<
@@ -52,7 +52,7 @@ export const verifyArtifacts: MethodOf<typeof taskd.VerifyArtifactsRequest, type
     idempotent: true,
     deadlineMs: longMs,
   });
-/** Served by the scheduler. */
+/** Served by the scheduler, unlike the methods above. Lists the artifacts that an app's jobs and runs refer to. */
 export const namedArtifacts: MethodOf<typeof taskd.NamedArtifactsRequest, typeof taskd.NamedArtifactsResponse> = method(
   0x0908,
   'artifacts.named',

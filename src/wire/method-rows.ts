@@ -24,10 +24,10 @@ interface Traits {
   readonly deadlineMs?: number;
 }
 
-/** All rows that `method()` has created. */
+/** The table of all RPC methods. Each call of `method()` adds one row. */
 export const rows: Method[] = [];
 
-/** Creates a row of the table in methods.ts. */
+/** Defines an RPC method, and adds it to `rows`. See methods.ts. */
 export function method<Q extends MessageClass, A extends MessageClass>(
   id: number,
   name: string,

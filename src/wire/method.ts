@@ -7,7 +7,7 @@ export interface Codec<T, In = T> {
   decode(reader: Reader | Uint8Array, length?: number): T;
 }
 
-/** `control`: frames up to 1 MiB, with little or no payload. `data`: frames up to 16 MiB. */
+/** Selects a method's maximum frame size. `control`: 1 MiB, for little or no payload. `data`: 16 MiB. */
 export type SizeClass = 'control' | 'data';
 
 /**
@@ -36,7 +36,7 @@ export interface Method<Q = unknown, A = unknown, QIn = Q, AIn = A> {
   readonly name: string;
   readonly shape: MethodShape;
   readonly request: Codec<Q, QIn>;
-  /** The type of the answer, or of each push of a stream. */
+  /** The codec of the answer, or of each push of a stream. */
   readonly answer: Codec<A, AIn>;
   readonly idempotent: boolean;
   readonly size: SizeClass;

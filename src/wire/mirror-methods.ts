@@ -1,4 +1,4 @@
-/** More RPC methods of service 10, for mirroring artifacts and history blocks. Part of the table in methods.ts. */
+/** RPC methods of service 10 (replicas) that mirror artifacts and history blocks. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

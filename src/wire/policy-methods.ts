@@ -1,4 +1,7 @@
-/** More RPC methods of service 4: queries about keys, parts, schedules and limits. Part of the table in methods.ts. */
+/**
+ * RPC methods of service 4 (the scheduler): queries about keys, parts, schedules and limits. Part of the table in
+ * methods.ts.
+ */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

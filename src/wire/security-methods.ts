@@ -38,7 +38,7 @@ export const listRevocations: MethodOf<typeof taskd.RevocationsRequest, typeof t
   { role: 'node', idempotent: true, size: 'data' },
 );
 
-// Calls between replicated brokers.
+// The next two methods are called between replicated brokers.
 export const compareTokens: MethodOf<typeof taskd.CompareTokensRequest, typeof taskd.CompareTokensResponse> = method(
   0x0606,
   'security.compareTokens',

@@ -1,4 +1,4 @@
-/** More RPC methods of service 4, for apps that are split across shards. Part of the table in methods.ts. */
+/** RPC methods of service 4 (the scheduler) for apps that are split across shards. Part of the table in methods.ts. */
 import { taskd } from './generated/messages.js';
 import { type MethodOf, method } from './method-rows.js';
 

@@ -39,7 +39,10 @@ export class AttemptContext extends SignalContext implements RunContext {
     this.after = related.after;
   }
 
-  /** Returns a context's attempt. Only for taskd's built-in processors, whose context is always an `AttemptContext`. */
+  /**
+   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this: it requires a real
+   * `AttemptContext`, and they always get one.
+   */
   static attemptOf(context: RunContext): Attempt {
     return (context as AttemptContext).#source;
   }

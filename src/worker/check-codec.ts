@@ -10,8 +10,9 @@ export interface CodecCases {
   /** Extra values that must survive encoding and decoding. A set of JSON values is always tested. */
   readonly values?: readonly unknown[];
   /**
-   * Whether to check that artifact digests remain plain text in the encoded payload. An artifact is kept only if its
-   * digest can be found there. Default true.
+   * Whether to check that artifact digests remain plain text in the encoded payload. taskd searches payloads for
+   * digests to learn which artifacts are in use. If the codec hides a digest, its artifact can be deleted while a run
+   * still needs it. Default true.
    */
   readonly showsDigests?: boolean;
 }
@@ -66,7 +67,7 @@ function checkValues(writer: PayloadCodec, reader: PayloadCodec, values: readonl
 
 function checkDigests(codec: PayloadCodec): void {
   const hex = '0123456789abcdef'.repeat(4);
-  // The padding makes sure that a codec that compresses only large payloads is detected.
+  // Some codecs compress only large payloads. The padding makes such a codec compress this one, which hides the digest.
   const bytes = encodePayload({ file: `sha256:${hex}`, padding: hex.repeat(100) }, 'a digest', codec);
   if ([...digestsIn(bytes)].includes(hex)) return;
   throw new Error(

@@ -14,9 +14,11 @@ export interface RetryRuleCases {
 const caseNames: OptionNames<RetryRuleCases> = { errors: true };
 
 /**
- * Tests a retry rule with each error at each possible attempt. Throws INVALID if the rule throws, returns an invalid
- * decision, or returns a delay above 7 days. Errors from a thread or process reach the rule as copies. So this function
- * also throws if the rule decides differently for an error and its copy. Only the length of the delay may differ.
+ * Tests a retry rule with each error and each possible attempt number. Throws INVALID if the rule throws, returns an
+ * invalid decision, or returns a delay above 7 days.
+ *
+ * Errors from a processor's thread or process reach the rule as copies. This function therefore also throws if the rule
+ * decides differently for an error and its copy. Two delays count as the same decision, even if their lengths differ.
  */
 export function checkRetryRule(rule: RetryRule, cases: RetryRuleCases = {}): void {
   checkOptions(cases, 'checkRetryRule', caseNames);

@@ -19,11 +19,12 @@ import type { AppLocation, OwnerLink, SessionConnection } from './owner-link.js'
 const stallMs = 1_000;
 
 /**
- * Connects a worker to a real cluster. Each session has a connection of its own. All other requests share connections.
+ * The `OwnerLink` that connects a worker to a cluster over the network. Each session has a connection of its own.
+ * Requests outside a session share connections.
  */
 export class ClusterLink implements OwnerLink {
   readonly payloads: PayloadStore;
-  /** Size limit for arguments. An attempt fails if its arguments are larger. */
+  /** Size limit for arguments that are loaded from an artifact. An attempt fails if that artifact is larger. */
   argumentsBytesMax: number = payloadBytesMax;
   readonly #runtime: Runtime;
   readonly #self: ClientIdentity;

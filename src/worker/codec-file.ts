@@ -1,9 +1,12 @@
-/** Loads the worker's codec in a processor's thread or process. It is imported there, as functions can't be sent. */
+/**
+ * Loads the worker's payload codec in a processor's thread or process. Functions can't be sent to another thread or
+ * process, so each one imports the codec from its file.
+ */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isCodec, type PayloadCodec } from '../client/payload.js';
 import { programFile } from '../runtime/node/program-file.js';
 
-/** Returns the URL of the codec's file. Throws INVALID if it has none, or if the file doesn't exist. */
+/** Returns the URL of the codec's file. Throws INVALID if the codec has no `file`, or if that file doesn't exist. */
 export function codecUrl({ file }: PayloadCodec): string {
   if (file === undefined) {
     const remedy = 'make it the default export of a module, and add "file: import.meta.url" to the codec';

@@ -20,8 +20,9 @@ const finalStates: readonly taskd.RunState[] = [
 ];
 
 /**
- * Identifies one attempt. The run id alone isn't enough: it can be reused after the broker's data folder is replaced or
- * restored from a backup.
+ * Identifies one attempt. The run id (`shard` and `run`) and the lease's `token` aren't enough: they can be reused
+ * after the broker's data folder is replaced or restored from a backup. `jobsTopicId` and the run's `createdMs` tell
+ * the old run from the new one.
  */
 export interface LeaseId {
   readonly jobsTopicId: number;
@@ -31,7 +32,10 @@ export interface LeaseId {
   readonly token: number;
 }
 
-/** Reports the end of attempts that are detached from their worker. Needs no session, and keeps no state. */
+/**
+ * Reports the end of detached attempts, which continue outside any worker until a callback. Appends the reports
+ * directly to the shard's log, so it needs no session. Keeps no state about the attempts.
+ */
 export class DetachedReports {
   readonly #app: string;
   readonly #network: ClusterNetwork;
@@ -43,7 +47,10 @@ export class DetachedReports {
     this.#schedulers = new Schedulers(this.#network);
   }
 
-  /** Looks up the `LeaseId` fields that the worker lacks. Rejects with NOT_READY if the shard can't detach leases. */
+  /**
+   * Looks up the `LeaseId` fields that the worker lacks. Rejects with NOT_READY if the shard's replay rules are too old
+   * for detached leases.
+   */
   async prepare(shard: number, run: number): Promise<Pick<LeaseId, 'jobsTopicId' | 'createdMs'>> {
     const { jobsTopicId, rules } = (await this.#schedulers.locateIn(this.#app, shard)).app;
     if (rules < rulesDetached) {
@@ -55,7 +62,10 @@ export class DetachedReports {
     return { jobsTopicId, createdMs: answer.run!.createdMs! };
   }
 
-  /** Resolves with true when the report is on disk and has ended the attempt, and with false if it came too late. */
+  /**
+   * Appends the report to the shard's log. Resolves with true once the report is on disk and has ended the attempt.
+   * Resolves with false if the attempt had already ended, or if the run no longer exists.
+   */
   async report({ jobsTopicId, createdMs, shard, run, token }: LeaseId, report: Report): Promise<boolean> {
     try {
       const before = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId });

@@ -7,7 +7,7 @@ const causesMax = 5;
 
 /** The parts of an error that can always be sent to another thread or process. */
 export interface ErrorCopy {
-  /** `name`, `message`, `code`, and the error's own fields, if they are strings, numbers or booleans. */
+  /** The error's `name`, `message`, `code` and own properties. Only strings, numbers and booleans are copied. */
   readonly fields: Readonly<Record<string, string | number | boolean>>;
   readonly cause?: ErrorCopy;
 }
@@ -27,7 +27,7 @@ export function errorOf(thrown: unknown): Error {
   return new Error(describeThrown(thrown, errorTextMax), { cause: thrown });
 }
 
-/** Never throws. */
+/** Copies `error` and its chain of causes, at most `causes` of them. Never throws. */
 export function copyOfError(error: object, causes: number = causesMax): ErrorCopy {
   const fields: Record<string, string | number | boolean> = {};
   try {

@@ -10,7 +10,10 @@ import type { RunContext } from './processor.js';
 const pollMs = 100;
 /** Maximum number of lines to read in one turn of the event loop. */
 const turnLines = 1_000;
-/** Time limit for reading after `work` ends, in case a rotation is in progress or the file keeps growing. */
+/**
+ * How long to keep reading, at most, after `work` ends. Reading can take that long if the file is being rotated or
+ * keeps growing.
+ */
 const endMs = 2_000;
 
 /**
@@ -37,7 +40,7 @@ export async function followLog<T>(context: Pick<RunContext, 'log'>, path: strin
     selection: { folders: () => [parentOf(file)], matches: (each) => each === file },
     beginning: { sinceMs: clock.wallMs(), skipsOld: true },
   });
-  /** Returns true if there may be more to read. */
+  /** Copies new lines into the run's log. `isLast` means that `work` has ended. Returns true if more might follow. */
   const read = async (isLast: boolean): Promise<boolean> => {
     let count = 0;
     const sink = {

@@ -25,7 +25,7 @@ export class OutputLines {
     if (this.#partial[name].length > logLineBytesMax) this.add(name, '\n');
   }
 
-  /** Passes on the unfinished lines. */
+  /** Passes on any remaining output that lacks a final line break. */
   end(): void {
     for (const name of ['stdout', 'stderr'] as const) if (this.#partial[name] !== '') this.add(name, '\n');
   }
@@ -53,7 +53,7 @@ export class HostLog implements LogSink {
     attempt.lines = new AttemptLog(attempt.run, attempt.attempt);
   }
 
-  /** Call this before the attempt's report is sent. */
+  /** Sends the current attempt's remaining lines, and ends its log. Call this before the attempt's report is sent. */
   end(): void {
     if (this.#attempt === undefined) return;
     this.output.end();

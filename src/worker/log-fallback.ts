@@ -9,7 +9,10 @@ import type { WorkerEmitter } from './worker-emitter.js';
 
 type Identity = Pick<WorkerProfile, 'workerId' | 'incarnation'>;
 
-/** Appends overdue reports and lease heartbeats directly to the log, as a fallback when the owner doesn't respond. */
+/**
+ * A worker's fallback for when the shard's owner doesn't respond. Appends directly to the shard's log: reports that
+ * weren't acknowledged in time, and heartbeats that keep the worker's leases alive.
+ */
 export class LogFallback {
   readonly #link: OwnerLink;
   readonly #core: LeaseCore<Attempt>;
@@ -26,7 +29,7 @@ export class LogFallback {
     this.#stored = stored;
   }
 
-  /** Appends whatever is due. Must be called every few hundred milliseconds. */
+  /** Appends the overdue reports, and a heartbeat if one is due. Must be called every few hundred milliseconds. */
   append(location: AppLocation, now: number): void {
     this.#appendReports(location, now);
     const running = this.#core.takeLogHeartbeat(now);
@@ -51,7 +54,8 @@ export class LogFallback {
     this.#link.append(location, records, folder.mark).then(
       (offset) => {
         const tokens = overdue.map(({ token }) => token);
-        // If the broker's data was replaced meanwhile, these tokens refer to other leases. Don't acknowledge them.
+        // If the broker has switched to another data folder meanwhile, these tokens now refer to other leases. Don't
+        // treat the reports as acknowledged.
         if (this.#core.folder !== folder) this.#core.appendFailed(overdue);
         else this.#core.acknowledged(tokens, offset);
         this.#stored();

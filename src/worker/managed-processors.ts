@@ -17,14 +17,14 @@ export class ManagedProcessors {
   readonly #started: ManagedProcessor[] = [];
   #isClosed = false;
 
-  /** `names` has one name for each processor. `trouble` receives the errors of `close`. */
+  /** `names` maps each processor to its name. `trouble` is called if a processor's `close` fails or takes too long. */
   constructor(clock: Clock, names: ReadonlyMap<ManagedProcessor, string>, trouble: Trouble) {
     this.#clock = clock;
     this.#names = names;
     this.#trouble = trouble;
   }
 
-  /** If a processor can't start, closes the earlier ones and rejects with NOT_READY. */
+  /** Starts the processors one by one. If one can't start, closes the earlier ones and rejects with NOT_READY. */
   async start(): Promise<void> {
     for (const [processor, name] of this.#names) {
       try {
@@ -40,7 +40,10 @@ export class ManagedProcessors {
     }
   }
 
-  /** Never rejects. Doesn't wait for a processor that is still starting; `start` closes it afterwards. */
+  /**
+   * Closes the started processors. Never rejects. Doesn't wait for a processor that is still starting: `start` closes
+   * that one once it has started.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const processor of this.#started.splice(0).reverse()) await this.#close(processor);

@@ -13,7 +13,7 @@ export interface Placement {
   readonly weight: number;
 }
 
-/** Checks a worker's options and fills in their defaults. Throws INVALID. */
+/** Builds a placement from a worker's options. `weight` defaults to `slots`. Throws INVALID for an invalid option. */
 export function placementOf(
   { tags = [], zone, weight }: { readonly tags?: readonly string[]; readonly zone?: string; readonly weight?: number },
   slots: number,

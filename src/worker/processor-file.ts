@@ -42,7 +42,11 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
   return found;
 }
 
-/** Returns the processor called `name` in `holder`. Ignores built-in properties, such as a function's `apply`. */
+/**
+ * Returns the processor called `name` in `holder`, or undefined. Ignores built-in properties, such as a function's
+ * `apply`. If `holder` is itself a `BytesProcessor`, the name `run` returns the whole of it, and `bytes` returns
+ * undefined.
+ */
 function named(holder: Record<string, unknown> | undefined, name: string): unknown {
   if (holder?.[name] === undefined) return undefined;
   if (name === 'run' && holder['bytes'] === true) return holder;
@@ -51,7 +55,10 @@ function named(holder: Record<string, unknown> | undefined, name: string): unkno
   return name in builtIns && !Object.keys(holder).includes(name) ? undefined : holder[name];
 }
 
-/** Returns a processor that loads its file at the first run. If that fails, the next run tries again. */
+/**
+ * Returns a processor that runs in the worker's own thread, and imports its file at the first attempt. If the import
+ * fails, the next attempt imports the file again.
+ */
 export function inlineProcessor(name: string, options: FileProcessor, codec?: PayloadCodec): Processor {
   const url = checkFileProcessor(name, options);
   let loading: Promise<Processor> | undefined;

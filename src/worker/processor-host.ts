@@ -20,7 +20,10 @@ import { AttemptStopped, type StopCause } from './run-error.js';
 const [url = '', name = '', codecUrl = ''] = sideArguments();
 let present: Attempt | undefined;
 let isLoaded = false;
-/** Why the current run should stop, or undefined. May be set while the processor is still being loaded. */
+/**
+ * Why the current run should stop, or undefined. Kept here because a stop message can arrive while the processor is
+ * still being loaded, before the `Attempt` exists.
+ */
 let stopCause: StopCause | undefined;
 
 const answer = listenToParent((received) => {

@@ -3,12 +3,12 @@ import { FolderLeases } from './folder-leases.js';
 import { type HeldLease, LeasePhase } from './lease-core.js';
 
 /**
- * Call this before each session. If the broker was restored from an older copy, some leases may no longer be in its
- * log. The worker must forget them, because lease tokens are log offsets, and the restored log will reuse those
- * offsets.
+ * Removes from `folder` the leases that are no longer in the shard's log, because the broker was restored from an older
+ * copy. The worker must forget them, because lease tokens are log offsets, and the restored log will reuse those
+ * offsets. Call this before each session.
  *
- * Resolves with the removed leases, or with undefined if the log is intact. Only started leases are removed here.
- * Unstarted leases are dropped anyway when the session opens.
+ * Resolves with the removed leases, or with undefined if the log is intact. Only leases whose attempt has started are
+ * removed here. The others are dropped anyway when the session opens.
  */
 export async function removeReplaced<L extends HeldLease>(
   folder: FolderLeases<L>,

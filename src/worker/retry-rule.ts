@@ -3,15 +3,19 @@ import { shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 import type { AttemptInfo } from './worker-events.js';
 
-/** The delay until the next attempt in milliseconds, false for no retry, or undefined for the run's own delays. */
+/**
+ * A retry rule's result: the delay until the next attempt in milliseconds, false for no retry, or undefined to follow
+ * the run's retry settings.
+ */
 export type RetryDecision = number | false | undefined;
 
 /**
  * Decides whether and when to retry an attempt that has failed or timed out. After a timeout, `error` is an
  * `AttemptStopped`. The rule isn't called if the processor threw `NonRetryable` or `RetryAfter`. A run never gets more
- * than `attemptsMax` attempts, whatever the rule returns.
+ * attempts than its `retry.attemptsMax` setting allows, whatever the rule returns.
  *
- * An error from a thread or process is a copy without its class, so compare `error.name` instead of using `instanceof`.
+ * If the processor runs in its own thread or process, `error` is a copy of class `Error`. Compare `error.name` instead
+ * of using `instanceof`.
  */
 export type RetryRule = (error: Error, run: AttemptInfo) => RetryDecision;
 

@@ -1,4 +1,7 @@
-/** Limits the concurrent attempts of a worker or of one processor. Shared by all of the worker's sessions. */
+/**
+ * Limits the concurrent attempts of a worker or of one processor. A worker has one session for each shard of its app,
+ * and all these sessions share the same `Slots`.
+ */
 export class Slots {
   readonly limit: number;
   used = 0;
@@ -12,7 +15,7 @@ export class Slots {
   }
 }
 
-/** A FIFO queue of one shard's leases that wait for the same slots. */
+/** A FIFO queue of leases that wait for one of `slots` to become free. Each shard has its own queues. */
 export class SlotQueue<L> {
   readonly slots: Slots;
   readonly #isWaiting: (lease: L) => boolean;

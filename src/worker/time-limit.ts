@@ -1,7 +1,7 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 
-/** Waits for `work`. Rejects with DEADLINE after `limitMs`; `what` is the name of the work in that error. */
+/** Waits for `work`. Rejects with DEADLINE if that takes over `limitMs`. `what` names the work in the error message. */
 export async function timeLimit<T>(clock: Clock, limitMs: number, what: string, work: T | Promise<T>): Promise<T> {
   let timer: Timer | undefined;
   const late = new Promise<never>((_, reject) => {

@@ -27,7 +27,10 @@ export class Waits {
     });
   }
 
-  /** Tests the conditions again. Call this whenever a report is created or acknowledged. */
+  /**
+   * Ends the waits whose condition now holds. Call this after any change that a condition depends on, for example when
+   * a report is created or acknowledged.
+   */
   check(): void {
     // Calling `#end` during iteration is safe, because it replaces the array instead of mutating it.
     for (const wait of this.#waits) if (this.#isStopped() || wait.isOver()) this.#end(wait);

@@ -15,7 +15,7 @@ const failureLogMs = 10_000;
 /** Maximum size of `#loggedMs`. */
 const processorsMax = 1_000;
 
-/** Calls a worker's listeners. If a listener throws, logs the error. The run is not affected. */
+/** Calls a worker's event listeners. If a listener throws, the error is logged, and the run is not affected. */
 export class WorkerEmitter {
   readonly #clock: Clock;
   readonly #logger: Logger;

@@ -3,13 +3,15 @@ import type { ShardDriver } from '../shard-driver.js';
 
 /** Measures how busy this process is, and the attempts per second of each app in each shard. */
 export class LoadMeter {
-  /** The share of the last period in which the event loop was busy, from 0 to 1. */
+  /** The fraction of time, from 0 to 1, that the event loop was busy between the last two samples. */
   busyShare = 0;
   readonly #runtime: Runtime;
   readonly #drivers: readonly ShardDriver[];
   #sampledMs: number;
   #busyMs: number;
-  /** Total attempts at the last sample, by shard and app. Undefined for a shard whose log is still being read. */
+  /**
+   * Total attempts at the last sample, by shard and app id. Undefined for a shard that hadn't caught up with its log.
+   */
   #totals: (ReadonlyMap<number, number> | undefined)[] = [];
   #rates: ReadonlyMap<number, number>[] = [];
 
@@ -20,7 +22,7 @@ export class LoadMeter {
     this.#busyMs = runtime.process.busyMs();
   }
 
-  /** Ends a period, and begins the next. */
+  /** Updates `busyShare` and the rates. They cover the period since the previous call. */
   sample(): void {
     const nowMs = this.#runtime.clock.monotonicMs();
     const busyMs = this.#runtime.process.busyMs();

@@ -15,9 +15,13 @@ export function ownerLoad(owner: string, shards: readonly Candidate[]): number {
 }
 
 /**
- * Chooses one more shard for an app. `taken` lists the app's current shards. Prefers, in this order: a scheduler with
- * few of the app's shards, a scheduler with little load, a shard that the app has used before, and a shard with little
- * load.
+ * Chooses one more shard for an app. `taken` lists the app's current shards. Returns undefined if all are taken.
+ *
+ * Compares the shards by these criteria, in order. A later criterion only breaks ties:
+ * 1. The shard's owner has the fewest of the app's shards.
+ * 2. The shard's owner has the lowest load.
+ * 3. The app has used the shard before.
+ * 4. The shard has the lowest load.
  */
 export function nextShard(shards: readonly Candidate[], taken: readonly number[]): Candidate | undefined {
   const takenBy = shards.filter(({ shard }) => taken.includes(shard)).map(({ owner }) => owner);

@@ -7,19 +7,21 @@ import type { BoundApp } from '../app-table.js';
 /** The shards of an app that is split, or was split before. */
 export interface Split {
   readonly app: BoundApp;
-  /** The offset and append time of the app's last `AppSplit`. */
+  /** The offset of the app's last applied `AppSplit` record. */
   readonly offset: number;
+  /** The append time of the record at `offset`. */
   readonly appendMs: number;
   /** The extra shards that take new runs. */
   readonly open: readonly number[];
   /**
-   * All extra shards that were ever open. The list never shrinks: a closed shard keeps its ended runs and dead letters,
-   * and can still get new runs. These come from replayed dead letters, or from clients that haven't learned of the
-   * merge yet.
+   * All extra shards that are or ever were in `open`. The list never shrinks, because a shard that leaves `open` keeps
+   * its ended runs and dead letters. Such a shard can even get new runs: from replayed dead letters, or from clients
+   * that still think it is open.
    */
   readonly used: readonly number[];
-  /** See `AppSplit`. */
+  /** True if an operator chose the number of shards. Schedulers then don't change that number. */
   readonly byHand: boolean;
+  /** For an automatic split: the app's attempts per second, as measured in the scheduler that was at its limit. */
   readonly limitPerSecond: number;
 }
 
