@@ -10,13 +10,13 @@ export function readItemFile(path: string): Uint8Array[] {
   return parseItemFile(readTextFile(path, bytesMax), path === '-' ? 'standard input' : path);
 }
 
-/** Accepts one JSON array, or one JSON value on each line. */
+/** Returns the JSON text of each item. `text` is either one JSON array of items, or has one item on each line. */
 export function parseItemFile(text: string, path: string): Uint8Array[] {
   const trimmed = text.trim();
   if (trimmed === '') throw new InvalidArgumentError(`${path} is empty: write [] for no items`);
   const firstLine = trimmed.split('\n', 1)[0]!;
   const isArray = trimmed.startsWith('[') && (firstLine === trimmed || !isJson(firstLine));
-  // The slower parser runs only to report the line and column of the error.
+  // `checkedJson` is slower than `JSON.parse`. Call it only for invalid JSON, to throw an error with line and column.
   if (isArray && !isJson(trimmed)) checkedJson(text, `${path}: `);
   const items: Uint8Array[] = [];
   for (const item of isArray ? elementsOf(trimmed) : linesOf(text, path)) {

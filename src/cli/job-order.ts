@@ -6,17 +6,20 @@ export interface JobAddress {
   readonly name: string;
 }
 
-/** A key for maps of jobs. Names can't contain a line break. */
+/** Returns a job's key for use in a `Map`. A line break is a safe separator, because names can't contain one. */
 export function jobKey({ app, name }: JobAddress): string {
   return `${app}\n${name}`;
 }
 
-/** Resolves the `after` setting of a job in `app`. */
+/** Returns the jobs named in the `after` setting of a job in `app`. A plain name refers to a job of the same app. */
 export function upstreamOf(app: string, after: readonly JobReference[] = []): JobAddress[] {
   return after.map((each) => (typeof each === 'string' ? { app, name: each } : { app: each.app, name: each.job }));
 }
 
-/** Sorts topologically, upstream jobs first, and otherwise keeps the order. Jobs in a cycle are returned too. */
+/**
+ * Sorts the jobs so that each comes after its upstream jobs, and otherwise keeps their order. A cycle is not an error:
+ * its jobs are in the result too.
+ */
 export function upstreamFirst<T extends JobAddress & { readonly upstream: readonly JobAddress[] }>(
   jobs: readonly T[],
 ): T[] {

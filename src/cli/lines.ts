@@ -2,8 +2,8 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { recordBytesMax } from '../base/limits.js';
 
 /**
- * Splits a stream into lines. Strips the trailing LF or CRLF from each line. All other
- * bytes stay unchanged. Bytes after the last line feed form the final line.
+ * Splits a stream into lines at each LF. Bytes after the last LF form the final line. Strips the LF and one trailing CR
+ * from each line, and leaves all other bytes unchanged.
  */
 export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const begun: Uint8Array[] = [];

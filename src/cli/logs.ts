@@ -4,8 +4,8 @@ import { LogOutput } from '../runtime/node/log-output.js';
 import type { LogFormat, LogLevel } from './config.js';
 
 /**
- * Opens the log of a daemon, which goes to standard output: lines of JSON, or text that people can read. If the program
- * that reads the log stalls or exits, taskd continues and drops lines.
+ * Creates a daemon's logger. It writes to standard output, as lines of JSON or as human-readable text. If the program
+ * that reads this output stalls or exits, taskd keeps running and drops log lines.
  */
 export function openLog(
   level: LogLevel,

@@ -1,6 +1,7 @@
 /**
- * Writes metric families in the Prometheus text format. A scheduler with 2,000 apps has more than 50,000 rows.
- * Formatting them with prom-client would block the event loop several times longer.
+ * Writes metric families in the Prometheus text format. We don't use prom-client for this, because it would block the
+ * event loop several times as long. That matters for large outputs: a scheduler with 2,000 apps has more than 50,000
+ * rows.
  */
 import type { MetricFamily, MetricRow } from '../base/counters.js';
 
@@ -23,7 +24,7 @@ function valueText(value: number): string {
   return Math.abs(value) === Number.POSITIVE_INFINITY ? `${value < 0 ? '-' : '+'}Inf` : String(value);
 }
 
-/** Yields the text in parts, so that the strings of single rows are freed early. */
+/** Yields one family's text in chunks of about 64 KiB, so that each row's strings can be garbage-collected early. */
 export function* familyText({ name, help, kind, read }: MetricFamily): Generator<Buffer, void> {
   const full = `taskd_${name}`;
   let text = `\n# HELP ${full} ${escaped(help)}\n# TYPE ${full} ${kind}\n`;

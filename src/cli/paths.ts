@@ -19,9 +19,9 @@ const strange: readonly (readonly [form: RegExp, problem: string])[] = [
 ];
 
 /**
- * Parses a path that a person has typed. Replaces `~` by the home folder, because the shell doesn't do that in
- * `--data=~/taskd`. Rejects paths with a variable that the shell has not replaced. Otherwise taskd would create a
- * folder with the name `$HOME`.
+ * Parses a path that a person has typed. Replaces a leading `~` with the home folder, because the shell doesn't do that
+ * in `--data=~/taskd`. Rejects a path with an unexpanded variable such as `$HOME`, because taskd would create a folder
+ * with that literal name. An existing path is accepted if the variable is not at its start.
  */
 export function parsePath(text: string): string {
   if (text.trim() === '') throw new InvalidArgumentError(emptyProblem);
@@ -46,8 +46,8 @@ export function parsePath(text: string): string {
   }
   if (text === '~' || text.startsWith('~/')) {
     const path = homedir() + text.slice(1);
-    // The first release did not expand `~` and created a folder literally named `~`. If such a folder exists, ask the
-    // user which path is meant. Silently switching to the home folder would look like data loss.
+    // The first release of taskd did not expand `~`, and created a folder literally named `~`. If the unexpanded path
+    // exists, reject it as ambiguous. Silently switching to the home folder would look like data loss.
     if (!existsSync(text)) return path;
     throw new InvalidArgumentError(`there is also a folder named ~ here: write ./${text} for that one, or ${path}.`);
   }

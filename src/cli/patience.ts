@@ -12,8 +12,8 @@ export type Patience = <T>(ask: () => Promise<T>) => Promise<T>;
 export const noPatience: Patience = (ask) => ask();
 
 /**
- * All requests made through the returned function share one deadline: retries stop 15 s after the first failure that
- * was retried. `note` is called once, with the reason for the first retry.
+ * Creates a `Patience`. All requests made through it share one deadline: 15 s after the first retryable failure of any
+ * of them. `note` is called only at that first failure, with a message for the user.
  */
 export function newPatience(clock: Clock, note: (text: string) => void): Patience {
   let endMs: number | undefined;

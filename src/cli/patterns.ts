@@ -28,9 +28,9 @@ function compile(pattern: string, dot = false): (path: string) => boolean {
 }
 
 /**
- * Returns a predicate for absolute paths. A pattern without `/` is matched against the file name. A pattern with `/` is
- * matched against the path, and also matches everything inside a matching folder. A relative pattern can match at any
- * depth.
+ * Returns a function that tests whether an absolute path matches any of `patterns`. A pattern without `/` is matched
+ * against the file name. A pattern with `/` is matched against the path, and also matches everything inside a matching
+ * folder. A relative pattern can match at any depth.
  */
 export function pathTest(patterns: readonly string[]): (path: string) => boolean {
   const tests = patterns.flatMap((pattern) => {
@@ -47,12 +47,15 @@ export function pathTest(patterns: readonly string[]): (path: string) => boolean
   return (path) => tests.some((test) => test(path));
 }
 
-/** Makes a pattern absolute. Special characters in `folder` stay literal. */
+/** Resolves `pattern` against `folder`. Escapes the pattern characters in `folder`, so that they match literally. */
 export function absolutePattern(pattern: string, folder: string): string {
   return posix.resolve(folder.replace(/[*?[\]{}\\]/g, '\\$&'), pattern);
 }
 
-/** `patterns` are absolute. As in shells, `*` doesn't match a leading dot, and `**` doesn't follow links to folders. */
+/**
+ * Selects the files that match one of `patterns` and are not excluded. The patterns must be absolute. As in shells, `*`
+ * doesn't match a leading dot, and `**` doesn't follow links to folders.
+ */
 export function selectionOf(patterns: readonly string[], isExcluded: (path: string) => boolean): Selection {
   const tests = patterns.map((pattern) => compile(pattern));
   const walks = patterns.map((pattern) => {

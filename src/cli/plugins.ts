@@ -14,7 +14,10 @@ const loadMsMax = 30_000;
 
 type Deps = Pick<Runtime, 'clock' | 'random'>;
 
-/** Resolves with the strategies that the file has added. Rejects with a `PluginError`. */
+/**
+ * Loads a plugin. Resolves with the names of the strategies that it has registered. Rejects with a `PluginError` if the
+ * plugin can't be used.
+ */
 export async function loadPlugin(file: string, deps: Deps): Promise<string[]> {
   let timer: Timer | undefined;
   const late = new Promise<never>((_, reject) => {
@@ -64,7 +67,8 @@ async function defaultExport(file: string): Promise<unknown> {
   }
   try {
     const exported = (await import(pathToFileURL(file).href)) as { default?: { default?: unknown } };
-    // TypeScript compiles `export default` of a CommonJS file to `module.exports.default`.
+    // If TypeScript compiled the plugin to CommonJS, its default export is `module.exports.default`. `import()` returns
+    // `module.exports` as `default`, so the function is then at `default.default`.
     return exported.default?.default ?? exported.default;
   } catch (cause) {
     const remedy = 'run it with node to see where it fails';

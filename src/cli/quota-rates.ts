@@ -55,7 +55,7 @@ function parseList(text: string, kind: QuotaKind): [general: number | undefined,
   return [general, quotas];
 }
 
-/** If `text` can't be parsed, returns 0 and the reason. Otherwise `problem` is empty. */
+/** Parses one rate or size. Returns it with an empty `problem`, or returns 0 and the reason why `text` is invalid. */
 function quotaOf(text: string, { parse }: QuotaKind): [quota: number, problem: string] {
   try {
     return [parse(text), ''];

@@ -60,7 +60,10 @@ export function headersJson(headers: Readonly<Record<string, Buffer>>): Record<s
   return Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, bytesJson(value)]));
 }
 
-/** Returns null for undefined, and an empty string for an empty array. */
+/**
+ * Converts bytes for JSON output: to a string if they are valid UTF-8, otherwise to `{ base64 }`. Undefined becomes
+ * null, and an empty array becomes an empty string.
+ */
 export function bytesJson(bytes: Uint8Array | undefined): unknown {
   if (bytes === undefined) return null;
   return utf8Text(bytes) ?? { base64: Buffer.from(bytes).toString('base64') };

@@ -13,7 +13,7 @@ export interface ReservedPort {
   readonly net: Net;
   /** Sets the certificates for new connections. */
   readonly renew: (identity: ServerIdentity) => void;
-  /** Closes the socket, unless `net.listen` has already used it. */
+  /** Closes the socket, unless `net.listen` has taken it over. */
   release(): Promise<void>;
 }
 

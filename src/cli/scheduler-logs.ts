@@ -22,8 +22,8 @@ export interface SchedulerLogs extends SchedulerDeps {
 }
 
 /**
- * Uses the logs of the in-process broker. Connections go to `listen`, the address on which this process listens. They
- * avoid the broker's advertised address, which may not be reachable from this machine.
+ * Uses the logs of the in-process broker. Requests that still need a connection go to `listen`, the address on which
+ * this process listens. The broker's advertised address is not used, because it may be unreachable from this machine.
  */
 export function localLogs(runtime: Runtime, connections: Connections, broker: Broker, listen: Address): SchedulerLogs {
   const callers: CallerSource = { to: (_advertised, kind) => connections.to(listen, kind) };

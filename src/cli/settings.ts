@@ -1,8 +1,8 @@
 /** The table of taskd's settings: the flag, environment variable and help text of each one. */
 
-/** The roles of a cluster that uses taskd's own log instead of Kafka. */
+/** The roles of a cluster that stores its jobs in taskd's brokers, not in Kafka. */
 export const roleNames = ['nameserver', 'broker', 'scheduler'] as const;
-/** On Kafka, the role `artifacts` replaces the role `broker`. */
+/** The roles of both kinds of cluster. A cluster on Kafka has the role `artifacts` instead of `broker`. */
 export const allRoleNames: readonly Role[] = [...roleNames, 'artifacts'];
 export type Role = (typeof roleNames)[number] | 'artifacts';
 
@@ -280,8 +280,8 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
 };
 
 /**
- * Settings that only apply to members of a cluster. `taskd standalone` rejects them. If it ignored them, a user who
- * meant to join a cluster would silently start a new one.
+ * Settings that only make sense in a cluster of several processes. `taskd standalone` rejects their flags. If it
+ * ignored them, a user who meant to join a cluster would silently start a new one.
  */
 export const clusterOnlySettings: ReadonlySet<SettingName> = new Set(['role', 'join', 'nameServers', 'brokers']);
 

@@ -35,7 +35,10 @@ class SettingsFileError extends Error {
   override readonly name = 'SettingsFileError';
 }
 
-/** Calls `read`. Converts INVALID to a `SettingsFileError`, so that `explainStart` doesn't blame the data folder. */
+/**
+ * Calls `read`, which reads a settings file. If it throws INVALID, throws a `SettingsFileError` instead, because
+ * `explainStart` would give INVALID the exit code for a problem with the data folder.
+ */
 export function readSettingsFile<T>(read: () => T): T {
   try {
     return read();

@@ -7,7 +7,7 @@ import { keepHeapHeadroom } from './heap-headroom.js';
 
 /** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
-  // Ignore a broken pipe, as in `taskd --help | head`. A server keeps running in that case.
+  // Ignore a broken pipe, as in `taskd --help | head`. A server keeps running if the reader of its output exits.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
     writeError(`taskd: the output can't be written: ${error.message}\n`);
@@ -44,14 +44,17 @@ export async function main(argv: readonly string[]): Promise<void> {
   await new Daemon(config).run();
 }
 
-/** True if `--role` names the worker, which has flags of its own. */
+/** True if `--role` includes `worker`. That role has its own flags, which are parsed separately. */
 function isWorker(argv: readonly string[]): boolean {
   const rolesAt = (at: number): string | undefined =>
     argv[at] === '--role' ? argv[at + 1] : /^--role=(.*)/.exec(argv[at]!)?.[1];
   return argv.some((_, at) => rolesAt(at)?.split(',').includes('worker'));
 }
 
-/** Redacts tokens, because errors quote user input, which may include a misplaced connection string. */
+/**
+ * Writes to standard error, with tokens redacted. Errors quote user input, which may include a connection string that
+ * was given in the wrong place.
+ */
 function writeError(text: string): void {
   process.stderr.write(withoutTokens(text));
 }

@@ -32,7 +32,7 @@ function tooLarge(name: string, bytesMax: number): string {
 }
 
 /**
- * Decodes UTF-8 with or without a byte-order mark, and UTF-16, which PowerShell writes. All line breaks become `\n`.
+ * Decodes UTF-8 (with or without a byte-order mark) or UTF-16 (which PowerShell writes). All line breaks become `\n`.
  * Other encodings are rejected, because guessing the encoding could garble the text.
  */
 export function decodeText(bytes: Uint8Array, name: string): string {
@@ -45,8 +45,9 @@ export function decodeText(bytes: Uint8Array, name: string): string {
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /**
- * Detects the encoding from the byte-order mark. Without a mark, a zero in the first two bytes indicates UTF-16, since
- * YAML and JSON files start with an ASCII character, and UTF-16 pads such a character with a zero byte.
+ * Detects the encoding from the byte-order mark. Without a mark, the text is UTF-16 if exactly one of the first two
+ * bytes is zero. That works because YAML and JSON files start with an ASCII character, which UTF-16 pads with a zero
+ * byte.
  */
 export function encodingOf([first, second]: Uint8Array): Encoding {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';

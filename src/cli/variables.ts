@@ -10,9 +10,9 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 const foreign: ReadonlySet<string> = new Set(['TASKD_SERVER', 'TASKD_KAFKA_PASSWORD']);
 
 /**
- * If a Kubernetes namespace has a Service named `taskd`, Kubernetes sets the variables that match `serviceLinks` in
- * every container of that namespace. Kubernetes also sets TASKD_PORT, which collides with a taskd setting. TASKD_PORT
- * then holds a URL such as `tcp://10.0.0.1:7400`, which `serviceUrl` matches.
+ * Matches the names of the variables that Kubernetes sets for a Service named `taskd`, in every container of that
+ * Service's namespace. Kubernetes also sets TASKD_PORT, but that name is a taskd setting too. So Kubernetes' TASKD_PORT
+ * is recognised by its value, a URL such as `tcp://10.0.0.1:7400` (see `serviceUrl`).
  */
 const serviceLinks =
   /^TASKD_(?:SERVICE_HOST|SERVICE_PORT(?:_[A-Z0-9_]+)?|PORT_\d+_(?:TCP|UDP|SCTP)(?:_(?:PROTO|PORT|ADDR))?)$/;

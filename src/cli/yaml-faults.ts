@@ -70,8 +70,8 @@ function offsetOf(node: unknown): number | undefined {
 }
 
 /**
- * Returns a warning for an unquoted value such as `yes`, `None` or `1_000`. taskd reads these as strings, but other
- * programs may not.
+ * Returns a warning for an unquoted value such as `yes`, `None` or `1_000`. taskd reads these as strings, but the
+ * author probably meant a boolean, null or a number, as some other programs would read them.
  */
 export function doubtAbout(source: string): string | undefined {
   const asText = `${source} is read as the string "${source}"`;
@@ -84,7 +84,8 @@ export function doubtAbout(source: string): string | undefined {
 }
 
 /**
- * Returns the most likely mistake in a line that is not valid YAML, or undefined. `offset` is the place of the error.
+ * Guesses the mistake in the line that contains `offset`, the position of a YAML error. Returns undefined if the line
+ * shows none of the common mistakes.
  */
 function usualReason(text: string, offset: number): string | undefined {
   const line = text.slice(text.lastIndexOf('\n', offset - 1) + 1).split('\n', 1)[0]!;

@@ -20,8 +20,8 @@ export class Calendars {
   }
 
   /**
-   * Creates or replaces a calendar. A day is a date such as '2030-12-31', or '12-31' for every year. Jobs that use the
-   * calendar follow the change at once.
+   * Creates or replaces a calendar. Each of `days` is a date such as '2030-12-31', or '12-31' for that day in every
+   * year. The change applies at once to the jobs that use the calendar.
    */
   async put(appName: string, name: string, days: readonly string[]): Promise<void> {
     checkName(name, 'the calendar');
@@ -45,7 +45,7 @@ export class Calendars {
     return calendar.days!.map(dayText);
   }
 
-  /** Rejects with CONFLICT if a job uses the calendar, and with NOT_FOUND if there is no such calendar. */
+  /** Deletes a calendar. Rejects with CONFLICT if a job uses it, and with NOT_FOUND if it doesn't exist. */
   async remove(appName: string, name: string): Promise<void> {
     checkName(name, 'the calendar');
     await this.#change(appName, { calendar: { name }, remove: true });

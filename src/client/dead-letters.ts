@@ -24,12 +24,14 @@ export class DeadLetters {
     this.#runs = runs;
   }
 
-  /** Newest first. `limit` is 1,000 by default. */
+  /** Lists the app's dead letters, newest first. `limit` is 1,000 by default. */
   list(appName: string, limit?: number): Promise<readonly Run[]> {
     return this.#runs.list(appName, { states: deadStates, ...(limit === undefined ? {} : { limit }) });
   }
 
-  /** Rejects with NOT_FOUND if the run is unknown, and with CONFLICT if it is not a dead letter. */
+  /**
+   * Returns a dead letter. Rejects with NOT_FOUND if the run is unknown, and with CONFLICT if it is not a dead letter.
+   */
   async get(id: string): Promise<Run> {
     return dead(await this.#runs.get(id));
   }

@@ -10,8 +10,8 @@ export interface DeadRecord extends Failure {
   readonly deadAtMs: number;
   readonly key: Buffer | undefined;
   /**
-   * Undefined if the record had no value. Also undefined if the value was too large to copy (`isValueLeftOut`); read
-   * the original record in that case.
+   * The record's value, or undefined if it had none. Also undefined if the record was too large to copy in full:
+   * `isValueLeftOut` is then set, and only the original record has the value.
    */
   readonly value: Buffer | undefined;
   readonly headers: RecordHeaders;

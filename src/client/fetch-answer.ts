@@ -6,7 +6,10 @@ import { BatchStream, type BatchStreamEvents } from './batch-stream.js';
 
 /** Callbacks that are invoked as a fetch response streams in. */
 export interface FetchAnswerEvents extends BatchStreamEvents {
-  /** The answer has begun to arrive. Return false to ignore it and skip the remaining callbacks. */
+  /**
+   * Called when the answer begins to arrive. `startId` is a random number that the broker draws at each start. Return
+   * false to ignore the answer and skip the remaining callbacks.
+   */
   begins(found: taskd.IFetchedPartition, startId: number): boolean;
   /** All batches of the answer were delivered. */
   complete(found: taskd.IFetchedPartition): void;

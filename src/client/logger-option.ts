@@ -34,8 +34,9 @@ function checkLogger(logger: unknown): AnyLogger {
 }
 
 /**
- * Writes taskd's log lines to the program's own logger. pino and bunyan expect the fields first, winston and the
- * console expect the message first. pino and bunyan are recognised by having a `child` method but no `log` method.
+ * Writes taskd's log lines to the application's own logger. pino and bunyan expect the fields first, while winston and
+ * the console expect the message first. A logger with a `child` method but no `log` method is taken to be pino or
+ * bunyan.
  */
 class AdaptedLogger implements Logger {
   readonly #logger: AnyLogger;

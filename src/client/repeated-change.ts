@@ -6,7 +6,10 @@ import { ErrorCode, isTaskdError } from '../base/errors.js';
 import type { Caller } from '../rpc/caller.js';
 import { createTopic, deleteTopic, type Method } from '../wire/methods.js';
 
-/** Repeats a call whose earlier attempt has an unknown outcome. */
+/**
+ * Repeats a call whose earlier attempt has an unknown outcome. For `createTopic`, an existing topic counts as success.
+ * For `deleteTopic`, a missing topic does.
+ */
 export async function repeatCall<Q, A, QIn, AIn>(
   caller: Caller,
   method: Method<Q, A, QIn, AIn>,

@@ -15,16 +15,19 @@ export interface PartOf {
 export interface PartCounts {
   readonly total: number;
   readonly succeeded: number;
-  /** Parts that ended in any other state. */
+  /** Parts that ended in a state other than SUCCEEDED. */
   readonly failed: number;
 }
 
 /** A run's key, scheduled time and related runs. Each property is absent if it doesn't apply. */
 export interface RunLinks {
   readonly key?: string | undefined;
-  /** The scheduled time, if a job's schedule created the run. Also set for retries, replays and backfills. */
+  /**
+   * The planned time of the fire, if a job's schedule created the run or the run is a backfill. Retries and replays of
+   * such a run keep this time.
+   */
   readonly fireMs?: number | undefined;
-  /** Set if the run is a part of a map, of a broadcast, or of a run with `parts`. */
+  /** Set if the run is a part. Its parent is then a map, a broadcast, or a run with the setting `parts`. */
   readonly part?: PartOf | undefined;
   /** Set if the run has parts. */
   readonly parts?: PartCounts | undefined;

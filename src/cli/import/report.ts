@@ -1,4 +1,7 @@
-/** Prints what differs after an import, and which jobs were not imported. */
+/**
+ * Reports the *findings* of an import: how the imported jobs behave differently in taskd, which jobs were not imported,
+ * and warnings about the whole file.
+ */
 import { ExitCode } from '../exit-codes.js';
 import type { Output } from '../output.js';
 import type { Conversion, Draft, Finding } from './draft.js';
@@ -14,7 +17,8 @@ export function findingsJson({ drafts, warnings }: Conversion): Record<string, u
 }
 
 /**
- * Prints the findings to standard error. Jobs that were not imported follow the differences, so that they stand out.
+ * Prints the findings to standard error. Jobs that were not imported are printed after the differences, so that they
+ * stand out.
  */
 export function noteFindings(output: Output, { drafts, warnings }: Conversion): void {
   const note = (label: string, { app, name, source }: Draft, { reason, remedy }: Finding): void =>

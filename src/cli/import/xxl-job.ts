@@ -27,7 +27,7 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
   const { rows, groups, total } = readJobs(bytes, options.file);
   const convert = (id: string, row: Row, suffix = ''): Draft => {
     const app = appOf(options, groups.get(row.word('job_group'))?.word('app_name'));
-    // Later releases call the description `name`.
+    // Later releases of XXL-JOB call the field `name` instead of `job_desc`.
     const title = row.has('job_desc') ? 'job_desc' : 'name';
     const draft = new Draft(`job ${id}`, app, `${row.word(title) || `job ${id}`}${suffix}`);
     return draft.attempt(() => {
@@ -45,7 +45,8 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
     const isRunning = row.word('trigger_status') === '1';
     const hasSchedule = row.word('schedule_type') !== 'NONE';
     const itsParents = parents.get(id) ?? [];
-    // In XXL-JOB, a parent job triggers its child job even if the child is stopped.
+    // In XXL-JOB, a parent job triggers its child job even if the child is stopped. So a child without an active
+    // schedule is imported as a job that only runs after its parents.
     if (itsParents.length > 0 && !(isRunning && hasSchedule)) {
       setParents(draft, itsParents);
       if (hasSchedule)

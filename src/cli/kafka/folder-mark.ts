@@ -1,8 +1,10 @@
 /**
- * Prevents a data folder from being used with the wrong log. The folder's *mark* is the file `on-kafka`. It records
- * that the jobs are stored in Kafka, and which taskd cluster they belong to.
+ * Prevents a data folder from being used with the wrong storage for its jobs: a broker instead of Kafka, or the
+ * reverse. In this file, a folder's *mark* is its file `on-kafka`. That file records that the jobs are stored in Kafka,
+ * and which taskd cluster they belong to.
  *
- * A broker refuses a folder that has a mark. A server on Kafka refuses a broker's folder that has no mark.
+ * A broker refuses a folder that has a mark. A server that uses Kafka refuses a folder that has a broker's data but no
+ * mark.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { KafkaCluster } from '../../kafka/kafka-cluster.js';
@@ -36,14 +38,14 @@ export async function unmark(files: Files, folder: string): Promise<void> {
   await files.syncFolder(folder);
 }
 
-/** The error for a folder whose mark names a different cluster. */
+/** The error for a folder whose mark names a cluster other than `cluster`. */
 export function otherCluster(folder: string, mark: Named, cluster: Named): TaskdError {
   const given = mark.name === cluster.name ? 'whose topics were deleted' : `not to ${cluster.name}`;
   const remedy = 'correct the URL. For another cluster, choose another --data';
   return new TaskdError(ErrorCode.CONFLICT, `${folder} belongs to the cluster at ${mark.name}, ${given}: ${remedy}`);
 }
 
-/** Rejects with CONFLICT if a broker must not use the folder. */
+/** Checks that a broker can use the folder. Rejects with CONFLICT if the folder has a mark. */
 export async function checkBrokerFolder(files: Files, folder: string): Promise<void> {
   const mark = await readMark(files, folder);
   if (mark === undefined) return;
@@ -51,7 +53,10 @@ export async function checkBrokerFolder(files: Files, folder: string): Promise<v
   throw new TaskdError(ErrorCode.CONFLICT, `the jobs of ${folder} are in Kafka: ${remedy}`);
 }
 
-/** Connects a server to its cluster on Kafka. Creates a new cluster only if the folder has no mark yet. */
+/**
+ * Connects a server to its taskd cluster on Kafka, and marks its data folder. If Kafka has no such cluster, creates it,
+ * but only if the folder has no mark yet.
+ */
 export async function connectWithFolder(cluster: KafkaCluster, folder: string): Promise<void> {
   const { files } = cluster.client.runtime;
   const mark = await readMark(files, folder);

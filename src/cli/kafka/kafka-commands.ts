@@ -35,7 +35,7 @@ interface MoveFlags {
 
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Runs a command and returns its exit code. `argv` holds the words after its name. */
+/** Runs `taskd move` or `taskd keys` and returns the exit code. `argv` holds the arguments after `move` or `keys`. */
 export async function kafkaCommand(name: 'move' | 'keys', argv: readonly string[]): Promise<number> {
   const command = (name === 'move' ? moveCommand() : keysCommand()).exitOverride().configureOutput({
     outputError: (text) =>

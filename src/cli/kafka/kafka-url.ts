@@ -26,7 +26,10 @@ const optionNames: readonly string[] = ['replicas', 'tls', 'sasl', 'user', ...fi
 const passwordVariable = 'TASKD_KAFKA_PASSWORD';
 const passwordRemedy = `put the password into ${passwordVariable}, or name a file with password-file=`;
 
-/** Hides a password that was put into a URL by mistake. */
+/**
+ * Hides passwords that were put into a Kafka URL in `text` by mistake. Redacts the password in `user:password@`, and
+ * the value of every unknown option.
+ */
 export function withoutPassword(text: string): string {
   const isKnown = (name: string): boolean => optionNames.includes(name);
   return text.replace(/kafka\w*:\/\/[^"']*/gi, (url) =>
@@ -96,7 +99,10 @@ function parseServer(text: string): Address {
   throw new InvalidArgumentError(`${JSON.stringify(text)} is not the address of a Kafka broker, such as kafka-1:9092.`);
 }
 
-/** Unlike `URLSearchParams`, leaves a `+` as it is, because paths and user names can have one. */
+/**
+ * Parses the URL's query. Unlike `URLSearchParams`, doesn't turn `+` into a space, because paths and user names can
+ * contain `+`.
+ */
 function parseOptions(query: string): ReadonlyMap<string, string> {
   const options = new Map<string, string>();
   for (const part of query.split('&').filter(Boolean)) {
@@ -114,7 +120,10 @@ function parseOptions(query: string): ReadonlyMap<string, string> {
   return options;
 }
 
-/** Throws INVALID if a file or the password is missing. */
+/**
+ * Builds the connection settings: reads the files that the URL names, and takes the password from its file or from
+ * `environment`. Throws INVALID if a file is unusable, or if the URL names a user but there is no password.
+ */
 export function kafkaSettings({ hasTls, login, files, ...url }: KafkaUrl, environment: Environment): KafkaSettings {
   const { 'password-file': typed, ...tls } = Object.fromEntries(
     Object.entries(files).map(([name, path]) => [name, read(name, path)]),

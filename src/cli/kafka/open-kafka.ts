@@ -6,7 +6,10 @@ import { type KafkaUrl, kafkaSettings } from './kafka-url.js';
 
 const library = '@platformatic/kafka';
 
-/** Returns a cluster that is not connected yet. It retries each step for up to `waitMs` while Kafka is unavailable. */
+/**
+ * Returns a `KafkaCluster` that is not connected yet. While Kafka is unavailable, that object retries each step of
+ * `connect` and `open` for up to `waitMs`.
+ */
 export async function kafkaCluster(runtime: Runtime, url: KafkaUrl, waitMs: number): Promise<KafkaCluster> {
   const settings = kafkaSettings(url, process.env);
   const { KafkaCluster } = await import('../../kafka/kafka-cluster.js').catch((error: NodeJS.ErrnoException) => {

@@ -1,4 +1,7 @@
-/** The topics in the data folder of a stopped broker. Nothing expires and nothing is served while the folder is open. */
+/**
+ * Reads and replaces the topics in the data folder of a stopped broker. While `StoppedBroker` has the folder open, no
+ * records expire and no clients are served.
+ */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { batchRecordsMax, recordBatchBytesMax } from '../../base/limits.js';
 import type { TopicConfig } from '../../base/topic-config.js';
@@ -21,7 +24,7 @@ export class StoppedBroker {
   readonly #partitions: Partitions;
   readonly #cluster: Cluster;
 
-  /** Creates the folder if it is missing. Rejects like `LogStore.open`. */
+  /** Opens the data folder, and creates it if it is missing. Rejects with the same errors as `LogStore.open`. */
   static async open(runtime: Runtime, folder: string): Promise<StoppedBroker> {
     const store = await LogStore.open(runtime, folder);
     const partitions = new Partitions(store, runtime.logger, 1);
@@ -49,7 +52,7 @@ export class StoppedBroker {
     return [...this.#cluster.shard.topics()];
   }
 
-  /** Returns the logs of a topic, or none if there is no such topic. Rejects if one is damaged. */
+  /** Returns a topic's logs, one per partition, or [] if there is no such topic. Rejects if a log is damaged. */
   async logs(name: string): Promise<TaskLog[]> {
     const topic = this.#cluster.shard.topicNamed(name);
     if (topic === undefined) return [];
@@ -61,7 +64,10 @@ export class StoppedBroker {
     });
   }
 
-  /** Replaces the logs of a topic by copies with the same offsets and times. The old logs go to the trash. */
+  /**
+   * Replaces the logs of a topic with copies of `sources`, one per partition. The records keep their offsets and append
+   * times. The old logs are moved to the data folder's `trash/`.
+   */
   async replace(name: string, config: TopicConfig, sources: readonly LogSource[]): Promise<void> {
     const wanted = { name, partitions: sources.length, replicas: 1, ifAbsent: true, config };
     const { topicId } = await this.#cluster.createTopic(wanted);

@@ -1,5 +1,6 @@
 /**
- * Helpers for a replicated broker that starts without the cluster's keys. They use the other addresses in `--brokers`.
+ * Helpers for a replicated broker that starts without the cluster's keys. In this file, `others` are the addresses in
+ * `--brokers`, except this broker's own.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
@@ -13,9 +14,9 @@ import { SecurityFolder } from './security-folder.js';
 const probeMs = 2_000;
 
 /**
- * Adds the other brokers to the server list from the `--join` string, which may have been issued before they existed.
- * Adds nothing unless the string has the hash of the cluster's certificate authority, which is needed to verify those
- * brokers.
+ * Adds the other brokers to the server list from the `--join` string, because that string may be older than those
+ * brokers. Adds nothing unless the string has the hash of the cluster's certificate authority: without the hash, the
+ * brokers can't be verified.
  */
 export function withOtherBrokers(join: ClusterEntry, others: readonly Address[]): ClusterEntry {
   if (!join.credentials?.authority?.startsWith('sha256:')) return join;
@@ -24,8 +25,9 @@ export function withOtherBrokers(join: ClusterEntry, others: readonly Address[])
 }
 
 /**
- * Call this before a broker without `--join` creates new keys. Rejects with CONFLICT if another broker already has a
- * certificate. That happens if the cluster's first server loses its disk and is restarted with its usual command.
+ * Keeps a broker from creating a second set of keys for its cluster. Call this before a broker without `--join` creates
+ * keys. Rejects with CONFLICT if this broker has no keys but another broker already has a certificate. That happens if
+ * the cluster's first server loses its disk and is restarted as usual, without `--join`.
  */
 export async function refuseSecondKeys(
   runtime: Runtime,
@@ -33,7 +35,8 @@ export async function refuseSecondKeys(
   others: readonly Address[],
 ): Promise<void> {
   if (others.length === 0 || (await new SecurityFolder(dataFolder).read('authority.pem')) !== undefined) return;
-  // Probe with a fake authority hash. If a broker has a certificate, verification fails, and the error tells us so.
+  // Connect with an authority hash that matches no certificate. A verification error then shows that the broker has a
+  // certificate.
   const credentials = { token: '', authority: `sha256:${'0'.repeat(64)}` };
   const hasCertificate = await Promise.all(
     others.map((address) =>

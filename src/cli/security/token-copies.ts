@@ -1,7 +1,7 @@
 /**
- * Compares and merges copies of the token list. Only three changes are possible: a token is added, its revocation time
- * moves earlier, or its revocation takes effect. None is ever undone, so copies can be merged in any order without
- * losing a revocation.
+ * Compares and merges copies of the token list. A merge can make only three changes: it adds a token, it sets a token's
+ * revocation time (`revokedMs`) or moves it earlier, or it marks a revocation as in effect (`isRevoked`). No merge
+ * undoes such a change, so copies can be merged in any order without losing a revocation.
  */
 import { createHash } from 'node:crypto';
 import type { taskd } from '../../wire/generated/messages.js';
@@ -21,7 +21,10 @@ export function digestOf(tokens: readonly IssuedToken[]): Buffer {
   return digest;
 }
 
-/** Returns the entries of `tokens` that `known` lacks, or has in an older state. */
+/**
+ * Returns the entries of `tokens` that would change `known` in a merge: tokens that `known` lacks, that have an earlier
+ * revocation time, or that have `isRevoked` set only in `tokens`.
+ */
 export function newerTokens(tokens: readonly IssuedToken[], known: readonly IssuedToken[]): IssuedToken[] {
   const byId = new Map(known.map((each) => [each.id, each]));
   return tokens.filter(({ id, revokedMs = Infinity, isRevoked }) => {

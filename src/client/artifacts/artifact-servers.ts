@@ -4,7 +4,10 @@ import type { Clock } from '../../runtime/clock.js';
 import type { Address } from '../../runtime/net.js';
 import type { BrokerSource } from '../topic-directory.js';
 
-/** How long callers keep retrying if this process has never seen an artifact server. */
+/**
+ * How long callers keep retrying if a cluster on Kafka lists no server with the role `artifacts`. Once this process has
+ * seen such a server, this limit no longer applies.
+ */
 const firstWaitMs = 10_000;
 
 /** Finds the server that has the artifacts: the broker, or on Kafka the server with the role `artifacts`. */

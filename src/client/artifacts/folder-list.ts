@@ -1,4 +1,7 @@
-/** Encodes and decodes `ArtifactFolder`, the list of a folder's entries. A folder is stored as this list. */
+/**
+ * Encodes and decodes `ArtifactFolder`, the list of a folder's entries. The artifact of a folder is this list, which
+ * refers to the contents of the files by their digests.
+ */
 import { digestAt, digestBytes } from '../../base/digest.js';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { shown } from '../../base/options.js';
@@ -32,8 +35,8 @@ export function encodeFolder(entries: readonly FolderEntry[]): Uint8Array {
 }
 
 /**
- * Throws MALFORMED unless every entry lies inside the folder. The parent of each entry must be listed as a folder, so
- * nothing is ever written through a link.
+ * Decodes and checks a folder's list. Throws MALFORMED if the list is damaged or an entry lies outside the folder. An
+ * entry's parent must be listed before it, as a folder. So unpacking the entries never writes through a symbolic link.
  */
 export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
   let list: taskd.ArtifactFolder;

@@ -8,7 +8,7 @@ import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { digestOfFile, pacer, readTextIfAny, Staged, scan } from '../../runtime/node/local-files.js';
 import { type FolderEntry, hasContent } from './folder-list.js';
 
-/** Maximum number of root paths whose digests are cached in memory. */
+/** Maximum number of roots whose digests are cached in memory. A *root* is a path passed to `entries`. */
 const rootsMax = 16;
 const noDigest = new Uint8Array(0);
 
@@ -19,8 +19,9 @@ export class LocalTrees {
   readonly #byRoot = new Map<string, Known>();
 
   /**
-   * Returns the entry for `root`, followed by the entries inside it. Digests are cached in `cacheFolder` for other
-   * processes. Cache errors are ignored: the digests are then computed from the files.
+   * Returns the entry for `root`, a file or folder, followed by the entries inside it. Also caches the digests in
+   * `cacheFolder`, so that other processes can reuse them. If that cache can't be read, the digests are computed from
+   * the files. A failure to write it is ignored.
    */
   async entries(root: string, cacheFolder: string | undefined): Promise<FolderEntry[]> {
     const cacheFile = cacheFolder && `${cacheFolder}/${hexOf(digestOf(Buffer.from(root))).slice(0, 32)}.json`;

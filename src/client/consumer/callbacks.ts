@@ -44,8 +44,8 @@ export class Callbacks {
   }
 
   /**
-   * Calls one of the program's callbacks with these partitions, except those of retry topics. An error in the callback
-   * is reported and has no other effect.
+   * Calls the application's callback `name` with `partitions`, leaving out the partitions of retry topics. If the
+   * callback throws, the error goes to `trouble` and has no other effect.
    */
   async call(name: 'onAssigned' | 'onRevoked' | 'onLost', partitions: readonly OpenPartition[]): Promise<void> {
     const callback = this.#settings.callbacks[name];

@@ -1,10 +1,10 @@
 /**
- * Retries failed records without a retry topic, so that later records with the same key can't overtake them. Between
- * attempts, a record is *parked* in the work queue. Later records with its key wait, and the committed offset can't
- * advance past it.
+ * Retries failed records in memory instead of through a retry topic, so that later records with the same key can't
+ * overtake them. Between attempts, a record is *parked* in the work queue. Later records with its key wait, and the
+ * committed offset can't advance past the parked record.
  *
- * Nothing is stored. The next consumer of the partition reads the record again, before the later records of its key,
- * and counts its attempts from 1.
+ * The retries are not stored. If another consumer takes over the partition, it reads the failed record again, before
+ * the later records with that key, and counts the attempts from 1.
  */
 import type { Clock } from '../../runtime/clock.js';
 import { Timers } from '../../timer/timers.js';
@@ -30,7 +30,7 @@ export class InPlaceRetries {
   /** The timer of each parked record. */
   readonly #parked = new Map<Task<ConsumerRecord>, number>();
 
-  /** `due` is called when a parked record has become ready. */
+  /** `due` is called when a parked record's delay has ended and the record can be tried again. */
   constructor(
     clock: Clock,
     queue: WorkQueue<ConsumerRecord>,

@@ -11,9 +11,9 @@ export interface ReadRange {
 }
 
 /**
- * Reads the current records of a topic, each partition in order, and awaits `visit` for each record. Resolves after the
- * last record, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost, unless an
- * operator has accepted the loss.
+ * Reads a topic up to its current end, each partition in order, and awaits `visit` for each record. Resolves after the
+ * last record, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost for another
+ * reason, unless an operator has accepted the loss.
  */
 export async function readTopic(
   network: BrokerNetwork,

@@ -4,7 +4,7 @@ export function elapse(clock: Clock, ms: number): Promise<void> {
   return new Promise((resolve) => clock.timer(ms, resolve));
 }
 
-/** Waits for `work`, but only until `untilMs`. */
+/** Waits for `work`. If it is still pending at the monotonic time `untilMs`, resolves without it. */
 export function within(clock: Clock, untilMs: number, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     const timer = clock.timer(Math.max(0, untilMs - clock.monotonicMs()), resolve);
