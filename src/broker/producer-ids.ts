@@ -9,9 +9,9 @@ import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax } from '../base/limits.js';
 import { producerExpiryMs } from './producer-table.js';
 
-/** Number of ids that a host may take in one burst. */
+/** Maximum number of ids that a host can get in one burst: the size of its token bucket. */
 const burst = 10_000;
-/** Ids that a host may take per second after the burst. */
+/** Number of ids added to each token bucket per second. */
 const perSecond = 1;
 /** Maximum number of hosts to track. Beyond it, the least recently seen host is evicted. */
 const hostsMax = 10_000;

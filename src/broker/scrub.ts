@@ -11,7 +11,7 @@ interface Scrubbed {
   scrub(pace: Pace): Promise<readonly Gap[]>;
 }
 
-/** Reads the full segments of a log again. Resolves with the gaps that were not known before. */
+/** Re-reads all segments of a log except the one being written. Resolves with the newly found gaps. */
 export async function newGaps(log: PartitionLog, pace: Pace): Promise<readonly Gap[]> {
   const known = new Set(log.gaps.map(({ from }) => from));
   await log.keeper.scrub(pace);
@@ -22,9 +22,9 @@ export async function newGaps(log: PartitionLog, pace: Pace): Promise<readonly G
 const roundMsMin = 3_600_000;
 
 /**
- * Re-reads full segments at a limited rate to find bit rot before a reader needs the lost records. Each range of lost
- * records (a gap) is logged and appears in the partition's description. Readers get DATA_LOSS with the bounds of the
- * gap.
+ * Re-reads full segments (those that are no longer written) at a limited rate, so that bit rot is found before a reader
+ * runs into it. Each range of lost records (a gap) is logged and appears in the partition's description. Readers get
+ * DATA_LOSS with the bounds of the gap.
  */
 export class Scrub {
   readonly #clock: Clock;
@@ -33,9 +33,11 @@ export class Scrub {
   readonly #partitions: () => Iterable<Scrubbed>;
   #isStopped = false;
   #endPause: () => void = () => {};
-  /** Counters for metrics. */
+  /** For metrics: bytes read since the start. */
   bytesRead = 0;
+  /** For metrics: completed rounds over all partitions. */
   rounds = 0;
+  /** For metrics: gaps that were not known before. */
   gapsFound = 0;
 
   constructor(clock: Clock, logger: Logger, bytesPerSecond: number, partitions: () => Iterable<Scrubbed>) {
@@ -45,7 +47,7 @@ export class Scrub {
     this.#partitions = partitions;
   }
 
-  /** Runs until `stop`. Does nothing if the rate is 0. */
+  /** Starts reading in the background, until `stop` is called. Does nothing if `bytesPerSecond` is 0. */
   start(): void {
     if (this.#bytesPerSecond > 0) void this.#run();
   }

@@ -10,7 +10,9 @@ export class ThrottledAnswers {
     this.#timers = timers;
   }
 
-  /** Calls `answer` after `delayMs`. Calls it immediately if `delayMs` is 0 or less, or after `stop`. */
+  /**
+   * Calls `answer` after `delayMs`. Calls it immediately if `delayMs` is 0 or less, or if `stop` was already called.
+   */
   after(delayMs: number, answer: () => void): void {
     if (delayMs <= 0 || this.#isStopped) {
       answer();

@@ -14,9 +14,9 @@ export function isInternalName(name: string): boolean {
 }
 
 /**
- * True for topics that may exceed the cluster's normal limits on topics and partitions, because their records have
- * nowhere else to go. These are taskd's own topics, and the topics for records that consumers could not process
- * (`retry.` and `dlq.`, see `client/consumer/retry-ladder.ts`).
+ * True for topics that can still be created when the cluster has reached its normal limit on topics or partitions.
+ * These are taskd's own topics, and the topics for records that consumers could not process (`retry.` and `dlq.`, see
+ * `client/consumer/retry-ladder.ts`). They get this reserve because their records have nowhere else to go.
  */
 export function hasReserve(name: string): boolean {
   return isInternalName(name) || name.startsWith('retry.') || name.startsWith('dlq.');

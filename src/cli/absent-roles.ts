@@ -1,14 +1,16 @@
 /**
- * Answers WRONG_NODE if a call needs a role that this process doesn't have. The client then looks the server up again.
- * A client may have cached an address at which another server now runs, for example after containers were restarted.
- * The default answer, UNKNOWN_METHOD, would mean that the server is too old, and the client would not retry.
+ * Answers WRONG_NODE if a call needs a role that this process doesn't have. Such calls come from clients with an
+ * outdated address, for example after containers were restarted. WRONG_NODE makes the client look the server up again.
+ *
+ * Without this module, the answer would be UNKNOWN_METHOD. The client would conclude that the server is too old, and
+ * would not retry.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { RpcServer } from '../rpc/server.js';
 import { methods } from '../wire/methods.js';
 import type { Role } from './settings.js';
 
-/** The role that serves each service. See wire/methods.ts. */
+/** Maps a service number (the high byte of a method id, see wire/methods.ts) to the role that serves it. */
 const roleOf: Readonly<Record<number, Role>> = {
   2: 'broker',
   3: 'broker',
@@ -19,7 +21,7 @@ const roleOf: Readonly<Record<number, Role>> = {
   9: 'broker',
 };
 
-/** Call this when the roles have registered their handlers. */
+/** Registers the WRONG_NODE handlers. Call this after the process's own roles have registered their handlers. */
 export function refuseAbsentRoles(server: RpcServer, roles: readonly Role[]): void {
   for (const method of methods.values()) {
     const role = roleOf[method.id >> 8];

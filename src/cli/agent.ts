@@ -165,7 +165,7 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
       host,
     });
     running.registerMetrics(metrics);
-    // A second signal ends the process at once, which loses nothing.
+    // Remove the handlers at the first signal, so that a second signal kills the process. Killing it loses no lines.
     const stop = (): void => {
       process.off('SIGINT', stop).off('SIGTERM', stop);
       running.stop();

@@ -9,7 +9,10 @@ export function plainAddress({ host, port }: Address): string {
   return formatAddress({ host: host === 'localhost' ? '127.0.0.1' : host.toLowerCase(), port });
 }
 
-/** Returns the errors in the list. `origin` names the flag or variable. `roles` is empty if the roles are unknown. */
+/**
+ * Checks the list of brokers and returns the error messages. `origin` names the flag or variable that gave the list.
+ * `roles` holds this process's roles, or is empty if they are unknown.
+ */
 export function brokerListFaults(origin: string, brokers: readonly Address[], roles: readonly Role[]): string[] {
   if (roles.length > 0 && !roles.includes('broker')) {
     return [`${origin} is for a broker: leave it out, or add broker to --role`];
@@ -24,7 +27,10 @@ export function brokerListFaults(origin: string, brokers: readonly Address[], ro
   ];
 }
 
-/** Finds this broker in the list. `self` is its advertised address. */
+/**
+ * Returns the list together with this broker's id, which is its position in the list, counted from 1. `self` is this
+ * broker's advertised address. Throws INVALID if it isn't in the list.
+ */
 export function brokerList(addresses: readonly Address[], self: Address): BrokerList {
   const id = addresses.map(plainAddress).indexOf(plainAddress(self)) + 1;
   if (id > 0) return { addresses, id };

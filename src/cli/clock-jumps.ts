@@ -1,10 +1,12 @@
 import type { Runtime } from '../runtime/runtime.js';
 
 const checkMs = 1_000;
-/** Smaller steps are normal corrections, for example by NTP. */
+/**
+ * Minimum change of the wall clock that counts as a jump. Smaller changes are normal corrections, for example by NTP.
+ */
 const jumpMs = 2_000;
 
-/** Logs each jump of the wall clock, because it explains fires that come early, late or not at all. */
+/** Logs each jump of the wall clock, so that an operator can see why a job fired early, late or not at all. */
 export function logClockJumps({ clock, logger }: Pick<Runtime, 'clock' | 'logger'>): void {
   const offsetOf = (): number => clock.wallMs() - clock.monotonicMs();
   let beforeMs = offsetOf();

@@ -28,8 +28,9 @@ SIGHUP reloads the --tls-cert, --tls-key and --alarms files. Closing the termina
 Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data folder unusable, 9 address unusable.`;
 
 /**
- * Flags whose value is a list. They can't be given twice, because the second list would silently replace the first one.
- * Other flags may be given twice, and the last value wins, so that wrapper scripts can override earlier flags.
+ * Flags that can't be given twice, because their value is a list and the second list would silently replace the first.
+ * All other flags can be repeated, so that wrapper scripts can override earlier flags. The last value wins, except for
+ * settings with `repeats`, whose values are joined.
  */
 const lists: ReadonlySet<string> = new Set([
   '--role',

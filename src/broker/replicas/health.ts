@@ -10,7 +10,7 @@ import type { Terms } from './terms.js';
 
 type Health = taskd.ClusterHealthResponse.$Properties;
 
-/** `set` is undefined while this broker has not joined. */
+/** Returns the cluster's health as this broker sees it. `set` is undefined until this broker has joined the cluster. */
 export function healthOf(
   { id, addresses }: BrokerList,
   links: readonly Link[],
@@ -26,7 +26,8 @@ export function healthOf(
   const replicas = [...(set?.all() ?? [])];
   const health = { id, leader: set?.leader ?? 0, brokers, partitions: replicas.length };
   if (set?.isLeading !== true) return health;
-  // Under load, one follower is always a little behind. So lag counts only for a follower that reports a problem.
+  // A partition is under-replicated if a follower is down, or if a follower both reports a problem and lags behind. Lag
+  // alone doesn't count, because under load one follower is always a little behind.
   const isUnderReplicated = ({ raft }: Replica): boolean =>
     links.some(
       ({ id, isUp, problem }) => !isUp || (problem !== '' && (raft?.matchedEnd(id) ?? 0) < (raft?.log.end ?? 1)),

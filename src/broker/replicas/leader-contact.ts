@@ -12,7 +12,7 @@ export class LeaderContact {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    // This broker may have followed a leader until its restart.
+    // Count the start as a contact, because this broker might have accepted a heartbeat just before it restarted.
     this.#latestMs = this.#formerMs = clock.monotonicMs();
   }
 
@@ -35,7 +35,7 @@ export class LeaderContact {
     this.#latestMs = this.#clock.monotonicMs();
   }
 
-  /** Another broker has reported its `formerSilentMs`. */
+  /** Call this with the `formerSilentMs` that another broker has reported. */
   reported(silentMs: number): void {
     this.#formerMs = Math.max(this.#formerMs, this.#clock.monotonicMs() - silentMs);
   }

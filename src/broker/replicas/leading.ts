@@ -16,7 +16,7 @@ export interface LeaderCommands {
   trim(offset: number): Promise<void>;
   /** Called after a snapshot was saved, so that the replica sends it to the followers. */
   snapshotSaved(): void;
-  /** Returns true if another replica can take over. */
+  /** Reports that the local log is damaged. Returns true if another replica can take over as the leader. */
   foundDamage(error: TaskdError): boolean;
 }
 
@@ -31,7 +31,7 @@ export class Leading implements LeaderLog, ReadableLog {
   #events: LeaderEvents | undefined;
   #isOver = false;
 
-  /** All batches of the log must be committed. */
+  /** Call this only when every batch in `log` is already committed. */
   constructor(log: PartitionLog, term: number, commands: LeaderCommands) {
     this.log = log;
     this.keeper = log.keeper;
@@ -45,7 +45,10 @@ export class Leading implements LeaderLog, ReadableLog {
     if (this.#isOver) events.deposed();
   }
 
-  /** Raises the committed end. The records below `end` must also be on this broker's disk. */
+  /**
+   * Raises `committedEnd` to `end`. Call this only when the records below `end` are committed and also on the local
+   * disk.
+   */
   commit(end: number): void {
     if (end <= this.committedEnd || this.#isOver) return;
     this.committedEnd = end;

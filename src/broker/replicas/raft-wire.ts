@@ -1,4 +1,8 @@
-/** Converts between the messages of Raft and `ReplicaMessage`. The caller adds the partition and translates `boot`. */
+/**
+ * Converts between Raft's `Message` and the wire format, `ReplicaMessage`. Two things are left to the caller: adding
+ * the partition, and converting the field `boot`, which identifies one start of a follower. On the wire, `boot` is a
+ * random id, but Raft needs a number that grows with each start (see raft-driver.ts).
+ */
 import type { Append, Message } from '../../raft/messages.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { type BatchEntry, checkedEntries, type Members, maskOf, membershipOf } from './entries.js';
@@ -26,7 +30,7 @@ const kinds = {
   resign: Kind.REPLICA_RESIGN,
 } as const;
 
-/** Splits a large append into several messages. `batchOf` returns the bytes of an entry. */
+/** Encodes a Raft message. A large append becomes several messages. `batchOf` returns the bytes of an entry. */
 export function encodeMessage(message: Message<Uint8Array>, batchOf: (entry: BatchEntry) => Uint8Array): Outgoing[] {
   if (message.kind === 'append') return encodeAppend(message, batchOf);
   const fields: Fields = { kind: kinds[message.kind], term: message.term };
@@ -49,7 +53,8 @@ export function encodeMessage(message: Message<Uint8Array>, batchOf: (entry: Bat
       fields.boot = message.boot;
       break;
     case 'rejected': {
-      // A rejection that only reports a higher term has no position.
+      // `prevEnd` is -1 if the rejection only tells an outdated leader about a higher term. On the wire, `flag` marks
+      // this case.
       const { prevEnd, hintEnd, hintTerm, boot } = message;
       Object.assign(fields, {
         end: Math.max(0, prevEnd),
@@ -85,7 +90,10 @@ function encodeAppend(
   return parts;
 }
 
-/** Returns undefined if the message is not a Raft message, or if its batches are damaged. */
+/**
+ * Decodes a Raft message. Returns undefined if `fields` is another kind of message, or if a batch in `payload` is
+ * damaged.
+ */
 export function decodeMessage(
   members: Members,
   from: number,

@@ -4,7 +4,7 @@ import type { PartitionLog } from '../../log/partition-log.js';
 import type { LogStart } from '../../raft/messages.js';
 import { type BatchEntry, entriesIn, entryOf, type Members, membershipOf } from './entries.js';
 
-/** The log of an idle partition has one small batch per term, so one read of this size finds many terms. */
+/** Size of one read. The log of an idle partition has only one small batch per term, so one read covers many terms. */
 const stepBytes = 32 * 1024;
 
 /** Returns the header of the batch that holds `offset`. */
@@ -19,8 +19,8 @@ export async function batchStart(log: PartitionLog, offset: number): Promise<num
 }
 
 /**
- * Reads the start and the entries of a log for Raft. Several batches of one term may be merged into one entry. Below
- * the recovery point, only a few batches per term are read. Rejects with DATA_LOSS if one of them is damaged.
+ * Reads the start and the entries of a log for Raft. Below the recovery point, it reads only a few batches per term, so
+ * one entry can cover several batches of the same term. Rejects with DATA_LOSS if a batch that it reads is damaged.
  */
 export async function readStored(
   members: Members,
@@ -49,7 +49,10 @@ export async function readStored(
   return { start, entries };
 }
 
-/** Finds the end of `term` by binary search between two batch boundaries. Terms never decrease in a log. */
+/**
+ * Returns the offset at which `term` ends. `low` and `high` are batch boundaries that limit the search. A binary search
+ * works because terms never decrease within a log.
+ */
 async function endOfTerm(log: PartitionLog, term: number, low: number, high: number): Promise<number> {
   for (let middle = high - 1; low < high; middle = Math.floor((low + high) / 2)) {
     const header = await headerAt(log, middle);

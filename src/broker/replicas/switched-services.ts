@@ -4,15 +4,18 @@ import type { Method } from '../../wire/methods.js';
 type Handler = (request: never, other: never, payload: Uint8Array) => void;
 
 /**
- * Passes requests to the handlers that were registered last. A server allows only one handler per method, but a broker
- * starts its services anew each time it becomes the leader.
+ * A `ServiceRegistry` whose handlers can be replaced: each request goes to the latest handler for its method. The
+ * server itself allows a method to be registered only once, but a broker registers new handlers each time it becomes
+ * the leader.
  */
 export class SwitchedServices implements ServiceRegistry {
   readonly #server: ServiceRegistry;
   readonly #refusal: () => Error | undefined;
   readonly #handlers = new Map<number, Handler>();
 
-  /** `refusal` returns the error for a call or stream that must not be served now. */
+  /**
+   * `refusal` is called for each call and stream. It returns an error to refuse the request, or undefined to serve it.
+   */
   constructor(server: ServiceRegistry, refusal: () => Error | undefined) {
     this.#server = server;
     this.#refusal = refusal;
@@ -49,7 +52,7 @@ export class SwitchedServices implements ServiceRegistry {
     );
   }
 
-  /** Returns true if the method is new. */
+  /** Sets the handler of a method. Returns true if the method had no handler before. */
   #replace(id: number, handler: Handler): boolean {
     const isNew = !this.#handlers.has(id);
     this.#handlers.set(id, handler);

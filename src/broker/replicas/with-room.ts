@@ -2,7 +2,7 @@ import { isTaskdError } from '../../base/errors.js';
 import { shortageOf } from '../../log/storage-error.js';
 import type { Clock } from '../../runtime/clock.js';
 
-/** Keep this short, because a stopping broker waits for the current pause to end. */
+/** Pause between two tries. Keep it short, because a broker can't finish stopping until the pause has ended. */
 const retryMs = 250;
 
 /** Calls `create` again while it fails for lack of disk space or file descriptors, until `isOver` returns true. */

@@ -5,7 +5,10 @@ import { printable } from '../output.js';
 import { duration } from '../quantities.js';
 import { isoInstant } from '../shown-instants.js';
 
-/** The fields needed to describe an alarm. If `count` is above 0, the entry summarises that many dead runs. */
+/**
+ * The fields needed to describe an alarm. If `count` is above 0, this is a summary of that many dead runs, which have
+ * no alarms of their own.
+ */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
 
 const partLengthMax = 300;

@@ -38,7 +38,8 @@ export class FileOutlet implements AlarmOutlet {
     if (receiver === undefined) throw new Error('the receiver is no longer in the --alarms file');
     const problem = await deliver(receiver, message);
     if (problem === undefined) return;
-    // Throw only for test messages. Retrying a real alarm would resend it to recipients that already have it.
+    // Only some recipients of a mail were refused. Throw only for a test message: for a real alarm, throwing would
+    // cause a retry, and the other recipients would get the alarm twice.
     if (message.kind === 'test') throw new Error(problem);
     this.#logger.warn({ receiver: name, problem }, 'an alarm did not reach all its recipients');
   }

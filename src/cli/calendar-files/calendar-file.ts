@@ -10,8 +10,8 @@ import { type CalendarFile, icsDays } from './ics-days.js';
 const bytesMax = 16 * 1024 * 1024;
 
 /**
- * Reads a file, or standard input if `path` is `-`. Recurrence rules with no end date are expanded for some years after
- * `nowMs`.
+ * Reads a file, or standard input if `path` is `-`. Recurrence rules with no end date are expanded up to `yearsAhead`
+ * years (see ics-days.ts) after the year of `nowMs`.
  */
 export function readCalendarFile(path: string, nowMs: number): CalendarFile {
   return parseCalendarFile(readFileBytes(path, bytesMax), path === '-' ? 'standard input' : path, nowMs);
@@ -35,7 +35,10 @@ export function parseCalendarFile(bytes: Buffer, path: string, nowMs: number): C
   return { days: [...days], notes: [], unsupported: [] };
 }
 
-/** iCalendar may fold (wrap) a line in the middle of a UTF-8 character. Moves such folds to the character's end. */
+/**
+ * iCalendar folds (wraps) long lines, and a fold can fall between the bytes of one UTF-8 character. This function moves
+ * such a fold to just after the character, so that the text can be decoded.
+ */
 function withWholeCharacters(bytes: Buffer): Buffer {
   if (bytes.includes(0)) return bytes;
   return Buffer.from(bytes.toString('latin1').replace(/(\r?\n[ \t])([\x80-\xbf]+)/g, '$2$1'), 'latin1');

@@ -3,7 +3,7 @@ import { InvalidArgumentError } from 'commander';
 import { daysFromCivil, daysInMonth } from '../../timer/civil-date.js';
 
 export interface Property {
-  /** In upper case, like the names of the parameters. */
+  /** The name of the property, in upper case. The keys of `parameters` are in upper case too. */
   readonly name: string;
   readonly parameters: ReadonlyMap<string, string>;
   readonly value: string;
@@ -27,7 +27,7 @@ export class Unsupported extends Error {
   }
 }
 
-/** Returns the top-level components. Throws an `InvalidArgumentError` with the line if the syntax is wrong. */
+/** Returns the top-level components. On a syntax error, throws an `InvalidArgumentError` with the line number. */
 export function parseComponents(text: string, path: string): Component[] {
   const root: Component = { name: '', line: 0, properties: [], children: [] };
   const open = [root];
@@ -77,7 +77,7 @@ function propertyOf(content: string, line: number): Property | undefined {
   return { name: head[1]!.toUpperCase(), parameters: new Map(parameters), value, line };
 }
 
-/** A DATE or DATE-TIME value, as it is written. */
+/** A DATE or DATE-TIME value as written in the file, without time zone conversion. */
 export interface DateValue {
   /** Days since 1970. */
   readonly day: number;

@@ -1,4 +1,4 @@
-/** The hosts that the operator allows with `--allow-host`, and the headers that `--headers` adds to their calls. */
+/** The hosts that the operator allows with `--allow-host`, and the `--headers` to add to requests to these hosts. */
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import { InvalidArgumentError } from 'commander';
 import { z } from 'zod';
@@ -6,7 +6,7 @@ import { parseSettingsFile, secretSetting } from '../settings-file.js';
 import { readTextFile } from '../text-file.js';
 import type { Environment } from '../variables.js';
 
-/** Names are in lower case. */
+/** HTTP header values by name. The names are in lower case. */
 export type Headers = Readonly<Record<string, string>>;
 
 export interface HostPattern {
@@ -34,7 +34,7 @@ export function parseHostPattern(text: string): HostPattern {
   return { text, origins: urls.map((url) => new URL(url)), isWildcard: star !== undefined };
 }
 
-/** Returns why a run or the operator can't set this header, or undefined. */
+/** Checks a header given by a run or by the operator. Returns why it isn't allowed, or undefined if it is allowed. */
 export function headerProblem(name: string, value: string): string | undefined {
   if (ownHeaders.includes(name.toLowerCase())) return 'is set by the worker: leave it out';
   try {
@@ -58,7 +58,10 @@ export class AllowedHosts {
     return this.#patterns.map(({ text }) => text).join(', ');
   }
 
-  /** All configured header values, plus the last word of each value, such as the token in `Bearer TOKEN`. */
+  /**
+   * The strings to redact from responses and errors: each `--headers` value, and also its last word, such as the token
+   * in `Bearer TOKEN`.
+   */
   get secrets(): string[] {
     const values = [...this.#headers.values()].flatMap((headers) => Object.values(headers));
     return values.flatMap((value) => [value, value.split(' ').at(-1)!]);
@@ -76,13 +79,14 @@ export class AllowedHosts {
   }
 
   /**
-   * Returns only the `--headers` configured for this origin, so that no run or redirect can leak them elsewhere.
+   * Returns the `--headers` configured for the URL's origin. Headers are tied to an origin, so that neither a run nor a
+   * redirect can send them to another server.
    */
   headersFor({ origin }: URL): Headers {
     return this.#headers.get(origin) ?? {};
   }
 
-  /** Reads the file of `--headers`. Throws an `InvalidArgumentError`. */
+  /** Reads the `--headers` file. Throws an `InvalidArgumentError` if the file is unreadable or invalid. */
   readHeaders(path: string, environment: Environment): void {
     const value = secretSetting(path, environment, (text) => text);
     const headers = z.record(z.string(), value, { error: 'must be headers, such as Authorization: { env: NAME }' });

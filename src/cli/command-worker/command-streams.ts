@@ -1,7 +1,7 @@
 /**
- * Creates the standard streams of a command. By default, Node.js uses sockets for them, on which `echo >/dev/stderr`
- * and `cat /dev/stdin` fail. So the outputs are named pipes, and the input is a file. All are unlinked once they are
- * open.
+ * Creates the standard streams of a command: named pipes for stdout and stderr, and a file for stdin. The pipes and the
+ * file are unlinked once they are open. By default, Node.js would use sockets, but with sockets `echo >/dev/stderr` and
+ * `cat /dev/stdin` fail.
  */
 import { execFile } from 'node:child_process';
 import { closeSync, constants, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,11 +12,14 @@ import { promisify } from 'node:util';
 export interface CommandStreams {
   /** The descriptors 0, 1 and 2 of the command. */
   readonly theirs: readonly number[];
-  /** The reading ends of its standard output and standard error. */
+  /** The worker's descriptors for reading the command's stdout and stderr. */
   readonly ours: readonly number[];
 }
 
-/** Returns undefined if there is no `mkfifo` or no writable temporary folder. The caller then falls back to sockets. */
+/**
+ * Opens the streams. The command reads `input` from its stdin. Returns undefined if there is no `mkfifo` or no writable
+ * temporary folder. The caller then falls back to sockets.
+ */
 export async function openStreams(input: string): Promise<CommandStreams | undefined> {
   const theirs: number[] = [];
   const ours: number[] = [];

@@ -10,7 +10,11 @@ export interface User {
   readonly home: string;
 }
 
-/** Returns the default user, followed by the others. Throws an `InvalidArgumentError`. */
+/**
+ * Returns the default user for commands, followed by the users in `others`. The default is `name`, or else the worker's
+ * own user. Throws an `InvalidArgumentError` if a user is unknown, if the worker can't switch to that user, or if the
+ * worker runs as root and `name` is undefined.
+ */
 export function usersOf(name: string | undefined, others: readonly string[]): User[] {
   const self = ownUser();
   if (name === undefined && self.uid === 0) {
@@ -32,13 +36,13 @@ function ownUser(): User {
     const { username: name, uid, gid, homedir: home } = userInfo();
     return { name, uid, gid, home };
   } catch {
-    // A container may run with an id that has no name.
+    // `userInfo` throws if the user id has no name, which can happen in a container.
     const uid = process.getuid!();
     return { name: String(uid), uid, gid: process.getgid!(), home: process.env['HOME'] ?? '/' };
   }
 }
 
-/** Asks `getent`, which also knows the users of LDAP and other directories. */
+/** Looks up a user with `getent`, which also finds users in LDAP and other directory services. */
 function lookUp(given: string): User {
   try {
     const entry = execFileSync('getent', ['passwd', '--', given], { encoding: 'utf8', stdio: 'pipe' });

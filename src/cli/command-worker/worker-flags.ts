@@ -63,7 +63,7 @@ function each<T>(parse: (text: string) => T): (text: string, before?: T[]) => T[
   return gathering((text: string, before: T[] = []) => [...before, parse(text)]);
 }
 
-/** Throws a `CommanderError` after printing an error or the help. */
+/** Parses and checks the worker's flags. If it prints an error or the help, it then throws a `CommanderError`. */
 export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
   const command = new Command('taskd --role=worker')
     .description('Runs the commands and HTTP calls of an app: the processors exec and http.')

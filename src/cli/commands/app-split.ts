@@ -36,7 +36,7 @@ export function addSplit(apps: Command, withSession: WithSession): void {
     );
 }
 
-/** For example `3,7 (by hand)` or `3 (merging 7,9)`. */
+/** Formats the shards of a split app, for example as `3,7 (by hand)` or `3 (merging 7,9)`. */
 export function shownSplit({ shards, merging, byHand }: AppSplit): string {
   const notes = [...(byHand ? ['by hand'] : []), ...(merging.length > 0 ? [`merging ${merging.join(',')}`] : [])];
   return notes.length === 0 ? shards.join(',') : `${shards.join(',')} (${notes.join('; ')})`;

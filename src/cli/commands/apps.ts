@@ -12,8 +12,9 @@ import { unconfirmed } from './bulk.js';
 import type { WithSession } from './session.js';
 import { addSettingFlags, changedOptions, withoutNull } from './setting-flags.js';
 
-/** `moveApp` polls for the new owner every `lookMs`, at most `looksMax` times. */
+/** Interval at which `moveApp` polls for the new owner. */
 const lookMs = 250;
+/** Maximum number of times that `moveApp` repeats the poll. */
 const looksMax = 20;
 
 /** Adds the commands for apps. */
@@ -100,7 +101,7 @@ Examples:
         const change = changedOptions(flags, names);
         const isChange = Object.keys(change).length > 0;
         const before = await client.apps.limits(app).catch((error: unknown) => {
-          // Ignore NOT_FOUND for a change, because setting a limit creates the app.
+          // If the user is changing limits, the app doesn't have to exist yet: `setLimits` below creates it.
           if (!isChange || !isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;
         });
         const limits = withoutNull({ ...before, ...change });

@@ -13,7 +13,7 @@ interface PutFlags {
   readonly dryRun?: true;
 }
 
-/** Maximum number of unsupported entries in an error message. */
+/** Maximum number of unsupported calendar events that the error message lists. */
 const shownMax = 5;
 
 export function addCalendars(program: Command, withSession: WithSession): void {

@@ -6,7 +6,7 @@ import type { Column } from '../output.js';
 import { byteSize, duration, parseCount } from '../quantities.js';
 import type { WithNameServers } from './registry-session.js';
 
-/** One connection, or the sum of several. */
+/** A row of the output: one connection, or with --by, the totals for a group of connections. */
 interface Row {
   readonly server: string;
   readonly address: string;

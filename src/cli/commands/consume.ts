@@ -95,8 +95,8 @@ async function printAll(
     onTrouble: (error) => {
       const { partitions } = consumer.stats;
       const stopped = partitions.filter(({ problem }) => problem !== undefined);
-      // Avoid printing the error twice. Without a group, an error that stops a partition also makes `consumer.run`
-      // reject, and is printed then.
+      // Without --group, an error that stops a partition also makes `consumer.run` reject, and taskctl prints that
+      // rejection. Don't print the same error here too.
       if (group === undefined && stopped.some(({ problem }) => problem === error)) return;
       output.note(forPeople(error).message);
       if (stopped.length < partitions.length || stopped.length === 0) return;
@@ -142,8 +142,8 @@ function checkOffset(
 }
 
 /**
- * Replaces the advice in a consumer's error message. The original message recommends a callback, but users of taskctl
- * need the flag --skip-lost.
+ * Rewrites a consumer's error about lost or malformed records. The original message recommends a callback, which users
+ * of taskctl can't set. The new message recommends --skip-lost.
  */
 function forPeople(error: Error): Error {
   const { DATA_LOSS, MALFORMED } = ErrorCode;

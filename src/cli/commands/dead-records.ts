@@ -21,8 +21,8 @@ export interface DeadFlags {
 }
 
 /**
- * Adds the filter flags for dead records. `forRuns` is appended to the help text of --since and --before, for commands
- * in which these flags also select runs.
+ * Adds the flags that filter a consumer group's dead letters. In some commands, --since and --before can also filter
+ * runs. Such a command passes `forRuns`, which is appended to the help text of these two flags.
  */
 export function addFilter(command: Command, forRuns = ''): Command {
   return command
@@ -83,7 +83,7 @@ export async function showDeadRecord({ client, output }: CommandContext, id: str
   return undefined;
 }
 
-/** Returns exit code 1 if some dead letters were skipped. */
+/** Replays the group's dead letters that match `filter`. Returns exit code 1 if some of them were skipped. */
 export async function replayDeadRecords(
   { client, output }: CommandContext,
   group: string,

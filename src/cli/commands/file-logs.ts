@@ -18,7 +18,7 @@ interface LogsFlags {
   readonly raw?: true;
 }
 
-/** Without --since, --follow begins this long ago. */
+/** Without --since, --follow starts with the lines that were stored this long ago. */
 const followSinceMs = 60_000;
 
 export function addFileLogs(program: Command, withSession: WithSession): void {

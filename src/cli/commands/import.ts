@@ -79,7 +79,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
         }));
         const jobs = await applyJobs(client, entries);
         for (const { app, name } of superseded) await client.jobs.pause(app, name);
-        // A job that was paused with `jobs pause` stays paused when it is replaced, but --active must start it.
+        // Replacing a job doesn't undo `jobs pause`. Resume such jobs here if --active should start them.
         for (const job of stillPaused(entries, jobs))
           jobs[jobs.indexOf(job)] = await client.jobs.resume(job.app, job.name);
         if (output.isJson)
@@ -105,7 +105,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
 
 interface Source {
   readonly plan: Conversion;
-  /** Prefix for a draft's `source` in error messages. */
+  /** Names the file in error messages. It is put before a draft's `source`, such as `job 12`. Empty for crontabs. */
   readonly place: string;
   readonly crontabs?: CrontabImport;
 }
@@ -159,7 +159,10 @@ export const parseKnownZone: (text: string) => string = asFlag((text) => {
   return zone;
 });
 
-/** Reports a parser's error as an invalid flag value. Otherwise the same error would be reported for every job. */
+/**
+ * Wraps a flag's parser, so that its `TaskdError` is reported as an invalid flag value. Checking the value while the
+ * flags are parsed gives one error, instead of the same error for every imported job.
+ */
 function asFlag(parse: (text: string) => string): (text: string) => string {
   return (text) => {
     try {

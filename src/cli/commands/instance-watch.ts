@@ -45,7 +45,8 @@ Examples:
     .action((service = '', flags: ScopeFlags & { readonly selector: string }) =>
       withNameServers(async (session) => {
         const scope = { ...scopeOf(flags), selector: flags.selector };
-        // This request fails immediately if no name server answers or the selector is invalid.
+        // The result is unused. This request only makes the command fail immediately if no name server answers or the
+        // selector is invalid.
         await session.names.instances(scope, service);
         const { output, screen } = session;
         const view =
@@ -191,7 +192,7 @@ class LiveTable implements View {
 
 /** Renders a heading and a table that fit the screen. */
 export function tableFrame(title: string, instances: readonly Instance[], screen: Screen, status: string): string {
-  // Four lines are needed for the heading, the column titles, the number of hidden instances, and the cursor.
+  // Reserve one line each for the heading, the column titles, the "… and N more" line, and the cursor.
   const room = Math.max(1, screen.rows - 4);
   const shown = instances.slice(0, room);
   const count = instances.length === 1 ? '1 instance' : `${instances.length} instances`;

@@ -1,4 +1,4 @@
-/** The commands for the times of a job's schedule. */
+/** `jobs fires` and `jobs backfill`: list a job's scheduled times in a period, or create runs for them. */
 import type { Command } from 'commander';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { backfillMax } from '../../client/jobs.js';

@@ -16,7 +16,10 @@ const columns: readonly Column<GraphNode>[] = [
   ['WAITS FOR', (node) => waitsFor(node) || '-'],
 ];
 
-/** Describes what the job's last run is waiting for, or else what its next fire is waiting for. */
+/**
+ * Returns the job's `problem`, if it has one. Otherwise returns what its last run waits for, or else what its next fire
+ * waits for.
+ */
 function waitsFor({ job, lastRun }: GraphNode): string {
   return job?.problem || lastRun?.waitsFor || job?.waitsFor || '';
 }

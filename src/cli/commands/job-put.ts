@@ -17,7 +17,10 @@ import { argumentsHelp } from './runs.js';
 import type { CommandContext, WithSession } from './session.js';
 import { addSettingFlags, changedOptions, flagOf, withFlagNames, withoutNull } from './setting-flags.js';
 
-/** The flags that this file reads itself. The value `none` removes a setting. */
+/**
+ * The flags of `jobs put` that this file reads directly. setting-flags.ts handles the others. Giving a flag the value
+ * `none` removes that setting from the job.
+ */
 interface PutFlags {
   readonly file?: string;
   readonly processor?: string;
@@ -84,7 +87,8 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
     )
     .action(async (app: string | undefined, name: string | undefined, flags: PutFlags, command: Command) => {
       if (flags.file !== undefined) {
-        // Load the YAML library lazily, because it would account for a third of the startup time.
+        // Import job-file.js only when it is needed. It loads the YAML library, which would otherwise take a third of
+        // taskctl's startup time.
         const { readJobFile } = await import('../job-file.js');
         const entries = readJobFile(flags.file);
         if (app !== undefined || Object.keys(flags).length > 1) {
@@ -112,7 +116,7 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
     });
 }
 
-/** A job's version is an offset in its shard's log. */
+/** Parses --if-version. A job's version is an offset in its shard's log, so it can be very large. */
 const parseVersion = parseCount(0, Number.MAX_SAFE_INTEGER);
 
 async function putOne(session: CommandContext, app: string, name: string, flags: PutFlags): Promise<undefined> {
@@ -141,7 +145,10 @@ async function putOne(session: CommandContext, app: string, name: string, flags:
   return undefined;
 }
 
-/** Throws if the job already has another kind of schedule. The message names the flag that removes the old schedule. */
+/**
+ * Throws if the flags set a new kind of schedule without removing the job's current one. The message says which flag
+ * removes it.
+ */
 function checkSchedule(before: Job, flags: PutFlags): void {
   const old = scheduleNames.find((name) => Reflect.get(before, optionName(name)) && !(name in flags));
   const given = scheduleNames.find((name) => name in flags && Reflect.get(flags, name) !== 'none');
@@ -150,7 +157,10 @@ function checkSchedule(before: Job, flags: PutFlags): void {
   throw new TaskdError(ErrorCode.INVALID, `${before.app}/${before.name} already has a schedule: ${remedy}`);
 }
 
-/** Warns if `after` names a job that the app doesn't have. `form` is the syntax for a job of another app. */
+/**
+ * Warns if `job.after` names a job that doesn't exist in the same app. The warning includes `form`, an example of how
+ * to name a job of another app.
+ */
 async function noteUnknownUpstream({ client, output }: CommandContext, job: Job, form: string): Promise<void> {
   for (const name of job.after ?? []) {
     if (typeof name !== 'string' || (await findJob(client, job.app, name)) !== undefined) continue;

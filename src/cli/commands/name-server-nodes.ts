@@ -49,8 +49,8 @@ Examples:
 }
 
 /**
- * Finds values on which the name servers disagree. Ages and log positions always differ a little, so they are not
- * compared.
+ * Finds values on which the name servers disagree. Doesn't compare `ageMs` and `sequence` of an `OwnerView`, because
+ * they always differ a little.
  */
 export function differencesOf(views: readonly NameServerView[]): Difference[] {
   const found: Difference[] = [];

@@ -27,7 +27,7 @@ interface Share {
   lastOffset: number;
 }
 
-/** `lines` returns the lines of standard input. */
+/** Adds the `produce` command. `lines` returns the lines of standard input. */
 export function addProduce(
   program: Command,
   withSession: WithSession,

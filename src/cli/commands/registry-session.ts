@@ -15,9 +15,9 @@ export interface RegistrySession {
   readonly names: NameServers;
   readonly output: Output;
   readonly nowMs: number;
-  /** Undefined if the output goes to a file or a program. */
+  /** The size of the terminal. Undefined if the output goes to a file or a pipe. */
   readonly screen: Screen | undefined;
-  /** Calls `callback` when the user stops the command. */
+  /** Registers `callback`, which is called when the user stops the command. */
   onStop(callback: () => void): void;
 }
 

@@ -47,7 +47,7 @@ Examples:
     );
 }
 
-/** A line in JSON output. */
+/** Converts a line of a run's log for JSON output. */
 export function logLineJson({ timeMs, attempt, source, text, progress }: RunLogLine): Record<string, unknown> {
   return { time: isoInstant(timeMs), attempt, source, text, progress: progress ?? null };
 }

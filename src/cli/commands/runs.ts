@@ -211,10 +211,13 @@ async function runWithKey({ client }: CommandContext, { app, idempotencyKey }: K
 
 export const argumentsHelp = 'arguments for the processor: JSON, @FILE with JSON in it, or - for standard input';
 
-/** If the run has not started after this long, `--wait` prints the reason. */
+/** After this long, `--wait` checks once whether the run is waiting for something, and if so prints what. */
 const explainWaitMs = 2_000;
 
-/** Prints the id of a new run. With `--wait`, waits until the run has ended and prints all its details. */
+/**
+ * Without `--wait`, prints the id of a submitted run. With `--wait`, waits until the run has ended and prints all its
+ * details.
+ */
 export async function showSubmitted(
   { client, output, nowMs }: CommandContext,
   { id, isDuplicate }: Submitted,
@@ -297,7 +300,7 @@ export function runJson(run: Run): Record<string, unknown> {
     ...(run.after === undefined ? {} : { after: run.after }),
     ...(run.argumentsArtifact === undefined ? {} : { argumentsArtifact: run.argumentsArtifact }),
     ...(run.resultArtifact === undefined ? {} : { resultArtifact: run.resultArtifact }),
-    // Only for runs whose arguments or results were truncated.
+    // `argumentsBytes` and `resultBytes` are the full sizes. Each is set only if the history truncated that value.
     ...(run.argumentsBytes === undefined ? {} : { argumentsBytes: run.argumentsBytes }),
     ...(run.resultBytes === undefined ? {} : { resultBytes: run.resultBytes }),
     ...(run.warning === undefined ? {} : { warning: run.warning }),

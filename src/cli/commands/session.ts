@@ -7,7 +7,7 @@ export interface CommandContext {
   readonly client: ControlClient;
   readonly output: Output;
   readonly nowMs: number;
-  /** Calls `callback` when the user stops the command, so that the command can shut down cleanly. */
+  /** Registers `callback`, which is called when the user stops the command. Use it to shut down cleanly. */
   onStop(callback: () => void): void;
 }
 
