@@ -15,9 +15,11 @@ export interface RunQuery {
 }
 
 /**
- * Returns runs, newest first. Offsets of different shards can't be compared, so the runs of a split app are ordered by
- * creation time, then by shard, then by offset. `find` is used to look up the creation time of the run given in
- * `before`.
+ * Returns up to `limit` runs, newest first. If `before` is set, the list begins after that run.
+ *
+ * Offsets of different shards can't be compared, so the runs of a split app are ordered by creation time, then by
+ * shard, then by offset. `find` loads the run `before`, whose creation time says where the list begins in the other
+ * shards.
  */
 export async function runList(
   schedulers: Schedulers,
@@ -54,7 +56,9 @@ export async function runList(
   return merged(lists, limit);
 }
 
-/** Merges lists that are sorted newest first. If creation times are equal, the run from the earlier list wins. */
+/**
+ * Merges lists that are sorted newest first. If creation times are equal, the run from the earlier list comes first.
+ */
 function merged(lists: readonly Run[][], limit: number): Run[] {
   const runs: Run[] = [];
   for (const list of lists) list.reverse();

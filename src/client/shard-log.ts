@@ -13,7 +13,7 @@ export interface Stored {
   readonly appendTimestampMs: number;
 }
 
-/** The subset of `Producer` that the job client needs. A record is on disk when `send` resolves. */
+/** The methods of `Producer` that `ShardLog` needs. A record is on disk when `send` resolves. */
 export interface RecordSender {
   send(
     topicId: number,
@@ -55,7 +55,10 @@ export class ShardLog {
     return this.#sender.send(jobsTopicId, shard, { type, value }, BatchClass.CLIENT, undefined, mark);
   }
 
-  /** Resolves once the record is on disk. Rejects with DATA_REPLACED if the broker doesn't know `app` or its topic. */
+  /**
+   * Resolves once the record is on disk. Rejects with DATA_REPLACED if `app` is stale: the broker's data folder was
+   * replaced, and the new one lacks the app or its topic.
+   */
   async append(app: App, type: number, value: Uint8Array): Promise<Stored> {
     try {
       return await this.send(app, type, value);

@@ -41,8 +41,8 @@ export class Submitter {
         this.#folders.add(target, stored);
         return { id: formatRunId(target.shard, stored.offset) };
       } catch (error) {
-        // Both codes mean that the broker's data folder was replaced and nothing was stored. Look the app up again and
-        // retry. Rethrow any other error.
+        // NOT_FOUND and DATA_REPLACED both mean that the broker's data folder was replaced and nothing was stored.
+        // Forget the app, so that the `using` call below looks it up again and repeats the submission.
         if (!isTaskdError(error, ErrorCode.NOT_FOUND) && !isTaskdError(error, ErrorCode.DATA_REPLACED)) throw error;
         this.#schedulers.forget(appName);
       }
@@ -50,7 +50,10 @@ export class Submitter {
     return this.#schedulers.using(appName, true, 'submit', (app) => this.#submit(app, record));
   }
 
-  /** Implements `runs.map`: submits the parent run, then its items. The scheduler ignores duplicate items. */
+  /**
+   * Implements `runs.map`: submits the parent run, then its items. If a parent with the same idempotency key exists and
+   * has not ended, all items are submitted again. The scheduler ignores the items that it already has.
+   */
   map(appName: string, record: taskd.RunSubmit.$Properties, items: readonly Uint8Array[]): Promise<Submitted> {
     return this.#schedulers.using(appName, true, 'submit', async (app) => {
       const submitted = await this.#submit(app, record);
@@ -66,8 +69,8 @@ export class Submitter {
   }
 
   /**
-   * True if the existing map run `run` has not ended, and so may still be missing items. Rejects with CONFLICT if its
-   * number of items is not `count`.
+   * True if `run`, the parent run of an earlier `runs.map`, still exists and has not ended. In that case, some of its
+   * items might not have been submitted. Rejects with CONFLICT if `run` is not a map of `count` items.
    */
   async #lacksItems({ shard, jobsTopicId }: App, run: number, count: number): Promise<boolean> {
     const answer = await this.#schedulers.ask(shard, getRun, { shard, run, jobsTopicId }).catch((error: unknown) => {
@@ -112,7 +115,10 @@ export class Submitter {
 
 const fields = new FieldWriter();
 
-/** Encodes the usual fields of a RunSubmit by hand, because the generated codec is several times slower. */
+/**
+ * Encodes a RunSubmit by hand, because the generated codec is several times slower. Falls back to that codec if the
+ * record has a policy, an idempotency key or a parent.
+ */
 function encoded(record: taskd.RunSubmit.$Properties, { appId }: App): Uint8Array {
   if (record.policy != null || record.idempotencyKey || record.parent != null)
     return taskd.RunSubmit.encode({ ...record, appId }).finish();

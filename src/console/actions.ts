@@ -8,7 +8,10 @@ export interface Action<T> {
   readonly name: TextKey;
   applies(row: T): boolean;
   perform(row: T): Promise<unknown>;
-  /** Confirmation prompt shown before the action. `{0}` stands for the row's name, or for the count of several rows. */
+  /**
+   * Confirmation prompt shown before the action. `{0}` is replaced by the row's name if the action applies to one row,
+   * and by the number of rows otherwise.
+   */
   readonly question?: TextKey;
 }
 
@@ -99,7 +102,10 @@ export interface Startable {
   readonly key?: string;
 }
 
-/** Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. */
+/**
+ * Starts a run of `job`, or a one-off run of `processor` if `job` is null. Resolves with the new run's id. If the
+ * request fails, shows the error and resolves with undefined.
+ */
 export async function startRun(
   { app, job, processor, attemptsMax, delaysMs, timeoutMs, priority, key }: Startable,
   given: { arguments?: unknown },

@@ -95,7 +95,10 @@ export function Alarms(): VNode {
   );
 }
 
-/** The newest alarms, for the overview. Hidden if there are no alarms or the token lacks permission to view them. */
+/**
+ * Shows the newest alarms and the errors of alarm receivers on the overview page. Shows nothing if there are neither,
+ * or if the token lacks permission to view alarms.
+ */
 export function NewestAlarms(): VNode | null {
   const { value, reload } = useAlarms();
   if (value === undefined) return null;

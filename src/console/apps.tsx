@@ -49,7 +49,7 @@ function useApps(): [Loaded<FoundApps>, VNode] {
   return [loaded, field];
 }
 
-/** The workers of all apps. */
+/** The page that lists workers across apps. It covers the first `shownMax` apps that match the filter. */
 export function AllWorkers(): VNode {
   const [loaded, filter] = useApps();
   return (
@@ -106,7 +106,7 @@ function Totals({ of: { rows, found } }: { of: FoundApps }): VNode {
   );
 }
 
-/** The active alarms, and all apps with their workers and the number of runs in each state. */
+/** The overview page: the newest alarms, and the numbers of workers and runs for up to `shownMax` apps. */
 export function Overview(): VNode {
   const [loaded, filter] = useApps();
   return (

@@ -8,7 +8,7 @@ import { count } from './quantities.js';
 import { text } from './texts.js';
 import { localTimeText, parseLocalTime, ShortTime } from './times.js';
 
-/** The server's limit for one backfill. */
+/** Maximum number of fires that the server accepts in one backfill. */
 const firesMax = 10_000;
 const dayMs = 86_400_000;
 

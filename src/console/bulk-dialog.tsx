@@ -7,7 +7,10 @@ import { count } from './quantities.js';
 import { type TextKey, text } from './texts.js';
 import { parseLocalTime } from './times.js';
 
-/** For jobs and for runs: the labels of the actions and of the filter fields. The state field is handled separately. */
+/**
+ * The dialog's actions and filter fields, with their labels, for jobs and for runs. The state filter for runs is not
+ * listed here, because its choices depend on the action.
+ */
 const kinds: Readonly<Record<'jobs' | 'runs', Record<'actions' | 'fields', Readonly<Record<string, TextKey>>>>> = {
   jobs: {
     actions: { pause: 'pause', resume: 'resume', remove: 'remove' },
@@ -24,13 +27,14 @@ const isTime = (name: string): boolean => name === 'since' || name === 'until';
 /** The form's raw input. An empty field matches everything. */
 export type BulkFields = Readonly<Record<string, string>> & { readonly action: string };
 
+/** The server's answer to one *step*. A bulk action takes one or more steps, each of which is one request. */
 interface Step {
   readonly matched: number;
   readonly sample: readonly string[];
   readonly done: number;
   readonly skipped: number;
   readonly remaining: number;
-  /** The body of the request for the next step. */
+  /** The body of the request for the next step, or null if nothing remains to be changed. */
   readonly next: object | null;
 }
 

@@ -7,9 +7,11 @@ import { type TextKey, text } from './texts.js';
 type Cell = string | number | null;
 
 /**
- * Guards against CSV formula injection by matching each place where a formula could start. A formula can start at the
- * beginning of a cell, but also after a semicolon, tab or line break. That is because a spreadsheet that expects a
- * separator other than the comma ignores our quotes, and may start a new cell at those characters.
+ * Matches each place where a spreadsheet could see the start of a formula. `csvCell` inserts an apostrophe there, to
+ * prevent CSV formula injection.
+ *
+ * These places are at the beginning of a cell, and after a semicolon, tab or line break. A spreadsheet that expects a
+ * separator other than the comma ignores our quotes, so it might start a new cell after one of those characters.
  */
 const formulas = /(^|[;\t\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 

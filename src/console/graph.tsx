@@ -9,7 +9,7 @@ import { linkTo } from './router.js';
 import { State } from './runs.js';
 import { text } from './texts.js';
 
-/** The graph is refreshed less often than the runs, because the server must read all jobs of the app to build it. */
+/** How often the graph's jobs are reloaded. This is long, because the server reads all jobs of the app each time. */
 const jobsRefreshMs = 60_000;
 const runsRefreshMs = 5_000;
 
@@ -30,7 +30,7 @@ interface Graph {
 
 interface Focus {
   readonly app: string;
-  /** If set, only this job's graph is shown, and the job is marked. */
+  /** If set, this job is highlighted, and only the jobs connected to it are shown with it. */
   readonly job?: string | undefined;
 }
 

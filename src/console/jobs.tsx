@@ -20,7 +20,12 @@ interface JobPage {
   readonly next: string | null;
 }
 
-/** Loads the jobs whose names begin with `prefix`. Jobs are sorted by name, so the matches are contiguous. */
+/**
+ * Loads one page of the jobs whose names begin with `prefix`.
+ *
+ * The server has no prefix filter, but it lists jobs in name order. So this asks for the names after `prefix`, and ends
+ * the list at the first name that doesn't match. A job named exactly `prefix` needs a separate request.
+ */
 async function loadJobs(app: string, prefix: string, from: string | undefined, signal: AbortSignal): Promise<JobPage> {
   const path = pathOf(['apps', app, 'jobs'], { after: from ?? prefix, limit: rowsMax });
   const [page, same] = await Promise.all([

@@ -1,6 +1,9 @@
 import { LosslessNumber, parse, stringify } from 'lossless-json';
 
-/** Parses JSON. Numbers that JavaScript would write differently, such as 10.0 or very large ones, keep their text. */
+/**
+ * Parses JSON. A number whose digits would change in a round trip through `Number`, such as 10.0 or a very large
+ * integer, becomes a `LosslessNumber`. `jsonText` writes it back unchanged.
+ */
 export function parseJson(text: string): unknown {
   return parse(text, null, (digits) =>
     String(Number(digits)) === digits ? Number(digits) : new LosslessNumber(digits),

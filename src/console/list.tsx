@@ -14,7 +14,7 @@ export interface Column<T> {
 interface ListProps<T> {
   readonly rows: readonly T[];
   readonly nameOf: (row: T) => string;
-  /** The first column contains the link that opens the row. */
+  /** If a row has links, put the one that opens the row first: the keys `j` and `k` focus the first link of a row. */
   readonly columns: readonly Column<T>[];
   /** Shown if there are no rows. */
   readonly empty: TextKey;

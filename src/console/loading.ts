@@ -2,9 +2,9 @@ import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from './api.js';
 
 export interface Loaded<T> {
-  /** The most recently loaded value. It is kept while a reload is in flight and after a reload fails. */
+  /** The most recently loaded value. It is kept while a later request is in flight, and if that request fails. */
   readonly value: T | undefined;
-  /** Why the latest request failed. */
+  /** The error of the latest finished request, or undefined if that request succeeded. */
   readonly error: Error | undefined;
   /** Reloads immediately. */
   reload(): void;
@@ -12,7 +12,8 @@ export interface Loaded<T> {
 
 /**
  * Polls `load`. Calls it on mount, whenever `key` changes, and `everyMs` after each response. Polling pauses while the
- * tab is hidden. It stops when `isLast` returns true or after a non-retriable error.
+ * browser tab is hidden. Polling stops when `isLast` returns true for a loaded value, or after an error for which a
+ * retry is useless (`ApiError.isFinal`).
  */
 export function useLoaded<T>(
   key: string,

@@ -24,7 +24,10 @@ import { TopicPage, Topics } from './topics.js';
 function Console(): VNode {
   const place = usePlace();
   const [, setLanguages] = useState(0);
-  /** Why the user must sign in. Undefined if no token is needed or the current token is valid. */
+  /**
+   * The message in the sign-in form. The form is hidden while this is undefined. An empty string selects the default
+   * message, for a user without a token.
+   */
   const [reason, setReason] = useState<string>();
   useEffect(() => whenSignInNeeded(setReason), []);
   const [first = 'overview'] = place.parts;
@@ -78,7 +81,7 @@ function Console(): VNode {
   );
 }
 
-/** The tabs of each section. A section is named after its first tab. */
+/** The sections in the top bar. Each is a list of pages, shown as tabs, and is named after its first page. */
 const sections = [
   ['overview'],
   ['history'],

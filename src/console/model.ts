@@ -40,10 +40,11 @@ export interface Run {
   readonly fire?: string;
   readonly part?: { readonly parent: string; readonly index: number; readonly total: number };
   readonly parts?: PartCounts;
-  /** The upstream runs that this run came after. Maps each upstream job to the id of its run. */
+  /** The runs that triggered this run, if its job has `after`. Maps each upstream job to the id of that job's run. */
   readonly after?: Readonly<Record<string, string>>;
-  /** Full sizes of the arguments and the result. Set only if they were truncated for storage in the run history. */
+  /** Full size of the arguments. Set only if they were truncated for storage in the run history. */
   readonly argumentsBytes?: number;
+  /** Full size of the result. Set only if it was truncated for storage in the run history. */
   readonly resultBytes?: number;
   readonly warning?: string;
 }

@@ -24,7 +24,10 @@ interface NameServerList {
   readonly differences: readonly { readonly owner: string; readonly what: string; readonly values: object }[];
 }
 
-/** Lists the state of each name server. Failed requests and disagreements between servers appear above the list. */
+/**
+ * Lists the state of each name server. Above the list, shows an error for each name server that couldn't be queried,
+ * and any disagreements between the name servers.
+ */
 export function NameServers(): VNode {
   const loaded = useLoaded('', refreshMs, (signal) => get<NameServerList>('/name-servers', signal));
   return (

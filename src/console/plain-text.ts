@@ -1,6 +1,9 @@
 /** ANSI escape sequences, such as color codes. */
 const escapes = new RegExp(`${String.fromCharCode(27)}\\[[0-9;?]*[A-Za-z]`, 'g');
-/** Bidirectional overrides and isolates, and all control characters other than tab and newline. */
+/**
+ * Unicode line and paragraph separators; bidirectional embeddings, overrides and isolates; and all control characters
+ * other than tab and newline.
+ */
 const controls = /(?![\t\n])[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu;
 
 /** Sanitizes user-supplied text by removing escape sequences and replacing control characters with U+FFFD. */

@@ -25,8 +25,9 @@ export function RunDialog({ of, onClose }: RunDialogProps): VNode {
     const none = of.job === null ? undefined : null;
     let changed: { arguments?: unknown } = {};
     try {
-      // Don't send a job's stored arguments if they are unchanged. The server already has them, and they might not be
-      // JSON. "Run again" always sends the original run's arguments: they can differ from the job's.
+      // Send the arguments, unless they are the job's stored arguments and the user hasn't edited them. The server
+      // already has those, and they might not be JSON. For "Run again", always send the arguments: they come from the
+      // original run, and can differ from the job's.
       if (given !== before || of.job === null || of.id !== undefined)
         changed = { arguments: given.trim() === '' ? none : parseJson(given) };
     } catch (error) {

@@ -27,8 +27,8 @@ export function RunPage({ id, place }: { id: string; place: Place }): VNode {
 }
 
 /**
- * False if the console can't resubmit this run. That is the case if the arguments are truncated or not JSON, if the run
- * is a part of another run, or if it is a one-off run with parts.
+ * True if "Run again" is available. It isn't if the run's arguments are truncated or not JSON, if the run is a part of
+ * another run, or if the run has parts but no job.
  */
 function canRunAgain(run: Run): boolean {
   if (run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;

@@ -58,7 +58,10 @@ export function SettingField({ name, value, onChange, more }: SettingFieldProps)
   );
 }
 
-/** Edits a list of jobs, given as JSON. App and job have separate fields, because both names may contain a slash. */
+/**
+ * Edits a list of jobs; `value` is that list as JSON. Each row has one input for the job and one for its app. A single
+ * `app/job` input would be ambiguous, because both names can contain a slash.
+ */
 function JobRows({ value, onChange }: FieldProps): VNode {
   const references = JSON.parse(value || '[""]') as JobReference[];
   const rows = references.map((each) => (typeof each === 'string' ? { app: '', job: each } : each));

@@ -6,15 +6,15 @@ import { type NewRecord, readRecords, recordProblem, type StoredRecord } from '.
 import type { Clock } from '../runtime/clock.js';
 import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from './task-log.js';
 
-/** Batches passed to one reader per turn of the event loop. */
+/** Maximum number of batches passed to one reader per turn of the event loop. */
 const batchesPerTurn = 64;
 /** For a reader at the end of the log, `caughtUp` is called at least this often. */
 const checkMs = 1_000;
 
 /**
- * A `TaskLog` that keeps its batches in memory, for tests and for trying out a shard without a disk. Its records live
- * as long as this object does, even if the shard that appended them is gone. Appended records become readable in call
- * order, at the end of the current event-loop turn.
+ * A `TaskLog` that keeps its batches in memory, for tests and for trying out a shard without a disk. The records belong
+ * to this object, so they remain after the shard that appended them has stopped. Appended records become readable at
+ * the end of the current event-loop turn, in the order of the `append` calls.
  */
 export class MemoryTaskLog implements TaskLog {
   readonly #clock: Clock;
@@ -181,7 +181,7 @@ function rest(batch: CommittedBatch, offset: number): CommittedBatch {
   return { ...batch, baseOffset: offset, records: batch.records.slice(offset - batch.baseOffset) };
 }
 
-/** Returns the index of the batch that contains `offset`, or `batches.length` if none does. */
+/** Returns the index of the first batch with a record at or after `offset`, or `batches.length` if there is none. */
 function batchIndex(batches: readonly CommittedBatch[], offset: number): number {
   let low = 0;
   let high = batches.length;

@@ -9,9 +9,9 @@ import { candidatesOf } from './instance-candidate.js';
 import { RoundRobinPicker } from './pickers/round-robin-picker.js';
 
 /**
- * Orders the instances of a taskd service for requests that any instance can answer. Each request begins with a
- * different instance (weighted round robin), so that a client spreads its requests. Instances that failed recently are
- * asked last.
+ * Orders the instances of a taskd service for requests that any instance can answer. The first instance is chosen by
+ * weighted round robin, so that a client spreads its requests. Instances that are suspect, or that the balancer has
+ * ejected after failures, come last.
  */
 export class AskOrder {
   readonly #balancer: Balancer;
@@ -20,8 +20,8 @@ export class AskOrder {
   #lastList: readonly Instance[] | undefined;
 
   constructor(random: Random, clock: Clock) {
-    // Use round robin. A picker that counts calls in flight would need a `report` for every instance in the order, but
-    // callers report only on the instances that they contact.
+    // Use round robin, because it doesn't count calls in flight. Such a count needs exactly one `report` per pick. But
+    // `order` picks only the first instance, while callers report on whichever instances they contact.
     this.#balancer = new Balancer(new RoundRobinPicker(random), clock);
   }
 
@@ -39,8 +39,8 @@ export class AskOrder {
   }
 
   /**
-   * Reports that the instance at this address answered, or failed with `error`. Only connection failures and timeouts
-   * count against the instance; error responses don't.
+   * Reports that the instance at this address answered, or failed with `error`. Only connection failures, timeouts and
+   * unverifiable certificates count against the instance; error responses don't.
    */
   report(address: Address, error?: unknown): void {
     const id = this.#ids.get(formatAddress(address));

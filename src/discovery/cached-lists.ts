@@ -21,7 +21,7 @@ interface CachedList {
 }
 
 export class CachedLists {
-  /** Keyed by what is watched (see `targetKey`). The list that changed last is at the end. */
+  /** The lists, keyed by `targetKey`. They are ordered from the least to the most recently updated. */
   readonly #lists = new Map<string, CachedList>();
 
   find(target: WatchTarget): readonly Instance[] | undefined {
@@ -38,7 +38,10 @@ export class CachedLists {
     }
   }
 
-  /** Adds the lists that an earlier process has cached. Lists already in this object are newer, so they win. */
+  /**
+   * Adds the lists that an earlier process has cached. If this object already has a list for the same target, it keeps
+   * that list, which is newer.
+   */
   addOlder(older: CachedLists): void {
     const newer = [...this.#lists.values()];
     this.#lists.clear();

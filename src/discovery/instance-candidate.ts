@@ -1,7 +1,7 @@
 import type { Instance } from './instance.js';
 import type { Candidate } from './picker.js';
 
-/** A registered instance that can be chosen. */
+/** A registered instance, in the form that pickers work with. */
 export interface InstanceCandidate extends Candidate {
   readonly instance: Instance;
 }

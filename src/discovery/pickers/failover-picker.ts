@@ -6,9 +6,10 @@ const passedOverMs = 10_000;
 
 /**
  * `failover`: picks the first usable candidate in the list, skipping candidates that failed recently. So one candidate
- * gets all calls, and the others are in reserve, in the order of the list. (The registry sorts its lists by instance
- * id.) If all have failed recently, picks the one whose last failure is the oldest. A pick takes one step per skipped
- * candidate. Processing a new list takes O(n).
+ * gets all calls, and the others are its fallbacks, in list order. For a list from the registry, that is the order of
+ * the instance ids. If all usable candidates have failed recently, picks the one whose last failure is the oldest.
+ *
+ * The time for a pick grows with the number of skipped candidates. Processing a new list takes O(n).
  */
 export class FailoverPicker implements Picker {
   readonly #clock: Clock;

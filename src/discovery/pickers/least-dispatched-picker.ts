@@ -14,7 +14,7 @@ export class LeastDispatchedPicker implements Picker {
   readonly #roster: Roster = new Roster();
   /** Maps a `Roster` row to the candidate's member number in `#order`. */
   readonly #members: number[] = [];
-  /** Indexed by member number. */
+  /** Maps a member number in `#order` to its candidate. */
   readonly #candidates: (Candidate | undefined)[] = [];
   #lastList: readonly Candidate[] | undefined;
 

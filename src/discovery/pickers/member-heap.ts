@@ -1,9 +1,11 @@
 const notInHeap = -1;
 
 /**
- * A binary heap of small integers, called members. Adding a member, removing it, or moving it after a key change takes
- * O(log n), because the heap tracks each member's position. The caller stores the keys and compares two members in
- * `isBefore`.
+ * A binary heap of small integers, called members. Members are ordered by keys that the caller stores. The caller's
+ * `isBefore(a, b)` compares the keys of two members.
+ *
+ * Adding a member, removing it, or moving it after a key change takes O(log n), because the heap tracks each member's
+ * position.
  */
 export class MemberHeap {
   readonly #isBefore: (a: number, b: number) => boolean;
@@ -19,7 +21,7 @@ export class MemberHeap {
     return this.#heap.length;
   }
 
-  /** The first member, or -1 if the heap is empty. */
+  /** The member that comes first according to `isBefore`, or -1 if the heap is empty. */
   get first(): number {
     return this.#heap[0] ?? -1;
   }

@@ -21,7 +21,10 @@ export interface PickerDeps {
   readonly callers?: CallerZones;
 }
 
-/** Creates a picker. Called once per target service, because a picker remembers the candidates of one service. */
+/**
+ * Creates a picker. A picker keeps state about its candidates, so each set of candidates gets its own picker. A client
+ * creates one per service that it calls; a scheduler creates one per app, processor and route.
+ */
 export type PickerFactory = (deps: PickerDeps) => Picker;
 
 export const defaultPicker = 'p2c';
@@ -44,9 +47,9 @@ const builtIn: Readonly<Record<string, PickerFactory>> = {
 const factories = new Map<string, PickerFactory>(Object.entries(builtIn));
 
 /**
- * Registers your own picker under a name, in this process. Throws INVALID if the name isn't made of lower-case letters,
- * digits and hyphens, and ALREADY_EXISTS if the name is in use. Use `checkPicker` to test your picker against the rules
- * that all pickers must follow.
+ * Registers your own picker under a name, in this process. The name must have 1 to 64 lower-case letters, digits and
+ * hyphens, and begin with a letter. Throws INVALID for any other name, and ALREADY_EXISTS if the name is in use. Use
+ * `checkPicker` to test your picker against the rules that all pickers must follow.
  */
 export function registerPicker(name: string, factory: PickerFactory): void {
   if (!namePattern.test(name)) {

@@ -2,16 +2,19 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, usable } from '../picker.js';
 
 /**
- * `random`: picks each candidate with a probability in proportion to its weight. Uses the alias method (Walker, 1977),
- * with a table built by Vose's algorithm (1991). The table has one column per candidate. Each column is shared by its
- * own candidate and at most one other. O(n) for a new list, O(1) for a pick.
+ * `random`: picks each candidate with a probability in proportion to its weight. O(n) for a new list, O(1) for a pick.
+ *
+ * Uses the alias method (Walker, 1977), with a table built by Vose's algorithm (1991). The table has one column per
+ * usable candidate. A pick draws a column uniformly. It then returns either the column's own candidate or the column's
+ * *alias*, which is one other candidate.
  */
 export class RandomPicker implements Picker {
   readonly #random: Random;
   #lastList: readonly Candidate[] | undefined;
   #usable: readonly Candidate[] = [];
-  /** Column i yields candidate i with probability `#chances[i]`, and candidate `#aliases[i]` otherwise. */
+  /** For each column, the probability that it yields its own candidate instead of its alias. */
   #chances: Float64Array = new Float64Array(0);
+  /** For each column, the index of its alias in `#usable`. */
   #aliases: Int32Array = new Int32Array(0);
 
   constructor(random: Random) {
@@ -38,7 +41,8 @@ export class RandomPicker implements Picker {
     const small: number[] = [];
     const large: number[] = [];
     for (let i = 0; i < count; i++) (shares[i]! < 1 ? small : large).push(i);
-    // Top up each underfull column from an overfull one.
+    // A column is full if its share is 1. Fill each column below 1 from a column that has a surplus, and make that
+    // column's candidate the alias.
     while (small.length > 0 && large.length > 0) {
       const poor = small.pop()!;
       const rich = large.at(-1)!;
