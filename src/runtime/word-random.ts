@@ -6,7 +6,7 @@ const TWO_32 = 0x1_0000_0000;
 export abstract class WordRandom implements Random {
   abstract u32(): number;
 
-  /** Uses rejection sampling to avoid modulo bias. */
+  /** Returns an integer from 0 to `bound` - 1. Uses rejection sampling to avoid modulo bias. */
   below(bound: number): number {
     if (!(Number.isInteger(bound) && bound >= 1 && bound <= TWO_32)) {
       throw new RangeError(`taskd bug: below() needs a bound in [1, 2^32], got ${bound}`);

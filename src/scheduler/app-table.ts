@@ -7,8 +7,8 @@ import type { CommittedBatch } from '../coordinator/task-log.js';
 import { taskd } from '../wire/generated/messages.js';
 
 /**
- * An app and its shard. `appId` is the offset of the `AppBind` record that assigned the app to its shard. All other
- * records contain only this id, so a long name takes no space in them.
+ * An app and its home shard. `appId` is the offset of the `AppBind` record that assigned the app to that shard. All
+ * other records refer to the app by this id, so a long app name doesn't make them larger.
  */
 export interface BoundApp {
   readonly name: string;
@@ -19,8 +19,8 @@ export interface BoundApp {
 export const appsMax = 1_000_000;
 
 /**
- * The apps, according to the topic taskd.apps. Only the first `AppBind` for a name counts. So an app keeps its shard,
- * even if the number of shards changes.
+ * The table of all apps, built by replaying the topic taskd.apps. Only the first `AppBind` for a name takes effect, so
+ * an app keeps its home shard even if the number of shards changes.
  */
 export class AppTable implements Shard<BoundApp | undefined> {
   readonly #shards: number;
@@ -36,10 +36,10 @@ export class AppTable implements Shard<BoundApp | undefined> {
   }
 
   /**
-   * Applies an `AppBind` and returns its app, which may already exist. Returns undefined for other record types. Also
-   * returns undefined if the `AppBind` is ignored for one of these reasons:
+   * Applies an `AppBind` and returns the new app. If an app with that name already exists, returns the existing app.
+   * Returns undefined for other record types, and for an `AppBind` that is ignored for one of these reasons:
    * - It wasn't written by a scheduler.
-   * - Its name or shard is invalid.
+   * - It can't be decoded, or its name or shard is invalid.
    * - There are already `appsMax` apps.
    */
   replay(record: StoredRecord, { batchClass }: Pick<CommittedBatch, 'batchClass'>): BoundApp | undefined {

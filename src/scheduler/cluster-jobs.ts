@@ -28,7 +28,10 @@ export class ClusterJobs implements JobDirectory {
     return job && { shard: bound.shard, app, job };
   }
 
-  /** Wakes the downstream jobs of every job that has succeeded in this shard since the last call. */
+  /**
+   * Takes the jobs of the given shard that have had a successful run since the last call. Wakes their downstream jobs
+   * (those that name them in `after`) in all shards.
+   */
   passSuccesses({ core: { downstream }, state }: ShardDriver): void {
     if (downstream.succeeded.size === 0 || state === 'reading' || !this.#apps.isCaughtUp) return;
     for (const driver of this.#drivers()) {

@@ -1,4 +1,4 @@
-/** Checks whether a token allows the records that a client wants to store in a shard's log. */
+/** Checks whether a client's access token permits the records that the client wants to store in a shard's log. */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass, batchClass, headerBytes, readBatch } from '../batch/header.js';
 import { RecordError, readRecords, type StoredRecord } from '../batch/record.js';
@@ -39,8 +39,8 @@ const workerRules: ReadonlyMap<number, Rule> = new Map<number, Rule>([
 ]);
 
 /**
- * Checks the records of one request. Remembers which apps are allowed, because most records of a request are about the
- * same app.
+ * Checks the records of one request. Caches each permission that it has confirmed for an app, because most records of a
+ * request are about the same app.
  */
 export class CommandCheck {
   readonly #principal: Principal;

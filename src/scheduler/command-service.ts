@@ -1,7 +1,7 @@
 /**
- * Stores commands for clients that don't write to the log themselves. `append` accepts whole batches of records, and
- * `command` accepts a single command. Both check the client's permissions, then store the records as if the client had
- * written them.
+ * Stores commands for clients that don't write to the log themselves. A command is a client's change to a job or run,
+ * such as a submit or a cancel. `append` accepts whole batches of records, and `command` accepts a single command. Both
+ * check the client's permissions, then store the records as if the client had written them.
  */
 
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';

@@ -11,9 +11,9 @@ import { ShardLoads } from './shard-loads.js';
 const unknownMs = 5_000;
 
 /**
- * Assigns shards through a consumer group, whose partitions are the shards. The group's assignor balances the
- * schedulers by the number of leases that they have granted recently. If a scheduler dies or is paused, the coordinator
- * of the group gives its shards to the others.
+ * Assigns shards to schedulers through a consumer group: the schedulers are its members, and the shards are its
+ * partitions. The group's assignor balances the load, measured as the number of leases granted recently in each shard.
+ * If a scheduler dies or is paused, the group's coordinator gives that scheduler's shards to the others.
  *
  * When the coordinator revokes a shard, the scheduler immediately reports the shard as released. However, it keeps
  * serving the shard until the new owner has acquired it. This minimises downtime for workers.
@@ -38,7 +38,7 @@ export class GroupAssignment implements ShardAssignment {
       release: (holdings: readonly Holding<undefined>[]) => {
         for (const holding of holdings) this.#core.released(holding, runtime.clock.monotonicMs());
       },
-      // Keep the shards until another scheduler acquires them.
+      // Even if the group takes the shards away, keep serving them until another scheduler acquires them.
       lose: () => {},
       mayStart: () => this.#changed(),
       trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'cannot reach the scheduler group'),

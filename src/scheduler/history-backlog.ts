@@ -26,8 +26,9 @@ export class HistoryBacklog {
   }
 
   /**
-   * Replays some more records, and resolves with the ids of the runs that ended after `written`, in order. Resolves
-   * with undefined if there are no such runs and the replay has reached the end of the log.
+   * Replays about `stepRecords` more records. `written` is the position of the last run that the history writer has
+   * already taken. Resolves with the ids of the runs that ended after that run, in the order in which they ended.
+   * Resolves with undefined if there are no such runs and the replay has reached the end of the log.
    */
   async next(written: EndPosition): Promise<number[] | undefined> {
     const { core } = this;

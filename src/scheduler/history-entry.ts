@@ -8,7 +8,10 @@ import type { RunDetails } from './run-view.js';
 
 const fields = new FieldWriter();
 
-/** Encodes an `EndedRun` (proto/history.proto) field by field. The generated codec is several times slower. */
+/**
+ * Encodes an `EndedRun` (proto/history.proto). Writes the fields directly, because the generated codec is several times
+ * slower.
+ */
 export function historyEntry(shard: number, app: string, run: RunSnapshot, details: RunDetails): Uint8Array {
   const { arguments: given, result, error, replayOf, argumentsArtifact = '', resultArtifact = '' } = details;
   const givenBytes = Math.min(given.length, historyPayloadBytesMax);
@@ -54,8 +57,9 @@ export function historyEntry(shard: number, app: string, run: RunSnapshot, detai
 }
 
 /**
- * Returns the artifact digests in a payload that is too long to be stored in full. An artifact is kept only while its
- * digest appears somewhere in a history entry, so truncating the payload must not lose the digests.
+ * If a payload is too long to be stored in full, returns the artifact digests in it, concatenated. Otherwise returns an
+ * empty string. The history protects an artifact from garbage collection only while the artifact's digest appears in an
+ * entry. So the digests must be stored even if the payload is truncated.
  */
 function digestsIfCut(payload: Uint8Array): string {
   return payload.length <= historyPayloadBytesMax

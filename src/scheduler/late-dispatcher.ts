@@ -27,7 +27,10 @@ export class LateDispatcher {
     this.#append = append;
   }
 
-  /** Sends nothing if the session or the lease ends in the meantime. */
+  /**
+   * Reads the missing data from the log, then sends the dispatch. Sends nothing if the session or the lease ends during
+   * the read.
+   */
   dispatch(session: SessionStream, effect: DispatchEffect): void {
     const { sessions, records, core } = this.#driver;
     if (sessions.find(session.id) !== session) return;
@@ -44,8 +47,8 @@ export class LateDispatcher {
           return;
         }
         session.dispatch({ ...effect, ...found, links });
-        // A cancel was sent while the arguments were being read. The worker ignored it, because the dispatch hadn't
-        // arrived yet. So send the cancel again.
+        // If the run was cancelled during the log read, the worker got the cancel before the dispatch, and ignored it.
+        // So send the cancel again.
         if (lease === 'cancelling') session.cancel(effect.token);
         session.flush();
       },

@@ -1,4 +1,7 @@
-/** Decides when to log a growing count: when it first exceeds 0, and then after each increase of `step`. */
+/**
+ * Decides when to log a growing count: when it first exceeds 0, and then whenever it has grown by at least `step` since
+ * it was last logged.
+ */
 export class Milestones {
   readonly #step: number;
   #next = 1;
@@ -7,7 +10,7 @@ export class Milestones {
     this.#step = step;
   }
 
-  /** True if `count` has reached the next milestone. */
+  /** Returns true if `count` should be logged now. In that case, also sets the next milestone. */
   reached(count: number): boolean {
     if (count < this.#next) return false;
     this.#next = count + this.#step;

@@ -1,7 +1,8 @@
 /**
- * Tells the broker's artifact garbage collector which artifacts an app's jobs and runs still reference ("name"). An
- * artifact is referenced if its digest appears as text in a record that contains arguments or a result. This covers
- * both large payloads stored as artifacts and digests that users put into their payloads.
+ * Tells the broker's artifact garbage collector which artifacts an app's jobs and runs still reference. The code calls
+ * a referenced artifact "named". An artifact is referenced if its digest appears as text in a record that contains
+ * arguments or a result. This covers both large payloads stored as artifacts and digests that users put into their
+ * payloads.
  */
 import { namedArtifactsMax } from '../base/artifact-limits.js';
 import { digestAt, digestBytes, digestsIn, hexOf } from '../base/digest.js';
@@ -28,8 +29,8 @@ export function answerNamedArtifacts(
   const digests = new Uint8Array(call.payload);
   queries.whenApplied(driver, undefined, call, () => {
     const extraShards = queries.extraShards(appId);
-    // Collect all offsets synchronously. Otherwise a digest could be missed while it moves from a job to a run, or from
-    // a dead letter to its replay.
+    // Collect all offsets in one synchronous step. If the state could change in between, we could miss a digest that
+    // passes from a job to one of its runs, or from a dead letter to the run that replays it.
     namedIn(driver, driver.core.views.payloadOffsets(appId, endedSinceMs), inHistory).then(
       (found) => {
         const named = new Uint8Array(count);

@@ -10,7 +10,10 @@ import { runDetails } from './run-view.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const pageMax = 1_000;
-/** Limit for the results in one page of parts. The page must fit into the meta section of a frame. */
+/**
+ * Maximum total size of the results and errors in one page of a run's parts. The whole page must fit into the meta
+ * section of a frame.
+ */
 const pageBytesMax = metaBytesMax / 2;
 
 type Answer<Q, A> = (driver: ShardDriver, request: Q, call: ServerCall<A>, queries: QueryService) => void;

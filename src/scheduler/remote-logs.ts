@@ -15,8 +15,8 @@ import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 const pauseMs = 500;
 /**
- * How long a client's request may wait for a leader election. Keep this below 2 s, after which the client tries another
- * scheduler.
+ * How long a client's request is held while the brokers elect a leader. Keep this below 2 s, because after 2 s the
+ * client tries another scheduler.
  */
 const electionMs = 1_500;
 
@@ -31,7 +31,9 @@ export class RemoteLogs implements SchedulerDeps {
     this.#clients = clients;
   }
 
-  /** Retries until a broker answers or `close` is called. */
+  /**
+   * Creates the topic unless it exists, and returns its metadata. Retries until a broker answers or `close` is called.
+   */
   async ensureTopic(name: string, partitions: number, config?: TopicConfig): Promise<TopicMetadata> {
     for (;;) {
       try {

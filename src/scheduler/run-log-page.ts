@@ -7,10 +7,10 @@ import { taskd } from '../wire/generated/messages.js';
 type Page = taskd.ReadRunLogsResponse.$Properties;
 
 export interface PageRequest {
-  /** The key of the run's records. */
+  /** The record key under which the run's log lines are stored. */
   readonly key: Uint8Array;
   readonly offset: number;
-  /** Latest possible append time of the run's lines, or undefined if the run hasn't ended. */
+  /** Latest possible append time of the run's lines, or undefined if the run can still get more lines. */
   readonly endMs: number | undefined;
   /** How long to wait for lines if there are none yet. The wait stops early if the run ends. */
   readonly waitMs: number;
@@ -19,8 +19,12 @@ export interface PageRequest {
 }
 
 /**
- * Searches a partition of the run logs for the lines of one run, starting at `request.offset`. The page ends when it
- * reaches `logPageBytes`, after scanning `logSearchBytesMax` bytes, or at the end of the log.
+ * Reads one page of a run's log lines from a partition of the run logs, starting at `request.offset`. The page ends at
+ * the first of these points:
+ * - It contains `logPageBytes` bytes.
+ * - The search has scanned `logSearchBytesMax` bytes.
+ * - The search has scanned more than `logPastEndBytes` bytes that were appended after `request.endMs`.
+ * - The search has reached the end of the log, and has no reason to wait (see `request.waitMs`).
  */
 export function readPage(log: TaskLog, clock: Clock, request: PageRequest): Promise<Page> {
   return new Promise((resolve, reject) => {
@@ -38,7 +42,7 @@ class PageReader {
   #next: number;
   #bytes = 0;
   #searchedBytes = 0;
-  /** Size of the records that were appended after the run's end. */
+  /** Total size of the scanned records that were appended after `request.endMs`. */
   #pastBytes = 0;
   #hasWaited = false;
   #isOver = false;

@@ -16,7 +16,7 @@ const endStates = [
 ] as const;
 const bucketBounds = [...bucketsMs.map((ms) => String(ms / 1_000)), '+Inf'];
 const nameOfState = (state: taskd.RunState): string => RunState[state].toLowerCase();
-/** Uses `Object.assign`, because object spread is several times slower on Node.js 20. */
+/** Copies `labels` and adds `state`. Avoids object spread, which is several times slower on Node.js 20. */
 const withState = (labels: Record<string, string>, state: string): Record<string, string> =>
   Object.assign({}, labels, { state });
 
@@ -28,7 +28,10 @@ export function addRunMetrics(
   clock: Clock,
 ): void {
   const isExtra = (shard: number, appId: number): boolean => (apps().withId(appId)?.shard ?? shard) !== shard;
-  /** Adds a `shard` label for the extra shards of a split app, because each shard can change owner independently. */
+  /**
+   * Returns an app's labels. An extra shard of a split app also gets a `shard` label. It needs its own time series,
+   * because it can change owner independently of the app's other shards.
+   */
   const appLabels = (shard: number, appId: number): Record<string, string> => {
     const app = apps().nameOf(appId);
     return isExtra(shard, appId) ? { app, shard: String(shard) } : { app };
@@ -54,7 +57,8 @@ export function addRunMetrics(
     read: perJob(function* ({ ended }, labels) {
       for (const state of endStates) {
         const value = ended[state]!;
-        // Export successes and failures even at 0. Otherwise Prometheus would see no increase for the first such run.
+        // Export SUCCEEDED, DEAD and TIMED_OUT even while their count is 0. If a series first appeared with the value
+        // 1, Prometheus wouldn't count that as an increase.
         const isShown = value > 0 || (state !== RunState.CANCELLED && state !== RunState.REFUSED);
         if (isShown) yield { labels: withState(labels, nameOfState(state)), value };
       }
@@ -107,7 +111,7 @@ export function addRunMetrics(
     name: 'app_workers',
     help: 'Connected workers',
     kind: 'gauge',
-    // Every worker has a session with the app's home shard, so it is counted only there.
+    // Count workers only in the app's home shard (the row without a `shard` label). Every worker has a session there.
     read: perApp(({ workers }, labels) => ('shard' in labels ? [] : [{ labels, value: workers.length }])),
   });
 }

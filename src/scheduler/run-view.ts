@@ -43,8 +43,8 @@ export async function listedRunView(shard: number, app: string, run: RunSnapshot
 }
 
 /**
- * Returns a run with all fields. Some fields are read from log records. Such a field stays empty if its record is no
- * longer in the log.
+ * Returns a run with all fields, including those that must be read from the log (see `RunDetails`). Each of those stays
+ * empty if its record is no longer in the log.
  */
 export async function wholeRunView(shard: number, app: string, run: RunSnapshot, read: ReadRecord): Promise<RunView> {
   const [origin, source, cause] = await Promise.all([
@@ -126,7 +126,7 @@ function errorWithoutReport(
   }
 }
 
-/** A job, with or without its arguments. */
+/** Converts a job's snapshot to the `JobView` that clients get. Includes the arguments only if `withArguments`. */
 export function jobView(
   shard: number,
   app: string,

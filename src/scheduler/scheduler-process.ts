@@ -6,13 +6,13 @@ import type { ShardAssignment } from './shard-assignment.js';
 export interface SchedulerProcess {
   readonly nodeId: string;
   readonly address: () => Address;
-  /** The newest replay rules that every running scheduler supports. Never rejects. */
+  /** Resolves with the newest version of the replay rules that every registered scheduler supports. Never rejects. */
   readonly replayRules: () => Promise<number>;
   readonly assignment: ShardAssignment;
   readonly jobs: Pick<ClusterJobs, keyof ClusterJobs>;
-  /** See `SharedLimits.allowance`. */
+  /** Returns how many leases the owner of `shard` is allowed to grant for the app now. See `SharedLimits.allowance`. */
   readonly allowance: (shard: number, appId: number) => number;
-  /** Returns a higher number with each call. */
+  /** Returns the id for a new worker session. Each id is higher than the previous one. */
   readonly nextSessionId: () => number;
   /** Call this if a log was restored from an older copy and has lost records that were already read. */
   readonly logReplaced: () => void;

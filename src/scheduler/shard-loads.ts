@@ -16,7 +16,10 @@ export class ShardLoads {
     this.#measuredMs = clock.monotonicMs();
   }
 
-  /** Returns the load of each of `shards`, rounded so that small differences don't cause a rebalance. */
+  /**
+   * Updates and returns the load of each of `shards`. Loads are rounded to whole leases per second, so that small
+   * differences don't cause a rebalance.
+   */
   measure(shards: readonly number[]): number[] {
     const nowMs = this.#clock.monotonicMs();
     const kept = 0.5 ** ((nowMs - this.#measuredMs) / halfLifeMs);

@@ -9,7 +9,7 @@ export function beingTakenOver(shard: number): TaskdError {
   });
 }
 
-/** The shard's log can be read, but accepts no records. */
+/** The error for a shard whose log can be read, but accepts no new records. */
 export function readOnly(shard: number, reason: string): TaskdError {
   return new TaskdError(
     ErrorCode.NOT_READY,
@@ -21,7 +21,7 @@ export function readOnly(shard: number, reason: string): TaskdError {
   );
 }
 
-/** `owner`: the scheduler that owns the shard, if it is known. */
+/** The error for a shard that this scheduler doesn't own. `owner` is the address of its owner, if known. */
 export function notOwnedHere(shard: number, owner: Address | undefined): TaskdError {
   return new TaskdError(ErrorCode.NOT_OWNER, `shard ${shard} is not owned here`, {
     retry: Retry.OTHER,
@@ -29,7 +29,10 @@ export function notOwnedHere(shard: number, owner: Address | undefined): TaskdEr
   });
 }
 
-/** An operator must repair the shard's log before it can be used. `cause` says what is wrong and what to do. */
+/**
+ * The error for a shard that can't be served until an operator has repaired its log. `cause` says what is wrong and
+ * what to do.
+ */
 export function outOfService(shard: number, cause: TaskdError): TaskdError {
   return new TaskdError(ErrorCode.STORAGE_FAILED, `shard ${shard} is out of service: ${cause.message}`, { cause });
 }
@@ -44,7 +47,10 @@ export function cutOff(): TaskdError {
   return new TaskdError(ErrorCode.NOT_OWNER, message, { retry: Retry.OTHER });
 }
 
-/** This error names no owner: a stopped scheduler no longer reads the logs, so it doesn't know the current one. */
+/**
+ * The error for calls that arrive while the scheduler is stopping. It has no hint about the shard's owner: this
+ * scheduler no longer reads the logs, so it doesn't know the current owner.
+ */
 export function stopping(): TaskdError {
   return new TaskdError(ErrorCode.DRAINING, 'this scheduler is stopping; ask another one', { retry: Retry.OTHER });
 }

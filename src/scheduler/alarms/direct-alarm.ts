@@ -39,12 +39,12 @@ export class DirectAlarm {
     this.#find = find;
   }
 
-  /** The message that announced the alarm, while the alarm is active. */
+  /** The message that raised the alarm, or undefined if the alarm isn't raised now. */
   get active(): AlarmMessage | undefined {
     return this.#message?.isOver === false ? this.#message : undefined;
   }
 
-  /** Does nothing if the alarm is already started. */
+  /** Starts the periodic checks. Does nothing if they have already been started. */
   start(): void {
     if (this.#timer !== undefined) return;
     this.#timer = this.#runtime.clock.timer(checkMs, () => {

@@ -15,7 +15,10 @@ export type WatchedShard = Pick<ShardDriver, 'isCurrent' | 'isDamaged' | 'isWrit
 export class StallAlarm extends DirectAlarm {
   /** Undefined until the scheduler has found its topics. */
   #shards: readonly WatchedShard[] | undefined;
-  /** Each shard's `nextOffset` at the last check. Undefined until the shard has caught up with its log once. */
+  /**
+   * Each shard's `nextOffset` at the last check. A shard has no entry while it is loading, that is, until a check first
+   * finds it caught up with its log.
+   */
   #offsets: (number | undefined)[] = [];
   /** Total progress of all loading shards at the last check. Used only to detect whether loading has advanced. */
   #loaded = 0;
@@ -24,7 +27,7 @@ export class StallAlarm extends DirectAlarm {
     super(runtime, outlet, 'stalled', () => this.#find());
   }
 
-  /** Call this whenever the scheduler begins to read its logs from the start. */
+  /** Sets the shards to check. Call this whenever the scheduler loads its shards from scratch. */
   watch(shards: readonly WatchedShard[]): void {
     this.#shards = shards;
     this.#offsets = [];

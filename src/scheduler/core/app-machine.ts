@@ -66,8 +66,8 @@ export class AppMachine {
     app.limits = app.idempotencyKeys = undefined;
     app.calendars = new Map();
     app.isDeleted = true;
-    // Set the verdict last. Deleting a job that was never accepted stores a refusal for this offset, which must be
-    // overwritten.
+    // Set the verdict last. If one of the app's jobs was never accepted, `#jobs.deleted` above has stored a refusal
+    // under this record's offset. The AppDelete itself has succeeded, so overwrite that refusal.
     this.#state.verdicts.set(offset, { accepted: true, code: 0, message: '' });
     return true;
   }

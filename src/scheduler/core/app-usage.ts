@@ -14,7 +14,7 @@ export class AppUsage {
     this.#state = state;
   }
 
-  /** Number of unfinished runs without a lease. */
+  /** Number of unfinished runs without a lease. A lease that is granted but not yet read back counts as a lease. */
   waiting(appId: number): number {
     const app = this.#state.queues.apps.get(appId);
     if (app === undefined) return 0;
@@ -45,7 +45,10 @@ export class AppUsage {
     return logClock.nowMs + monoMs - logClock.monoMs;
   }
 
-  /** Returns the offset after the last run that was created before `timeMs`. */
+  /**
+   * Returns 1 + the highest id of any run in memory that was created before `timeMs`, or 0 if there is no such run. A
+   * run's id is its offset in the log. This covers the runs of all apps.
+   */
   offsetAt(timeMs: number): number {
     const { runs } = this.#state;
     let offset = 0;

@@ -42,8 +42,8 @@ export function savedJob({ jobs }: ShardState, job: Job): taskd.SavedJob.$Proper
 }
 
 /**
- * Restores a job and adds a reference to it, so that a deleted job isn't freed before its runs are restored. The caller
- * must release that reference.
+ * Restores a job and increments `job.references`, so that a deleted job isn't freed before its runs are restored. The
+ * caller must release that reference.
  */
 export function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.SavedJob): Job {
   const { jobs, wheel } = state;
@@ -96,7 +96,10 @@ function retainSettings({ queues, specs, runs }: ShardState, maps: IndexMaps, sa
   if (job.runPolicy !== 0) runs.policies.retain(job.runPolicy);
 }
 
-/** Copies the arguments, so that the job doesn't keep the whole checkpoint in memory. */
+/**
+ * Replaces the JobPut's arguments with a copy. The decoded arguments are a view into the checkpoint's buffer, and would
+ * keep that whole buffer in memory.
+ */
 function ownPut(saved: taskd.JobPut.$Properties): taskd.JobPut {
   const put = saved as taskd.JobPut;
   if (put.arguments.length > 0) put.arguments = new Uint8Array(put.arguments);

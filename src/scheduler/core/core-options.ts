@@ -5,9 +5,12 @@ import type { PickerSource } from './router.js';
 
 export interface ShardCoreOptions {
   readonly planner: Planner;
-  /** Number of ended runs that can still be queried; default 100,000. */
+  /** How many ended runs the shard keeps in memory for queries; default 100,000. */
   readonly endedRunsMax?: number;
-  /** Maximum number of dead letters. Only for tests, because `deadLettersMax` is a constant of the log's format. */
+  /**
+   * Maximum number of dead letters. Set this only in tests. In production, every scheduler must use the same limit, or
+   * replaying the same log would give different results. See `deadLettersMax` in dead-letters.ts.
+   */
   readonly deadLettersMax?: number;
   /**
    * Size of the cache for arguments of runs that haven't ended; default 16 MiB. Arguments that aren't in it are read

@@ -15,7 +15,9 @@ export class DecisionsInFlight {
     return this.#runs.length - this.#first;
   }
 
-  /** For a RunLeased, pass the worker session that gets the lease, and the run's ready queue. */
+  /**
+   * Adds a decision about `run`. For a RunLeased, also pass the session that gets the lease and the run's ready queue.
+   */
   add(run: number, session: Session | undefined, queue: ReadyQueue | undefined): void {
     this.#runs.push(run);
     this.#sessions.push(session);

@@ -7,12 +7,15 @@ import { Mark, type RunTable, Trait } from './run-table.js';
  * A report with OUTCOME_DETACHED moves a lease here. The run stays RUNNING, and counts towards the limits of its job,
  * key and app. The lease needs no heartbeats, and can't be lost. It ends with the next report that carries its token.
  * Normally, a worker appends that report when the external service calls back. If the run is cancelled or times out,
- * the owner appends the report instead.
+ * the shard's owner appends the report instead.
  */
 export class DetachedLeases {
   readonly #runs: RunTable;
   readonly all: RunList = new RunList();
-  /** Run-table rows of the leases that still need a timer from the owner. */
+  /**
+   * Run-table rows of the leases for which the shard's owner has yet to set a timer. The timer ends the attempt when it
+   * times out, or immediately if the run is being cancelled.
+   */
   readonly unplanned: Set<number> = new Set<number>();
 
   constructor(runs: RunTable) {
@@ -35,7 +38,10 @@ export class DetachedLeases {
     this.unplanned.delete(row);
   }
 
-  /** Call this when this process no longer owns the shard. Forgets the timers and the pending reports. */
+  /**
+   * Call this when this process no longer owns the shard. Forgets each lease's timer, and whether its report is being
+   * written. The leases themselves remain.
+   */
   drop(): void {
     const runs = this.#runs;
     for (let row = this.all.head; row !== 0; row = runs.next.get(row)) {

@@ -11,7 +11,7 @@ export class EndedRuns {
     this.#rows = new Uint32Array(Math.min(this.#max + 1, 1_024));
   }
 
-  /** How many runs there are beyond `max`. */
+  /** The number of stored runs minus `max`. Negative if there are fewer than `max`. */
   get excess(): number {
     return this.#size - this.#max;
   }

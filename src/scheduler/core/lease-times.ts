@@ -3,9 +3,9 @@
 /** A worker's leases expire this long after the scheduler last answered one of the worker's pings. */
 export const leaseMs = 10_000;
 /**
- * A scheduler that hasn't read its shard's log for this long counts as paused or cut off from the broker. Such a
- * scheduler stops answering pings, so it can't tell live workers from dead ones. It therefore suspends lease expiry.
- * The leases' timeouts restart once the log is readable again.
+ * If a shard's owner hasn't been able to read the shard's log for this long, it assumes that it was paused or is cut
+ * off from the broker. In that state it doesn't answer pings, so it can't tell live workers from dead ones. It
+ * therefore lets no lease expire. Once the log is readable again, each lease's expiry time is counted from then.
  */
 export const cutOffMs = 3_000;
 /**
@@ -14,7 +14,7 @@ export const cutOffMs = 3_000;
  */
 export const timeoutGraceMs = 15_000;
 /**
- * How long a worker may take to stop an attempt. After that, the owner ends the lease: see `#attemptTimer` in
- * decider.ts.
+ * How long a worker has to stop an attempt after the shard's owner has told it to. After that, the owner ends the lease
+ * or lets it expire: see `#attemptTimer` in decider.ts.
  */
 export const killGraceMs = 30_000;

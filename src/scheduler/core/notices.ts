@@ -6,7 +6,10 @@ import type { ShardState } from './shard-state.js';
 
 const { RecordType, RunState, Outcome } = taskd;
 
-/** Emits an effect if the applied record stands for a lost lease, a new dead letter or a skipped fire. */
+/**
+ * Call this after applying a record. Emits an effect if the record marked a lease as lost, turned a run into a dead
+ * letter, or skipped a fire.
+ */
 export function noteTrouble(
   { type, value }: StoredRecord,
   state: ShardState,
@@ -20,7 +23,8 @@ export function noteTrouble(
   let run = decidedRun;
   if (type === RecordType.FIRE_SKIPPED) {
     const { fireMs, nextFireMs, reason } = taskd.FireSkipped.decode(value!);
-    // FireSkipped is also used to correct the schedule after a clock change.
+    // After a clock change, the owner also writes a FireSkipped to move a job's next fire to an earlier time. Such a
+    // record doesn't skip a fire, so don't report it.
     if (decidedJob === undefined || (nextFireMs ?? fireMs) < fireMs) return;
     effects.add({ kind: 'skipped', appId: decidedJob.appId, job: decidedJob.name, reason });
     return;

@@ -2,7 +2,7 @@ import type { Range } from '../../wire/fields.js';
 import { noBytes } from './hot-records.js';
 
 const countMax = 4_096;
-/** Larger payloads are not cached. */
+/** A run isn't cached if its arguments and its result together are larger than this. */
 const bytesMax = 2_048;
 
 export interface RunPayloads {
@@ -25,7 +25,10 @@ export class RecentPayloads {
     return this.#size;
   }
 
-  /** `given` holds the run's arguments. The run's result is `report.subarray(start, end)`. */
+  /**
+   * Caches a run's arguments (`given`) and its result (`report.subarray(start, end)`). `cause` is the offset of the
+   * report.
+   */
   add(cause: number, given: Uint8Array, report: Uint8Array, { start, end }: Range): void {
     if (given.length + end - start > bytesMax) return;
     if (this.#size === countMax) this.#shift();

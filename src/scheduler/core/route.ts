@@ -4,27 +4,28 @@ import { pluginPrefix } from '../../wire/policy-rules.js';
 import type { ReadyQueue } from './ready-queue.js';
 
 /**
- * `consistent-hash` and plugins divide keys into this many buckets. Each bucket has its own ready queue, so a key that
- * waits for its worker doesn't hold up the other buckets.
+ * The strategy `consistent-hash` and strategies from plugins hash each run's key into one of this many buckets. Each
+ * bucket has its own ready queue, so runs that wait for a busy worker don't hold up the runs in other buckets.
  */
 const hashBuckets = 256;
 
 /** Which workers may get the runs of a ready queue, and how one of them is chosen. */
 export interface Route {
-  /** Empty for the default strategy. */
+  /** The load-balancing strategy. Empty for the default, `least-dispatched`. */
   readonly strategy: string;
   readonly tags: readonly string[];
-  /** The only worker that may get the runs, or empty. */
+  /** The id of the only worker allowed to get the runs. Empty if the runs aren't tied to one worker. */
   readonly worker: string;
   /** The preferred zone, or empty. */
   readonly zone: string;
-  /** For strategies that choose by key; otherwise 0. */
+  /** The hash bucket of the runs' keys (see `hashBuckets`). 0 if the strategy doesn't choose workers by key. */
   readonly bucket: number;
 }
 
 /**
- * Returns the route of a run, or undefined if any worker with its processor may get it. If the policy has no key, the
- * job name `job` is hashed instead. `worker`, if given, overrides `policy.worker`.
+ * Returns the route of a run, or undefined if the run uses the default strategy and asks for no particular worker, zone
+ * or tags. If the strategy is `consistent-hash` and the policy has no key, the job's name (`job`) serves as the key.
+ * `worker`, if given, overrides `policy.worker`.
  */
 export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker?: string): Route | undefined {
   if (policy === undefined) return undefined;
@@ -37,7 +38,10 @@ export function routeOf(policy: taskd.RunPolicy | undefined, job: string, worker
   return { strategy, tags: tags.toSorted(), worker, zone, bucket };
 }
 
-/** Describes what a worker needs to serve a queue, for example "a processor send and the tag gpu". */
+/**
+ * Describes what a worker needs to serve a queue. For a processor named `send` and a tag `gpu`, the text is "a
+ * processor send and the tag gpu".
+ */
 export function needsText({ processor, route }: ReadyQueue): string {
   const tags = route?.tags.map((tag) => ` and the tag ${tag}`).join('') ?? '';
   return `a processor ${processor}${tags}${route?.worker ? ` and the id ${route.worker}` : ''}`;

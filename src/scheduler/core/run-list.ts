@@ -15,7 +15,10 @@ export class RunList {
     this.size++;
   }
 
-  /** Inserts the run before the first run with a higher id. Looks at no more than `stepsMax` runs. */
+  /**
+   * Inserts the run before the first run with a higher id. If none of the first `stepsMax` runs has a higher id,
+   * inserts it right after those runs.
+   */
   insertById(runs: RunTable, row: number, stepsMax: number): void {
     const id = runs.id.get(row);
     let next = this.head;

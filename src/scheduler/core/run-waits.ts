@@ -19,8 +19,8 @@ export class RunWaits {
 
   /**
    * Call this when this process acquires the shard. Arms a timer for the remainder of each wait. `logMs` is the append
-   * time of the Acquire record. Every wait began before that record was written. So a start time after `logMs` means
-   * that the clock was set back. Such a wait starts over.
+   * time of the Acquire record. Every wait began before that record was written. If a wait's recorded start is
+   * nevertheless later than `logMs`, the wall clock must have been set back. The run then waits its full delay again.
    */
   activate(monoMs: number, logMs: number): void {
     const runs = this.#runs;

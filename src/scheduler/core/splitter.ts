@@ -6,13 +6,18 @@ import type { ShardState } from './shard-state.js';
 
 const { RecordType, RunState } = taskd;
 
-/** A part of a broadcast fails if it is READY and its worker has been disconnected for this long. */
+/**
+ * A broadcast has one part for each worker. A part fails if it is still READY after its worker has been disconnected
+ * for this long.
+ */
 export const workerGoneMs = 30_000;
 const checkMs = 1_000;
 
-/** Receives decisions on behalf of the `Decider`. `isLast` is false if the next record is about the same run. */
+/** Collects the records that the `Splitter` decides to write. The `Decider` implements this interface. */
 export interface RunDecisions {
+  /** Number of records that can still be added in this call of `decide`. */
   readonly room: number;
+  /** Adds a record about the run in `row`. Pass false for `isLast` if the next record is about the same run. */
   add(row: number, type: number, value: Uint8Array, isLast: boolean): void;
 }
 
@@ -72,7 +77,10 @@ export class Splitter {
     decisions.add(row, RecordType.RUN_SPLIT, taskd.RunSplit.encode(message).finish(), true);
   }
 
-  /** Ends the parts of broadcasts whose workers are gone. Otherwise their parents would wait forever. */
+  /**
+   * Refuses each READY part of a broadcast whose worker has been disconnected for `workerGoneMs`. Otherwise the parent
+   * run would wait forever.
+   */
   #refuseOrphans(decisions: RunDecisions, monoMs: number): void {
     const { runs, queues, relations, ownership } = this.#state;
     this.#checkedMs = monoMs;

@@ -32,7 +32,10 @@ export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: num
 /** Size limit for an encoded policy. Every valid policy is smaller. */
 export const policyBytesMax = 8_192;
 
-/** Like `submitProblem`, but for the policy and idempotency fields (added in replay rules `replayRulesPolicies`). */
+/**
+ * Like `submitProblem`, but checks the policy and idempotency fields. These fields exist since version
+ * `replayRulesPolicies` of the replay rules.
+ */
 export function keysProblem({ policy, idempotencyKey, idempotencyMs }: SubmitFields): string {
   if (policy.end - policy.start > policyBytesMax) return `the policy has more than ${policyBytesMax} bytes`;
   if (idempotencyKey.end - idempotencyKey.start > runKeyBytesMax) {

@@ -2,7 +2,10 @@ import type { Verdict } from './snapshots.js';
 
 const verdictsMax = 10_000;
 
-/** Remembers whether recent job changes were accepted or refused, for waiting clients. Keyed by log offset. */
+/**
+ * Remembers whether recent changes, for example to a job or an app, were accepted or refused, so that the clients that
+ * made them can look up the outcome. Keyed by the offset of the change's record.
+ */
 export class Verdicts {
   readonly #verdicts: Map<number, Verdict> = new Map<number, Verdict>();
 

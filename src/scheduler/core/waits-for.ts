@@ -65,7 +65,10 @@ function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: 
   return `a free slot at ${where}; ${queue.size} runs are ready for ${queue.processor}`;
 }
 
-/** Explains why a job makes no progress, if its settings are the cause. Otherwise returns an empty string. */
+/**
+ * Explains why a job makes no progress, if the cause is its current settings or the former settings that one of its
+ * runs still has. Otherwise returns an empty string.
+ */
 export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   const { runs, queues, relations } = state;
   const { calendars, everyMs, endMs } = job.policy;
@@ -74,7 +77,8 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
     return 'its calendars exclude all times of its schedule: change them, or the schedule';
   }
   // A run keeps the settings that it was created with, even after its job changes. So check whether the job's current
-  // run (`job.turn`) predates the last change, and is stuck because of its old settings.
+  // run predates the last change, and is stuck because of its old settings. `job.turn` (that run's id) and
+  // `job.version` are both log offsets, so comparing them shows which came first.
   const turn = job.turn < 0 || job.turn > job.version ? 0 : runs.find(job.turn);
   if (turn === 0) return '';
   const parts = runs.hasTrait(turn, Trait.PARENT) ? relations.groups.get(turn)?.parts : undefined;

@@ -25,7 +25,7 @@ export class WorkerHeartbeats {
     this.#renew(this.#listed(value), monoMs);
   }
 
-  /** Renews all of the worker's leases in this app. */
+  /** Handles a heartbeat from a worker's watchdog thread: renews all of that worker's leases in the app `appId`. */
   heard(appId: number, workerId: string, incarnation: number, monoMs: number): void {
     const rows = this.#leasesOf(workerId, incarnation).filter((row) => this.#appOf(row) === appId);
     this.#renew(rows, monoMs);
@@ -57,7 +57,7 @@ export class WorkerHeartbeats {
     return this.#leasesOf(message.workerId, message.incarnation).filter((row) => listed.has(lease.get(row)));
   }
 
-  /** Returns the rows of all runs that are leased to a worker. */
+  /** Returns the run-table rows of all runs that are leased to this incarnation of the worker. */
   #leasesOf(workerId: string, incarnation: number): number[] {
     const { runs, workers } = this.#state;
     const name = new TextEncoder().encode(workerId);

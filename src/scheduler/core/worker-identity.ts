@@ -10,15 +10,15 @@ export interface WorkerIdentity {
   readonly bytes: Uint8Array;
   readonly incarnation: number;
   /**
-   * This worker's leases that aren't attached to a session. This happens, for example, when the shard has moved to a
-   * new scheduler and the worker hasn't reconnected yet.
+   * This worker's leases that aren't attached to a session. For example, leases are in this list after the shard has
+   * moved to a new scheduler, until the worker reconnects and claims them.
    */
   readonly unclaimed: RunList;
 }
 
 const fromUtf8 = new TextDecoder();
 
-/** An identity exists as long as a run or a session refers to it. */
+/** Creates an empty table of worker identities. An identity stays in it as long as a run or a session refers to it. */
 export function workerIdentities(): ByteInterner<WorkerIdentity> {
   return new ByteInterner((bytes, incarnation) => ({
     workerId: fromUtf8.decode(bytes),
