@@ -5,7 +5,8 @@ import { crc32 as zlibCrc32 } from 'node:zlib';
  * `crc32(b, crc32(a))` equals `crc32(a ++ b)`. Returns an unsigned 32-bit integer.
  */
 export function crc32(bytes: Uint8Array, seed = 0): number {
-  return zlibCrc32(bytes, seed);
+  // For some empty arrays, zlib.crc32 returns 0 instead of the seed.
+  return bytes.length === 0 ? seed : zlibCrc32(bytes, seed);
 }
 
 /** Up to this many bytes, a table in JavaScript is faster than a call into zlib. */

@@ -18,3 +18,7 @@ t.test('`crc32Range` returns the CRC of the bytes in the range', (t) => {
   );
   t.end();
 });
+
+t.test('no bytes leave the seed as it is', async (t) => {
+  t.equal(crc32(new TextEncoder().encode(''), 123), 123);
+});
