@@ -1,6 +1,6 @@
 /**
  * Checks option values at run time, because callers in plain JavaScript have no type checks. Without these checks, the
- * string "false" would count as true, and a time in seconds would mean an instant in January 1970.
+ * string "false" would count as true, and a Unix timestamp in seconds would be read as a date in January 1970.
  */
 import { ErrorCode, TaskdError } from './errors.js';
 import { shown } from './options.js';

@@ -30,7 +30,7 @@ export interface NameServerView {
   readonly instances: number;
   readonly watchers: number;
   readonly overrides: number;
-  /** Maximum age of this name server's data, or 0 if it is up to date. */
+  /** Upper bound on how stale this name server's data is. 0 if the data is up to date. */
   readonly staleMs: number;
   readonly owners: readonly OwnerView[];
   readonly peers: readonly { readonly address: string; readonly nodeId: string; readonly isConnected: boolean }[];

@@ -14,8 +14,8 @@
  *
  * If the older broker was replaced, it stops. Otherwise the newer broker stops.
  *
- * They never both stop. They agree on which is newer, because they compare the same two start times. The newer broker
- * stops only before it has reached the stage at which it replaces the older one. The older broker stops only after the
+ * They never both stop. They agree on which is newer, because they compare the same two start times. Once the newer
+ * broker reaches the stage at which it replaces the older one, it never gives way. The older broker stops only after the
  * newer one has published that stage. And a broker never returns to an earlier stage.
  */
 import type { Instance } from '../discovery/instance.js';

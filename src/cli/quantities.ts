@@ -51,7 +51,8 @@ function toMs(text: string): number {
     }
   }
   const ms = parts.reduce((sum, [amount, unit]) => sum + Number(amount) * durationUnits[unit]![0], 0);
-  if (Math.abs(ms - Math.round(ms)) > 1e-6 + 4 * Number.EPSILON * ms) throw new InvalidArgumentError('it is finer than a millisecond.');
+  if (Math.abs(ms - Math.round(ms)) > 1e-6 + 4 * Number.EPSILON * ms)
+    throw new InvalidArgumentError('it is finer than a millisecond.');
   return Math.round(ms);
 }
 

@@ -104,8 +104,8 @@ export class LogAppender {
   }
 
   /**
-   * Returns the contents of the next Kafka batch: one `NewBatch` for each of the first appends in the queue. If the
-   * first append is too large for one Kafka batch, returns only its next part.
+   * Selects as many appends from the front of the queue as fit in one Kafka batch, and returns the `NewBatch` of each.
+   * If the first append is too large for one Kafka batch, returns only its next part.
    */
   #nextBatches(): NewBatch[] {
     const batches: NewBatch[] = [];

@@ -143,8 +143,8 @@ export class RpcConnection implements OwnConnection {
   }
 
   /**
-   * Like `send`, but passes the request to the operating system before this method returns. The request is sent even if
-   * this process ends immediately afterwards.
+   * Like `send`, but passes the request to the operating system before this method returns. Unless the socket's send
+   * buffer is full, the request is sent even if this process ends immediately afterwards.
    */
   sendNow<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn): void {
     this.#channel.urgently(() => this.send(method, request));

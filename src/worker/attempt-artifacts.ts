@@ -21,7 +21,7 @@ export interface PayloadStore {
 
 export class AttemptArtifacts {
   /**
-   * True if results can be stored as artifacts. That requires a shard that accepts reports which refer to an artifact.
+   * True if the shard accepts an artifact as the result in a report. Schedulers of older releases don't.
    */
   mayStore = false;
   readonly #store: PayloadStore;
@@ -67,10 +67,10 @@ export class AttemptArtifacts {
   }
 
   /**
-   * Runs the transfer `work`, and retries it as long as the attempt is running:
-   * - if the artifact server is unavailable, so that an outage doesn't use up one of the run's attempts;
-   * - if the quota is used up or the disk is full, because a new attempt would run the processor again and then fail in
-   *   the same way. These retries end at `attempt.deadline`.
+   * Runs the transfer `work`. While the attempt is running, two kinds of failure are retried:
+   * - The artifact server is unavailable. An outage shouldn't use up one of the run's attempts.
+   * - The quota is used up or the disk is full. A new attempt would run the processor again and fail in the same way.
+   *   These retries end at `attempt.deadline`.
    *
    * Logs the first failure, and logs again whenever the cause switches between these two kinds.
    */

@@ -52,7 +52,7 @@ function checkAttempt(rule: RetryRule, error: Error, attempt: number): void {
   const forCopy = decideRetry(rule, errorFromCopy(copyOfError(error)), run);
   if (kindOf(forCopy) === kindOf(decision)) return;
   throw new Error(
-    `the retry rule returned ${kindOf(decision)}, but ${kindOf(forCopy)} for the same error from a thread or ` +
+    `the retry rule returned ${kindOf(decision)} for an error, but returned ${kindOf(forCopy)} for the same error from a thread or ` +
       "process: use the error's name, message, code or other simple fields, not its class",
   );
 }

@@ -131,7 +131,7 @@ t.test('doctor: listen drops are told apart by cause and by time', async (t) => 
   t.match(overflow.found, '512 at port 80');
   t.equal(overflow.commands, undefined, 'a larger somaxconn would not help');
   expect(t, 'listen-drops', counters(0, 3), 'fix', '3 drops in 5s, although no accept queue overflowed');
-  expect(t, 'listen-drops', counters(0, 0), 'note', 'only in the past: 60 drops since boot, including 50 overflows');
+  expect(t, 'listen-drops', counters(0, 0), 'note', 'before this check: 60 drops since boot, including 50 overflows');
 });
 
 t.test('doctor: TIME_WAIT is counted by owner', async (t) => {
@@ -148,7 +148,7 @@ t.test('doctor: TIME_WAIT is counted by owner', async (t) => {
   t.match(expect(t, 'time-wait', { sockets: sockets(1_001, { localPort: 7_400 }) }, 'note', '1,001').inspect, ':7400');
   expect(t, 'time-wait', { sockets: sockets(13_108) }, 'fix', 'the limit is 16,384');
   expect(t, 'time-wait', { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 2 } } }, 'fix', 'full 2 times');
-  expect(t, 'time-wait', { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 0 } } }, 'note', 'in the past');
+  expect(t, 'time-wait', { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 0 } } }, 'note', 'before this check');
 });
 
 t.test('doctor: outgoing connections use up ports per destination', async (t) => {
@@ -308,7 +308,7 @@ t.test('doctor: the task limit of a cgroup', async (t) => {
   const folder = '/sys/fs/cgroup/user.slice/user-1000.slice/user@1000.service/app.slice/taskd.service';
   t.same(expect(t, 'cgroup-pids', pids({ max: 50, folder }), 'fix', '50').commands, [`echo 512 > ${folder}/pids.max`]);
   expect(t, 'cgroup-pids', pids({ refused: { total: 2, recent: 2 } }), 'fix', '2 refused in 5s');
-  expect(t, 'cgroup-pids', pids({ refused: { total: 2, recent: 0 } }), 'note', 'in the past');
+  expect(t, 'cgroup-pids', pids({ refused: { total: 2, recent: 0 } }), 'note', 'before this check');
 });
 
 t.test('doctor: the report explains problems and prints them last', async (t) => {

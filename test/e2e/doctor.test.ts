@@ -213,7 +213,7 @@ testIf(namespaces, 'finds real listen drops, and tells them from past ones', asy
   const dropping = await underLoad();
   t.match(dropping, { status: 'fix', found: /overflows? of an accept queue.* at taskd's port 23400.*at most 4$/ });
   namespace.apply(dropping);
-  t.match(await underLoad(), { status: 'note', found: /^none .* only in the past: \d+ drops since boot/ });
+  t.match(await underLoad(), { status: 'note', found: /^none .* before this check: \d+ drops since boot/ });
 });
 
 /** A script that opens and closes 80 connections, one after the other. `closer` sends the first FIN. */

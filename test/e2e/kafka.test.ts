@@ -88,7 +88,10 @@ async function testRefusals(t: Test, { kafka, secure }: Awaited<ReturnType<typeo
     await refusal(secure('login', 'scram-sha-256', 'right')),
     /does not offer SCRAM-SHA-256 on this port, but PLAIN, SCRAM-SHA-512/,
   );
-  t.match(await refusal(secure('login', 'plain', 'right').replace(/ca=.*/, 'tls=true')), /failed certificate verification.*ca=/);
+  t.match(
+    await refusal(secure('login', 'plain', 'right').replace(/ca=.*/, 'tls=true')),
+    /failed certificate verification.*ca=/,
+  );
   t.match(await refusal(`kafka://localhost:${kafka.ports['SECURE']}`), /needs tls=true or sasl=/);
   t.match(await refusal(`kafka://127.0.0.1:${await freePort()}`), /can't be reached \(ECONNREFUSED\)/);
   t.match(

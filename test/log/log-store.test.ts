@@ -161,7 +161,12 @@ t.test('a folder with a newer format or another cluster id is refused', async (t
   await (await LogStore.open(runtime, folder, { clusterId: 'one' })).close();
   await refused(t, folder, ErrorCode.CONFLICT, /belongs to cluster one, not to two/, { clusterId: 'two' });
   writeFileSync(join(folder, 'meta'), 'taskd data folder\nformat 2\nwho knows\n');
-  await refused(t, folder, ErrorCode.UNSUPPORTED_VERSION, /data format 2, but this taskd reads format 1; run the taskd/);
+  await refused(
+    t,
+    folder,
+    ErrorCode.UNSUPPORTED_VERSION,
+    /data format 2, but this taskd reads format 1; run the taskd/,
+  );
 });
 
 t.test('a folder with a damaged or missing state journal is refused', async (t) => {

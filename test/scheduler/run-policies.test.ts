@@ -55,7 +55,7 @@ for (const whose of ['key', 'app']) {
         ),
       );
       await elapse(12_000);
-      t.match((await client.runs.get(runs.at(-1)!.id)).waitsFor, /^the rate of .*3 per 10 s/);
+      t.match((await client.runs.get(runs.at(-1)!.id)).waitsFor, /^the rate (?:limit )?of .*3 per 10 s/);
       await outage(500);
       await client.runs.result(runs.at(-1)!.id);
       t.same(

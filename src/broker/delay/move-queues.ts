@@ -16,7 +16,7 @@ interface Queue<T> {
 const batchRecordsMax = 8_192;
 const batchBytesMax = 1024 * 1024;
 /**
- * Limits on the records and bytes in one `MoveQueues`, which belongs to one cursor (reader) of a `LevelMover`. A cursor
+ * Maximum records and bytes that one reader (*cursor*) of a `LevelMover` may queue. A cursor
  * always reads whole batches, so it may exceed the limits by one batch. The limits are low because a broker has about a
  * hundred cursors.
  */

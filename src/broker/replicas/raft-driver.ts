@@ -55,9 +55,9 @@ export class RaftDriver {
   readonly #events: DriverEvents;
   readonly #boot: number;
   /**
-   * By follower: its latest *boot* id, and the number assigned to that id. A boot id is random, and identifies one
-   * start of the follower's replica. Messages carry the id, but the Raft core needs a number that grows with each
-   * start.
+   * Maps each follower to its latest *boot* id, and to a counter that grows whenever that id changes. A boot id is
+   * random, and identifies one start of the follower's replica. Messages carry the id, but the Raft core needs a number
+   * that grows with each start.
    */
   readonly #boots = new Map<number, { readonly id: number; readonly number: number }>();
   readonly #controlBatches = new WeakMap<BatchEntry, Uint8Array>();

@@ -106,7 +106,7 @@ const timeWait: Check = {
     if (limit !== undefined && total >= 0.8 * limit) return fix(found, { ...raise, ...cause });
     if (isOwnHigh) return note(found, cause);
     if (skipped.total === 0) return ok(found);
-    return note(`${found}; only in the past: the table was full ${counted(skipped.total, 'time')} since boot`);
+    return note(`${found}; before this check: the table was full ${counted(skipped.total, 'time')} since boot`);
   },
 };
 

@@ -126,7 +126,7 @@ const listenDrops: Check = {
     }
     if (drops.total === 0 && overflows.total === 0) return ok(`none ${during}, and none since boot`);
     const history = `${counted(drops.total, 'drop')} since boot, including ${counted(overflows.total, 'overflow')}`;
-    return note(`none ${during}; only in the past: ${history}`, {
+    return note(`none ${during}; before this check: ${history}`, {
       advice: 'Nothing is being dropped now. If clients have trouble connecting, run this command again at that time.',
     });
   },

@@ -14,8 +14,8 @@ const otherFiles = 4_000;
  */
 const unsynchronisedMs = 16_000;
 /**
- * Number of tasks (threads and processes) that must remain free below a cgroup's limit. Without --pid, the tasks in use
- * include the doctor's own threads, which stand in for those of taskd.
+ * Number of tasks (threads and processes) that must remain free below a cgroup's limit. Without --pid, the doctor's own
+ * threads count as in use. They approximate the threads that taskd will need, so this margin doesn't include those.
  */
 const spareTasks = 32;
 
@@ -153,7 +153,7 @@ function checkMemory(level: MemoryCgroup, { memoryBytes, sampleMs }: Load): Resu
     return fix(`${found}; ${counted(oomKills.recent, 'OOM kill')} in ${duration(sampleMs)}`, remedy);
   if (limit < memoryBytes) return fix(found, remedy);
   if (isFull) return fix(`${found}; over 90% is in use`, remedy);
-  if (oomKills.total > 0) return note(`${found}; only in the past: ${counted(oomKills.total, 'OOM kill')}`, remedy);
+  if (oomKills.total > 0) return note(`${found}; before this check: ${counted(oomKills.total, 'OOM kill')}`, remedy);
   return ok(found);
 }
 
@@ -192,7 +192,9 @@ function checkPids(level: PidsCgroup, { sampleMs }: Load): Result {
   const remedy = setLimits(level, `TasksMax=${wanted}`, { 'pids.max': wanted }, flag);
   if (refused.recent > 0) return fix(`${found}; ${count(refused.recent)} refused in ${duration(sampleMs)}`, remedy);
   if (max - (current ?? 0) < spareTasks) return fix(`${found}; ${spareTasks} should stay free`, remedy);
-  return refused.total > 0 ? note(`${found}; only in the past: ${count(refused.total)} refused`, remedy) : ok(found);
+  return refused.total > 0
+    ? note(`${found}; before this check: ${count(refused.total)} new tasks were refused`, remedy)
+    : ok(found);
 }
 
 const cgroupChecks: readonly Check[] = [

@@ -104,8 +104,9 @@ function append(log: PartitionLog, { baseOffset, records, batchClass, appendTime
     );
   }
   if (!records.every((record) => builder.append(record))) {
-    const limit = `taskd's own log allows ${batchRecordsMax} records and ${recordBatchBytesMax} bytes in a batch`;
-    const remedy = "Kafka's records are unchanged: check whether another program has written to the topic";
+    const limit = `taskd's own log allows at most ${batchRecordsMax} records and ${recordBatchBytesMax} bytes in a batch`;
+    const remedy =
+      'Check whether another program has written to the Kafka topic. The move has changed nothing in Kafka';
     throw new TaskdError(
       ErrorCode.TOO_LARGE,
       `the batch at offset ${baseOffset} is too large, because ${limit}. ${remedy}`,

@@ -51,15 +51,16 @@ function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: 
   if (serving.length === 0) return `a worker with ${needsText(queue)}; none is connected`;
   const { app } = queue;
   const limit = app.limitReached(logClock.nowMs);
-  if (limit === 'concurrency') return `the concurrency of its app, ${app.limits!.concurrency} at a time`;
-  if (limit === 'rate') return `the rate of its app, ${rateText(app.limits!.rate as taskd.Rate)}`;
-  if (isSuspect(runs, row)) return `an idle worker: it has lost ${runs.lost.get(row)} workers, so it is tried alone`;
+  if (limit === 'concurrency') return `its app's concurrency limit, ${app.limits!.concurrency} at a time`;
+  if (limit === 'rate') return `the rate limit of its app, ${rateText(app.limits!.rate as taskd.Rate)}`;
+  if (isSuspect(runs, row))
+    return `an idle worker: this run has lost its worker ${runs.lost.get(row)} times and may be the cause, so it must run alone`;
   if (serving.every(({ isReserved, isAlone }) => isReserved || isAlone)) {
-    return 'a worker that is set aside for a run suspected of crashing workers';
+    return 'a free worker; all matching workers are reserved for runs suspected of crashing workers';
   }
   if (serving.every(({ stall }) => stall !== undefined))
     return 'a worker whose event loop is not blocked by a processor';
-  if (router.problem(queue) !== '') return `its strategy: ${router.problem(queue)}`;
+  if (router.problem(queue) !== '') return `a worker, but its strategy can't choose one: ${router.problem(queue)}`;
   const chosen = router.sticky(queue, monoMs)?.info.workerId;
   const where = chosen === undefined ? `one of ${serving.length} workers` : `worker ${chosen}`;
   return `a free slot at ${where}; ${queue.size} runs are ready for ${queue.processor}`;
