@@ -33,6 +33,7 @@ Exit codes: 0 stopped normally, 1 failed, 2 invalid flag or variable, 8 data fol
  * settings with `repeats`, whose values are joined.
  */
 const lists: ReadonlySet<string> = new Set([
+  '--brokers',
   '--role',
   '--name-servers',
   '--produce-quota',

@@ -33,6 +33,8 @@ export function parseFormat(text: string): (record: ConsumerRecord) => Uint8Arra
     }
     if (field !== undefined) parts.push(field);
     else if (pair === '\\n' || pair === '\\t') parts.push(pair === '\\n' ? '\n' : '\t');
+    // Join literal text, because an emoji consists of two UTF-16 units that can't be encoded separately.
+    else if (typeof parts.at(-1) === 'string') parts.push(`${parts.pop()}${pair[0]}`);
     else parts.push(pair[0]!);
     at += field !== undefined || pair === '\\n' || pair === '\\t' ? 2 : 1;
   }

@@ -31,6 +31,7 @@ export function RunPage({ id, place }: { id: string; place: Place }): VNode {
  * another run, or if the run has parts but no job.
  */
 function canRunAgain(run: Run): boolean {
+  if (run.warning !== undefined && run.arguments === null) return false;
   if (run.part !== undefined || (run.parts !== undefined && run.job === null)) return false;
   return run.argumentsBytes === undefined && (run.argumentsBase64 === undefined || run.arguments === null);
 }

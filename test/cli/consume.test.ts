@@ -161,6 +161,7 @@ t.test('a record is printed by a format, as its value or as JSON', async (t) => 
   });
   const line = Buffer.from(parseFormat('%t/%p:%o %k=%v [%h] %T 100%%\\n')(record));
   t.equal(line.toString(), 'orders/1:7 k=a\tb\u001b[31m\nc [n=v] 2030-01-01T00:00:00.000Z 100%\n');
+  t.equal(Buffer.from(parseFormat('📦 %k')(record)).toString(), '📦 k');
   const printed = (width?: number): string => {
     let out = '';
     const sink = { out: (text: string | Uint8Array) => void (out += text), err: () => {} };

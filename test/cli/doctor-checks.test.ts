@@ -148,7 +148,13 @@ t.test('doctor: TIME_WAIT is counted by owner', async (t) => {
   t.match(expect(t, 'time-wait', { sockets: sockets(1_001, { localPort: 7_400 }) }, 'note', '1,001').inspect, ':7400');
   expect(t, 'time-wait', { sockets: sockets(13_108) }, 'fix', 'the limit is 16,384');
   expect(t, 'time-wait', { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 2 } } }, 'fix', 'full 2 times');
-  expect(t, 'time-wait', { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 0 } } }, 'note', 'before this check');
+  expect(
+    t,
+    'time-wait',
+    { tcpCounters: { TCPTimeWaitOverflow: { total: 5, recent: 0 } } },
+    'note',
+    'before this check',
+  );
 });
 
 t.test('doctor: outgoing connections use up ports per destination', async (t) => {
@@ -277,7 +283,7 @@ t.test('doctor: the memory limit of a cgroup', async (t) => {
     'systemctl set-property system.slice MemoryMax=400M',
   ]);
   commands(memory({ oomKills: { total: 3, recent: 1 } }), '1 OOM kill in 5s');
-  expect(t, 'cgroup-memory', memory({ oomKills: { total: 3, recent: 0 } }), 'note', 'in the past: 3 OOM kills');
+  expect(t, 'cgroup-memory', memory({ oomKills: { total: 3, recent: 0 } }), 'note', 'before this check: 3 OOM kills');
 });
 
 t.test('doctor: the CPU quota of a cgroup', async (t) => {

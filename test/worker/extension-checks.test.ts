@@ -59,7 +59,10 @@ t.test('checkRetryRule', async (t) => {
     [() => -1, /returned -1: .* false for no retry/],
     [async () => 5, /must not be async/],
     [(_error, { attempt }) => [10, 20][attempt - 1]! * 2, /returned NaN.*attempt 3/],
-    [(error) => (error instanceof Gone ? false : 5), /returned false, but a delay for the same error from a thread/],
+    [
+      (error) => (error instanceof Gone ? false : 5),
+      /returned false for an error, but returned a delay for the same error from a thread/,
+    ],
   ];
   for (const [rule, message] of wrong) {
     t.throws(() => checkRetryRule(rule as RetryRule, { errors: [new Gone()] }), { codeName: 'INVALID', message });
