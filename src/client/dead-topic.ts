@@ -30,7 +30,7 @@ const filterNames: OptionNames<DeadFilter> = { topic: true, ids: true, error: tr
  */
 export function checkFilter(filter: DeadFilter): void {
   checkOptions(filter, 'the dead-letter filter', filterNames, { id: 'write ids: [id]' });
-  const { ids, topic, error, sinceMs, beforeMs } = filter;
+  const { ids, topic, error } = filter;
   if (ids !== undefined && !Array.isArray(ids)) {
     throw new TaskdError(ErrorCode.INVALID, `ids is ${shown(ids)}: give an array of ids`);
   }
@@ -38,8 +38,18 @@ export function checkFilter(filter: DeadFilter): void {
     if (text === undefined || typeof text === 'string') continue;
     throw new TaskdError(ErrorCode.INVALID, `${name} is ${shown(text)}: give a string`);
   }
-  if (sinceMs !== undefined) instantMs(sinceMs, 'sinceMs');
-  if (beforeMs !== undefined && beforeMs !== Number.POSITIVE_INFINITY) instantMs(beforeMs, 'beforeMs');
+  periodOf(filter);
+}
+
+/** Returns the filter's times as numbers. Callers in plain JavaScript may give dates. */
+function periodOf({ sinceMs = 0, beforeMs = Number.POSITIVE_INFINITY }: DeadFilter): {
+  sinceMs: number;
+  beforeMs: number;
+} {
+  return {
+    sinceMs: instantMs(sinceMs, 'sinceMs'),
+    beforeMs: beforeMs === Number.POSITIVE_INFINITY ? beforeMs : instantMs(beforeMs, 'beforeMs'),
+  };
 }
 
 /**
@@ -107,7 +117,8 @@ export class DeadTopic {
 }
 
 function matches(dead: DeadRecord, filter: DeadFilter, ids: ReadonlySet<string> | undefined): boolean {
-  const { topic, error, sinceMs = 0, beforeMs = Number.POSITIVE_INFINITY } = filter;
+  const { topic, error } = filter;
+  const { sinceMs, beforeMs } = periodOf(filter);
   if (ids !== undefined && !ids.has(dead.id)) return false;
   if (topic !== undefined && dead.topic !== topic) return false;
   if (error !== undefined && !dead.lastError.includes(error)) return false;

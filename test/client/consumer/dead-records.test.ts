@@ -149,6 +149,7 @@ t.test('purged dead letters are no longer listed', async (t) => {
   await rig.send('bad 1', 'bad 2');
   const list = await letters(rig, 2);
   t.equal((await rig.dead.purge(group, {}, { dryRun: true })).length, 2);
+  t.equal((await rig.dead.list(group, { sinceMs: new Date(0) as never })).length, 2, 'a Date is a time too');
   const filter = { error: 'bad 1' };
   const purging = rig.dead.purge(group, filter);
   filter.error = 'bad';
