@@ -25,15 +25,21 @@ interface Measured {
 /** Adds the metrics of a broker's topics, logs and quotas. */
 export function addBrokerMetrics(metrics: MetricSet, measured: Measured): void {
   const { store, partitions, cluster, produce, fetch, delay, scrub, produceQuota, fetchQuota } = measured;
-  const sum = (read: (partition: { recordsAppended: number; bytesAppended: number; duplicates: number }) => number) => {
-    let total = 0;
-    for (const partition of partitions.all()) total += read(partition);
-    return total;
-  };
-  metrics.counter('broker_records_appended_total', 'Records appended to logs', () => sum((p) => p.recordsAppended));
-  metrics.counter('broker_bytes_appended_total', 'Bytes of batches appended', () => sum((p) => p.bytesAppended));
-  metrics.counter('broker_duplicates_total', 'Duplicate batches, which were not appended again', () =>
-    sum((p) => p.duplicates),
+
+  metrics.counter(
+    'broker_records_appended_total',
+    'Records appended to logs',
+    partitions.counter((p) => p.recordsAppended),
+  );
+  metrics.counter(
+    'broker_bytes_appended_total',
+    'Bytes of batches appended',
+    partitions.counter((p) => p.bytesAppended),
+  );
+  metrics.counter(
+    'broker_duplicates_total',
+    'Duplicate batches, which were not appended again',
+    partitions.counter((p) => p.duplicates),
   );
   metrics.counter('broker_produce_refused_total', 'Produce requests refused', () => produce.refused);
   addLogMetrics(metrics, store, partitions, scrub);
@@ -75,7 +81,7 @@ export function addBrokerMetrics(metrics: MetricSet, measured: Measured): void {
   metrics.gauge('broker_fetches_waiting', 'Fetches waiting for data', () => fetch.waiting);
   metrics.gauge(
     'broker_fetch_lent_bytes',
-    'Bytes from the in-memory part of the logs that are queued for sending (upper bound)',
+    'Bytes of queued fetch answers that share memory with log buffers (upper bound)',
     () => fetch.lentBytes,
   );
   metrics.gauge(

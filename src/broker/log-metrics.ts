@@ -19,12 +19,20 @@ export function addLogMetrics(metrics: MetricSet, store: LogStore, partitions: P
   const { space } = store;
   metrics.gauge('log_bytes', 'Bytes of batches in all logs', () => sum((stats) => stats.bytes));
   metrics.gauge('log_segments', 'Segment files of all logs', () => sum((stats) => stats.segments));
-  metrics.counter('log_segments_removed_total', 'Segments deleted by retention and trims', () =>
-    sum((stats) => stats.segmentsRemoved),
+  metrics.counter(
+    'log_segments_removed_total',
+    'Segments deleted by retention and trims',
+    partitions.counter(({ log }) => log.keeper.stats.segmentsRemoved),
   );
-  metrics.counter('log_bytes_removed_total', 'Bytes of the deleted segments', () => sum((stats) => stats.bytesRemoved));
-  metrics.counter('log_snapshots_total', 'Snapshots of partition state that were saved', () =>
-    sum((stats) => stats.snapshots),
+  metrics.counter(
+    'log_bytes_removed_total',
+    'Bytes of the deleted segments',
+    partitions.counter(({ log }) => log.keeper.stats.bytesRemoved),
+  );
+  metrics.counter(
+    'log_snapshots_total',
+    'Snapshots of partition state that were saved',
+    partitions.counter(({ log }) => log.keeper.stats.snapshots),
   );
   metrics.gauge(
     'log_unsaved_bytes',

@@ -56,6 +56,7 @@ export class Partitions {
   readonly #store: LogStore;
   readonly #shared: SharedLogs | undefined;
   readonly #host: { logger: Logger; snapshotBytes: number };
+  readonly #counters: { readonly read: (partition: Partition) => number; removed: number }[] = [];
   readonly #byKey = new Map<number, Partition>();
   readonly #opening = new Map<number, Promise<void>>();
 
@@ -137,11 +138,22 @@ export class Partitions {
   async removeTopic(topicId: number): Promise<void> {
     const gone = [...this.#byKey.values()].filter((partition) => partition.topicId === topicId);
     for (const partition of gone) {
+      for (const counter of this.#counters) counter.removed += counter.read(partition);
       this.#byKey.delete(partition.key);
       this.#opening.delete(partition.key);
       partition.abandon();
     }
     await (this.#shared ?? this.#store).remove(topicId);
+  }
+
+  /**
+   * Returns a function that sums `read` over all partitions. The sum includes the partitions of deleted topics, because
+   * Prometheus treats a counter that goes down as restarted.
+   */
+  counter(read: (partition: Partition) => number): () => number {
+    const counter = { read, removed: 0 };
+    this.#counters.push(counter);
+    return () => [...this.all()].reduce((sum, partition) => sum + read(partition), counter.removed);
   }
 
   /** Ids of the topics that have files in the data folder. */
