@@ -136,8 +136,8 @@ export class SegmentReader {
     const { clock } = this.#runtime;
     const nowMs = clock.wallMs();
     if (timestampMs > nowMs) return undefined;
-    // Future timestamps are unreliable. Skip a segment that has them if the monotonic clock shows that its last write
-    // was before `timestampMs`.
+    // Future timestamps are unreliable. Find the last segment that ends with a future timestamp but, by the monotonic
+    // clock, was last written before `timestampMs`. Search only the segments after it.
     const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
     const lastOlder = this.#segments.findLastIndex(
       ({ lastTimestampMs = 0, syncedAtMs }) =>
@@ -236,7 +236,7 @@ export class SegmentReader {
       const range = this.#rangeIn(segment, offset, bytesMax);
       const limit = this.#limitIn(segment, offset);
       const isRight = !segment.isIndexLoaded || (await bounds(handle, range, limit, offset));
-      if (!isRight) return this.#findGaps(segment, handle, 'index');
+      if (!isRight) return await this.#findGaps(segment, handle, 'index');
       region = new LogRegion(handle, range, () => segment.release());
       return region;
     } finally {
@@ -271,11 +271,10 @@ export class SegmentReader {
     const nextBase = segments.slice(low).find(({ synced }) => synced > 0)?.base;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
-    // `backMs` is when the next segment began. If that is at or before `timestampMs`, any batch with a future timestamp
-    // in `segment` was really written before `timestampMs`, by a clock that ran ahead. `latestMs` excludes such
-    // batches.
-    const backMs = await this.#beganMs(segments, low);
-    const isSetBack = backMs !== undefined && backMs <= timestampMs;
+    // If the next segment began at or before `timestampMs`, a future timestamp in `segment` is wrong: the clock was
+    // ahead, and the batch is really older than `timestampMs`. `latestMs` excludes such batches.
+    const nextBeganMs = await this.#beganMs(segments, low);
+    const isSetBack = nextBeganMs !== undefined && nextBeganMs <= timestampMs;
     const latestMs = isSetBack ? this.#runtime.clock.wallMs() + setBackMsMax : Number.POSITIVE_INFINITY;
     return this.#withFile(segment, async (handle) => {
       await this.#indexes.ensure(segment, handle);
