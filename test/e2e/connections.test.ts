@@ -51,7 +51,8 @@ for (const [security, count] of [
     const allowed = security === 'on' ? count / 4 : 0;
     let closed = 0;
     const all: Awaited<ReturnType<typeof connect>>[] = [];
-    await inParallel(Array.from({ length: count }), 50, async (_, i) => {
+    // Many TLS handshakes at once would cause such pauses: they block the event loop for more than 100 ms.
+    await inParallel(Array.from({ length: count }), security === 'on' ? 4 : 50, async (_, i) => {
       const connection = await connect();
       connection.onClose(() => closed++);
       await connection.call(describeTopics, {});
