@@ -94,7 +94,7 @@ function parse(argv: readonly string[]): Command {
     )
     .option(
       '--record-start <regexp>',
-      'a line that does not match belongs to the line before, as in stack traces',
+      'matches the first line of a record; other lines, such as a stack trace, join the previous record',
       parseRegExp,
     )
     .option('--old-folder <folder>', "where rotated files are moved, like logrotate's olddir", parsePath)
@@ -193,7 +193,9 @@ function openState({ files }: Runtime, folder: string): Promise<AgentState> {
       throw new Failure(ExitCode.DATA, `the folder ${folder} can't be used: ${why}`);
     };
     if (error instanceof StateError) {
-      fail(`${error.message}. With a new folder, the agent reads all files again, or only new lines with --from end`);
+      fail(
+        `${error.message}. Give a new folder with --data. The agent then reads all files again; add --from end to read only new lines`,
+      );
     }
     if (!(error instanceof FileError)) throw error;
     return fail(

@@ -84,6 +84,6 @@ function dead(run: Run): Run {
   if (deadStates.includes(run.state)) return run;
   throw new TaskdError(
     ErrorCode.CONFLICT,
-    `run ${run.id} is ${run.state}, not ${deadStates.join(' or ')}: only dead letters can be replayed`,
+    `run ${run.id} is ${run.state}, not ${deadStates.join(' or ')}: only dead letters can be replayed or purged`,
   );
 }

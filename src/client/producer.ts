@@ -73,7 +73,7 @@ export class Producer {
   #turnWallMs = 0;
   /** The latest producer id that a broker has assigned, or 0 if there is none yet. */
   #producerId = 0;
-  /** True if a queue must wait for the acknowledgement of an epoch's first batch before it sends the second. */
+  /** If true, a queue sends the first batch of each producer epoch alone, and waits for its acknowledgement. */
   #isFirstAlone = false;
   #isAskingId = false;
   /** Error of the last failed request for a producer id. */
@@ -403,7 +403,7 @@ function unexpected(cause: unknown): TaskdError {
 
 function offsetsUnknown(): TaskdError {
   const message =
-    'the records are stored, but their offsets are unknown: the broker has forgotten the attempt that stored them';
+    'the records are stored, but their offsets are unknown: the batch was resent, and the broker has forgotten them';
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message);
 }
 

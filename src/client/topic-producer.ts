@@ -57,8 +57,8 @@ const pendingBytesMax = 16 * 1024 * 1024;
 const targetsMax = 8_192;
 const closeWaitMs = 5_000;
 /**
- * A delayed record that the broker has rejected is sent again only if our estimate of the broker's clock then changes
- * by at least this much.
+ * When the broker rejects a delayed record, we refresh our estimate of its clock. Resend the record only if the
+ * estimate moved by at least this much.
  */
 const clockChangeMs = 1_000;
 /** A topic in use is looked up again after this time, because it may have gained partitions. */

@@ -146,8 +146,8 @@ export class SegmentIndexes {
   }
 
   /**
-   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. After a start,
-   * `segment.end` of an older segment is the size of its file, which can include zeros after the last batch. This
+   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. When a log is
+   * opened, `segment.end` of each segment but the last is its file size, which may include preallocated zeros. This
    * method then corrects `segment.end`.
    */
   async #build(segment: Segment, handle: FileHandle, next: Segment | undefined): Promise<void> {

@@ -62,8 +62,8 @@ export const cleanerPace: CleanerPace = {
 };
 
 /**
- * A new checkpoint must make startup faster by this factor. The saving required by `CleanerPace.records` or
- * `CleanerPace.bytes` comes on top of that.
+ * A round is due when the cost of a start reaches this factor times the cost of loading a checkpoint, plus
+ * `CleanerPace.records` or `CleanerPace.bytes`.
  */
 const startFactor = 3;
 /** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
@@ -80,8 +80,8 @@ const backoffStepsMax = 7;
 /** Maximum size of a checkpoint. The Protobuf reader can't decode a larger message. */
 const checkpointBytesMax = 512 * MIB - 1;
 /**
- * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Only refused runs and
- * jobs can have such records.
+ * Maximum size of a record that fits into a Carry. A larger record is copied without its value. Such a record can only
+ * belong to a refused run or a refused job.
  */
 const copyBytesMax = recordBytesMax - MIB;
 
@@ -93,7 +93,7 @@ interface Progress {
   postponed: number;
   /** `ShardDriver.decisionsTotal` at the last check. */
   decisions: number;
-  /** True if another round is due because its checkpoint will probably make a trim worthwhile. */
+  /** True if another round is due although the log hasn't grown. After one more checkpoint, a trim frees more space. */
   isOwed: boolean;
   /** Failures since the last complete round or trim. */
   failures: number;
@@ -189,8 +189,8 @@ export class Cleaner {
     const isBusy = driver.isWriting || driver.decisionsTotal - progress.decisions >= burstRecords;
     progress.decisions = driver.decisionsTotal;
     if (this.#runtime.clock.monotonicMs() < progress.roundAtMs || !this.#hasHistory(driver)) return false;
-    // Wait until the last round's records are replayed. A checkpoint omits Carry records whose ShardHead hasn't been
-    // replayed yet, so it must not be taken between them and that ShardHead.
+    // Wait until the last round's records are replayed. While replay is between a round's Carry records and its
+    // ShardHead, a checkpoint would omit those Carry records.
     if (driver.core.nextOffset < progress.writtenTo) return false;
     // Jobs in other shards can use results in this shard's log as inputs, and those results must be kept. To know them
     // all, wait until every undamaged shard is up to date.
@@ -218,7 +218,7 @@ export class Cleaner {
     const about = { epoch, asOf, bytes: state.length, weight: checkpoints.weight, logBytes: space.bytes };
     const needed = checkpoints.needed(this.#drivers.flatMap(({ core }) => core.checkpoints.inputsFrom(driver.shard)));
     const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
-    // The gain that a later trim must offer to make another round due (`isOwed`). It includes the size of two
+    // Set `isOwed` only if the next round's trim would gain this many more bytes. It includes the size of two
     // checkpoints, so that obsolete checkpoints alone never trigger a round.
     const gainMin = gainBytes + 2 * state.length;
     const isWorthwhile = cut.gain >= gainBytes;

@@ -226,7 +226,8 @@ function refuseWhatQuartzMisreads(expression: string, days: string, months: stri
     );
   }
   if (weekdays.includes(',') && /L|#/i.test(weekdays)) {
-    const why = "in Quartz, L and # can't be in a list: create one job per item, or use the dialect cron with names";
+    const why =
+      "in Quartz, L and # can't be in a list: create one job per item, or use the dialect cron with names, as in FRI#2";
     refuseField(expression, quartzDayOfWeek, weekdays, why);
   }
   const [field, text] = /[A-Z][^,]*\//i.test(months) ? [month, months] : [quartzDayOfWeek, weekdays];

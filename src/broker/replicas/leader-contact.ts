@@ -21,8 +21,8 @@ export class LeaderContact {
   }
 
   /**
-   * Time since any broker last accepted a heartbeat from an earlier term's leader, according to this broker's own
-   * observations and the reports of other brokers.
+   * How long the leaders of earlier terms have been silent: the time since one of their heartbeats was last accepted,
+   * here or by a broker that reported it.
    */
   get formerSilentMs(): number {
     return this.#clock.monotonicMs() - this.#formerMs;

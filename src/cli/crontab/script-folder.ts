@@ -108,7 +108,7 @@ export class ScriptFolder {
         fchmodSync(file, mode);
         fsyncSync(file);
       });
-      // Create a new file with a link. A rename would overwrite a file that a concurrent import has just created.
+      // For a new script, use a hard link. Unlike a rename, it fails if a concurrent import has just created the file.
       (this.#texts.has(name) ? renameSync : linkSync)(temporary, join(this.path, name));
     } finally {
       rmSync(temporary, { force: true });

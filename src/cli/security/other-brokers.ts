@@ -50,7 +50,7 @@ export async function refuseSecondKeys(
   if (running === undefined) return;
   const text = `${dataFolder} has no keys, but the broker at ${formatAddress(running)} already belongs to a cluster`;
   const remedy =
-    'to join it, set TASKD_JOIN; "taskctl tokens add NAME --node" on another broker prints its value. ' +
+    'to join it, set TASKD_JOIN to the value that "taskctl tokens add NAME --node" prints on another broker. ' +
     'To replace all keys, stop all servers first';
   throw new TaskdError(ErrorCode.CONFLICT, `${text}: ${remedy}`);
 }

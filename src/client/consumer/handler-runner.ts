@@ -51,8 +51,8 @@ export interface RunnerEvents {
 /** At the time limit, the runner aborts the handler's signal. It then waits this long for the handler to end. */
 const stopGraceMs = 10_000;
 /**
- * If a handler's timeout fires more than this many ms late, the event loop was blocked. The handler then gets as much
- * extra time as the timeout was late.
+ * If a handler's timeout fires more than this many ms late, the event loop was blocked. The timeout is then extended
+ * by that delay.
  */
 const blockedMs = 100;
 /** How often one handler call can get extra time because the event loop was blocked. */
@@ -153,8 +153,8 @@ export class HandlerRunner {
   }
 
   /**
-   * Cancels the handler timeout until `begin` is called. With `for await`, this covers the time in which the record
-   * waits for the program's loop to ask for it.
+   * Cancels the handler timeout until `begin` is called. Used with `for await`, so that the timeout doesn't run until
+   * the program's loop takes the record.
    */
   hold(handling: Handling): void {
     handling.startedMs = Number.POSITIVE_INFINITY;

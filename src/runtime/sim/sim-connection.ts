@@ -175,7 +175,7 @@ export class SimConnection implements Connection, ResourceHolder {
   abandon(powerLoss: boolean): void {
     if (this.#isOver) return;
     // A kernel sends RST when it closes a socket with unread bytes. If there are none, the simulation chooses between
-    // RST and FIN at random. It never sends a second FIN, but an RST instead.
+    // RST and FIN at random. If this end has already sent a FIN, it always sends RST.
     const isRude = this.#receivedBytes > 0 || this.#random.below(2) === 0;
     if (!powerLoss) this.#carrier.carry(this, isRude || this.#finSent ? 'rst' : 'fin');
     this.#isOver = true;

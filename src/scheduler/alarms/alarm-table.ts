@@ -219,8 +219,8 @@ export class AlarmTable implements Shard<void> {
  * Merges two entries of an outbox. If the outbox holds alarm beginnings, the result keeps the older entry's change. If
  * it holds alarm ends, the result keeps the newer entry's change.
  *
- * `sendable` orders a merged entry by the offset of the kept change. So a merge can move an alarm's beginning
- * earlier in the send order, or its end later, but never the reverse. An end is thus never sent before its beginning.
+ * `sendable` orders a merged entry by the offset of the kept change. So merging never delays an alarm's
+ * beginning, and never moves its end earlier. An end is thus never sent before its beginning.
  */
 function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
   const { change, offset, changeOffset = offset } = isOver ? newer : older;
