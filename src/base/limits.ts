@@ -154,3 +154,9 @@ export const checkedMarksMax = 64;
 
 /** Maximum number of shards over which an app's new runs are spread. */
 export const appShardsMax = 16;
+
+/**
+ * How long the HTTP API tries to store a record or change. Proxies usually time out after 30 or 60 s. This limit is
+ * shorter, so that the caller gets taskd's error instead of the proxy's.
+ */
+export const httpDeliveryTimeoutMs = 25_000;

@@ -107,14 +107,14 @@ export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Arr
  * only `getTime`. Other values are kept as they are. So, unlike with `structuredClone`, an invalid value still reaches
  * the option checks, which report it.
  */
-export function snapshot<V>(value: V, depth = 3): V {
+export function copyOptions<V>(value: V, depth = 3): V {
   if (typeof value !== 'object' || value === null || depth === 0) return value;
   if ('getTime' in value && typeof value.getTime === 'function') {
     const ms: unknown = value.getTime();
     return { getTime: () => ms } as V;
   }
-  if (Array.isArray(value)) return value.map((each) => snapshot(each, depth - 1)) as V;
+  if (Array.isArray(value)) return value.map((each) => copyOptions(each, depth - 1)) as V;
   const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype) === null;
   if (!isPlain) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, snapshot(each, depth - 1)])) as V;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, copyOptions(each, depth - 1)])) as V;
 }

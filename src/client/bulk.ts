@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { checkFunction, checkInteger, type DateLike, instantMs } from '../base/option-values.js';
-import { checkOptions, type OptionNames, shown, snapshot } from '../base/options.js';
+import { checkOptions, copyOptions, type OptionNames, shown } from '../base/options.js';
 import type { Clock } from '../runtime/clock.js';
 import type { DeadLetters } from './dead-letters.js';
 import type { Jobs } from './jobs.js';
@@ -111,7 +111,7 @@ export class Bulk {
     checkAction(action, runActions);
     checkFilter(filter, runSelectorNames);
     const allowed = action === 'cancel' ? cancellable : deadStates;
-    const { states = allowed, job = '', processor, key } = snapshot(filter);
+    const { states = allowed, job = '', processor, key } = copyOptions(filter);
     if (!Array.isArray(states) || states.length === 0 || states.some((state) => !allowed.includes(state))) {
       throw new TaskdError(
         ErrorCode.INVALID,

@@ -1,6 +1,6 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkBoolean, countLimit } from '../base/option-values.js';
-import { checkOptions, type OptionNames, snapshot } from '../base/options.js';
+import { checkOptions, copyOptions, type OptionNames } from '../base/options.js';
 import { describeTopics } from '../wire/methods.js';
 import { readTopic } from './consumer/read-topic.js';
 import { deadTopicNames } from './consumer/retry-ladder.js';
@@ -47,7 +47,7 @@ export class DeadRecords {
    * `limit` are kept. The result is sorted oldest first. `limit` defaults to 1,000 and is capped at 10,000.
    */
   async list(group: string, filter: DeadFilter = {}, limit = 1_000): Promise<readonly DeadRecord[]> {
-    filter = snapshot(filter);
+    filter = copyOptions(filter);
     const most = Math.min(countLimit(limit, 'limit'), listedMax);
     let found: DeadRecord[] = [];
     for (const topic of await this.#topics(group, filter)) {
@@ -83,7 +83,7 @@ export class DeadRecords {
    * longer listed.
    */
   async replay(group: string, filter: DeadFilter = {}, options: ReplayOptions = {}): Promise<Replayed> {
-    filter = snapshot(filter);
+    filter = copyOptions(filter);
     checkOptions(options, 'deadRecords.replay', replayNames);
     const { perSecond = 100, dryRun = false } = options;
     checkBoolean(dryRun, 'dryRun');
@@ -120,7 +120,7 @@ export class DeadRecords {
     filter: DeadFilter = {},
     options: { readonly dryRun?: boolean } = {},
   ): Promise<readonly string[]> {
-    filter = snapshot(filter);
+    filter = copyOptions(filter);
     checkOptions(options, 'deadRecords.purge', { dryRun: true });
     const { dryRun = false } = options;
     checkBoolean(dryRun, 'dryRun');

@@ -1,5 +1,5 @@
 import { checkBoolean, type DateLike } from '../base/option-values.js';
-import { checkOptions, type OptionNames, snapshot } from '../base/options.js';
+import { checkOptions, copyOptions, type OptionNames } from '../base/options.js';
 import type { Job } from './job.js';
 import {
   checkNewProcessor,
@@ -76,7 +76,7 @@ export function jobChange(
   checkBoolean(change.paused, 'paused');
   const { paused, expectedVersion, arguments: given, ...settings } = change;
   const encoded = given == null ? given : encodePayload(given, 'the arguments', codec);
-  const definition = { ...snapshot(settings), arguments: encoded } as DefinitionChange;
+  const definition = { ...copyOptions(settings), arguments: encoded } as DefinitionChange;
   const isChanged = Object.values(definition).some((value) => value !== undefined);
   return { definition: isChanged ? definition : undefined, paused, expectedVersion };
 }

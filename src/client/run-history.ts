@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.js';
 import { historyPageMax } from '../base/history-limits.js';
 import { checkInteger, instantMs } from '../base/option-values.js';
-import { checkOptions, type OptionNames, shown, snapshot } from '../base/options.js';
+import { checkOptions, copyOptions, type OptionNames, shown } from '../base/options.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { searchHistory } from '../wire/methods.js';
 import type { TopicSource } from './client-network.js';
@@ -76,7 +76,7 @@ export async function historyPage(brokers: Ask, options: HistoryPageOptions): Pr
 /** @internal */
 export async function* historyRuns(brokers: Ask, filter: HistoryFilter): AsyncGenerator<Run, void, undefined> {
   checkOptions(filter, 'runs.history', filterNames);
-  filter = snapshot(filter);
+  filter = copyOptions(filter);
   let before: string | undefined;
   do {
     const { runs, next } = await historyPage(brokers, { ...filter, ...(before === undefined ? {} : { before }) });

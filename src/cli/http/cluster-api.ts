@@ -1,3 +1,4 @@
+import { httpDeliveryTimeoutMs } from '../../base/limits.js';
 import { TaskdClient } from '../../client/client.js';
 import { formatConnectionString } from '../../discovery/connection-string.js';
 import { parseServers } from '../../discovery/name-servers.js';
@@ -8,7 +9,6 @@ import { WorkerDriver } from '../../worker/worker-driver.js';
 import { NameServerClient } from '../name-servers.js';
 import type { Protection } from '../security/protection.js';
 import { bodyBytesMax, HttpApi } from './api.js';
-import { deliveryTimeoutMs } from './routes/topics.js';
 
 /**
  * Creates the HTTP API of a server. The API connects to the cluster as an ordinary client, and authenticates with the
@@ -27,7 +27,7 @@ export function clusterApi(
   return new HttpApi({
     access: protection?.access,
     connect: (token) => {
-      const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs });
+      const client = new TaskdClient({ servers: serversFor(token), runtime, deliveryTimeoutMs: httpDeliveryTimeoutMs });
       // Limit the size of the payloads that are loaded from artifacts, here and in `createDriver`. Converting larger
       // payloads to JSON would block the event loop.
       client.payloads.loadedBytesMax = bodyBytesMax;

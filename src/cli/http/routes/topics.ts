@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { ErrorCode, TaskdError } from '../../../base/errors.js';
+import { httpDeliveryTimeoutMs } from '../../../base/limits.js';
 import type { OutgoingRecord } from '../../../client/outgoing-record.js';
 import type { Delivered } from '../../../client/producer.js';
 import { stateJson, topicJson } from '../../commands/topics.js';
@@ -78,17 +79,11 @@ function recordOf({ key, value, headers, deliverAt, ...rest }: z.infer<typeof ne
   });
 }
 
-/**
- * How long the HTTP API tries to deliver a record. Proxies usually time out after 30 or 60 s. This limit is shorter, so
- * that the caller gets taskd's error instead of the proxy's.
- */
-export const deliveryTimeoutMs = 25_000;
-
 /** One cached producer per client. Closing the client also closes its producer. */
 const producers = new WeakMap<ControlClient, ReturnType<ControlClient['producer']>>();
 
 async function produce(client: ControlClient, name: string, records: readonly OutgoingRecord[]): Promise<Delivered[]> {
-  const producer = producers.get(client) ?? client.producer({ deliveryTimeoutMs });
+  const producer = producers.get(client) ?? client.producer({ deliveryTimeoutMs: httpDeliveryTimeoutMs });
   producers.set(client, producer);
   const ends = await Promise.allSettled(records.map((record) => producer.send(name, record)));
   const done = ends.flatMap((end) => (end.status === 'fulfilled' ? [end.value] : []));
