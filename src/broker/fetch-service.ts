@@ -1,12 +1,14 @@
 /**
- * Long-poll fetch. A fetch is answered as soon as there is enough data or an error, and at the latest when its wait
- * time expires.
+ * Serves fetches as long polls. A fetch is answered as soon as there is enough data or an error, and at the latest when
+ * its wait time expires.
  *
- * Recent data is sent from memory. Such answers are small, so copying them costs less than the system calls for sending
- * a file. For data that is only on disk, the answer refers to regions of files, which the connection sends. The number
- * of fetches that open files at the same time is limited, so that consumers with a large lag can't occupy the whole
- * thread pool. A client can set the flag `checked` to have the broker verify each batch. The broker then reads the
- * batches into memory, instead of sending regions of files.
+ * Recent data is sent from memory. Answers with recent data are small, so copying their bytes is cheaper than the
+ * system calls for sending a file. For data that is only on disk, the answer contains file regions instead of bytes,
+ * and the connection sends the bytes from the files. Only `coldReadsMax` fetches can open files at the same time, so
+ * that consumers with a large lag can't occupy the whole thread pool.
+ *
+ * A client can set the flag `checked` to have the broker verify each batch. The broker then reads the batches into
+ * memory, instead of sending file regions.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionKey } from '../base/partition-key.js';
@@ -34,8 +36,8 @@ export const fetchBytesMax: number = 8 * 1024 * 1024;
 const fetchBytesDefault: number = 1024 * 1024;
 export const fetchWaitMaxMs = 30_000;
 /**
- * Limits on waiting fetches and on the partitions they request. Each partition costs a few hundred bytes while its
- * fetch waits, and a lookup when the fetch is answered.
+ * Limits on the number of waiting fetches, and on the number of partitions that they request. Each requested partition
+ * takes a few hundred bytes of memory while its fetch waits, and needs one lookup when the fetch is answered.
  */
 const waitingLimits: PurgatoryLimits = { waitingMax: 100_000, keysMax: 262_144, peerKeysMax: 32_768 };
 /** Limit on concurrent *cold* reads: fetches that have to open or read files. */
@@ -55,7 +57,10 @@ const checkedBytesMax: number = 1024 * 1024;
  * sent.
  */
 const ownedBytesMax: number = 64 * 1024 * 1024;
-/** Like `ownedBytesMax`, per peer. At this limit, the peer's `checked` fetches get BUSY if they need a disk read. */
+/**
+ * Like `ownedBytesMax`, per peer. While a peer is at this limit, its `checked` fetches that need a disk read fail with
+ * BUSY.
+ */
 const peerOwnedBytesMax: number = 1024 * 1024;
 /** Limit on queued answer bytes that share memory with a log's buffers. See `LentBytes`. */
 const lentBytesMax = 32 * 1024 * 1024;
@@ -85,7 +90,7 @@ interface Found {
   readonly state: Partition | undefined;
   readonly pieces: readonly Piece[];
   readonly bytes: number;
-  /** One past the last record of `pieces`, if known. */
+  /** The offset after the last record in `pieces`, if known. */
   readonly end?: number | undefined;
   readonly error: TaskdError | undefined;
 }
@@ -117,7 +122,7 @@ export class FetchService {
     return this.#purgatory.size;
   }
 
-  /** Upper bound on the memory used by answers to `checked` fetches, including reads in flight. */
+  /** Upper bound on the memory used by `checked` answers that are read from disk, including reads in flight. */
   get ownedBytes(): number {
     return this.#owned.bytes;
   }
@@ -305,8 +310,8 @@ export class FetchService {
   }
 
   /**
-   * Serves queued fetches until `coldReadsMax` reads are in flight again. Not every fetch starts a read: it may have
-   * been cancelled, or may no longer need to open a file.
+   * Serves queued fetches until `coldReadsMax` reads are in flight again. This needs a loop, because a queued fetch
+   * doesn't always start a read: it might have been cancelled, or might no longer need to open a file.
    */
   #answerQueued(): void {
     while (this.#coldReads < coldReadsMax) {
@@ -348,7 +353,10 @@ export class FetchService {
   }
 }
 
-/** Returns the error if a fetch at `offset` would fail even after waiting for data. */
+/**
+ * Returns the error for a fetch at `offset` if the partition isn't readable or the offset is outside its log. Waiting
+ * for data would not help in these cases.
+ */
 function problemOf(partition: Partition, offset: number): TaskdError | undefined {
   if (!partition.isReadable) {
     try {
@@ -409,8 +417,9 @@ class Answer {
   }
 
   /**
-   * Adds a partition's part, but leaves out its data if that exceeds the limit. The first partition with data is
-   * exempt: batches are never split, so a batch larger than the limit could otherwise never be fetched.
+   * Adds a partition's part of the answer. If its data doesn't fit into the remaining bytes, adds the part without
+   * data. The first partition that has data always keeps it. Batches are never split, so without this exception a batch
+   * larger than the limit could never be fetched.
    */
   add(found: Found): void {
     const fits = found.bytes <= this.left || this.left === this.#bytesMax;

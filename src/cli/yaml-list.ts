@@ -8,7 +8,10 @@ import { LosslessNumber } from 'lossless-json';
 import { type Document, isNode, LineCounter, parseDocument, Scalar, visit } from 'yaml';
 import { doubtAbout, explain, misreading } from './yaml-faults.js';
 
-/** An unquoted value. `source` is its text in the file. `value` is the parsed form, such as a number or a boolean. */
+/**
+ * An unquoted value, in two forms. `source` is its text in the file, such as "1.10". `value` is the result of YAML's
+ * type conversion, such as the number 1.1.
+ */
 class Typed {
   readonly source: string;
   readonly value: unknown;
@@ -77,7 +80,10 @@ export function readYamlList(text: string, path: string, kind: EntryKind): ListE
   });
 }
 
-/** Maximum uses of one anchor. Without a limit, nested aliases could expand a small file until memory runs out. */
+/**
+ * Maximum number of aliases (`*name`) that refer to one anchor (`&name`). Without a limit, nested aliases could expand
+ * a small file until memory runs out.
+ */
 const aliasesMax = 1_000;
 
 /** Returns the document's value, with aliases and merge keys (`<<`) resolved. */
@@ -169,8 +175,8 @@ export const texts: SettingReader = (value) => {
 export const anything: SettingReader = (value, note) => jsonValue(value, 0, note);
 
 /**
- * Maximum depth of nested values. The limit is needed because a YAML value can contain itself, with an alias inside its
- * own anchor.
+ * Maximum depth of nested values. Without a limit, `jsonValue` could recurse forever, because a YAML value can contain
+ * itself: `&a [*a]`.
  */
 const depthMax = 100;
 
@@ -188,7 +194,8 @@ function jsonScalar({ source, value }: Typed, note: (message: string) => void): 
   if (typeof value === 'boolean') return value;
   if (typeof value === 'string' && !/^-?(?:NaN|Infinity)$/.test(value)) return value;
   if (/^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i.test(source)) return new LosslessNumber(source);
-  // Reject values such as 01234 (a postal code) or +49301234 (a phone number), which were probably meant as strings.
+  // Reject integers with a leading zero or plus sign. They were probably meant as strings, such as the postal code
+  // 01234 or the phone number +49301234.
   const digits = /^([-+]?)0*(\d+)$/.exec(source);
   if (digits !== null) {
     const number = `${digits[1] === '-' ? '-' : ''}${digits[2]}`;
@@ -221,8 +228,8 @@ export function isMapping(value: unknown): value is Record<string, unknown> {
 }
 
 /**
- * Replaces unquoted values by `Typed` objects. Keys that YAML did not parse as strings, such as 007, get their original
- * text back.
+ * Preserves the source text that YAML's type conversion would lose. Wraps each unquoted value, except null, in a
+ * `Typed`. Resets each key that wasn't parsed as a string to its source text: the key 007 becomes "007", not 7.
  */
 function keepSources(document: Document): void {
   visit(document, {

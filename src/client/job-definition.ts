@@ -1,4 +1,7 @@
-/** The options of jobs and runs. They are checked here, so that an invalid option fails the call that passed it. */
+/**
+ * The options of jobs and runs. The client checks them before it writes a record, so that the call with an invalid
+ * option fails at once.
+ */
 
 import { formatDigest, parseDigest } from '../base/digest.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -82,7 +85,10 @@ export interface Submission extends Work {
   readonly runAtMs?: number | DateLike;
   /** Delay in milliseconds, counted from the moment when the submission is on disk. */
   readonly delayMs?: number;
-  /** The parent of the run's spans, as in W3C Trace Context. Default: the active span of OpenTelemetry, if any. */
+  /**
+   * The parent span for the run's tracing spans, as a W3C `traceparent` header value. Default: the active OpenTelemetry
+   * span, if there is one.
+   */
   readonly traceparent?: string;
   /** If a run of the app already has this key, the call returns that run's id and creates no run. At most 256 bytes. */
   readonly idempotencyKey?: string;
@@ -180,7 +186,7 @@ export function checkName(name: unknown, what: string): asserts name is string {
 const goodProcessors = new Set<string>();
 const goodProcessorsMax = 1_000;
 
-/** Throws INVALID if new runs may not use this processor name. */
+/** Throws INVALID if `name` is not allowed as the processor name of a new run. */
 export function checkNewProcessor(name: string): void {
   if (goodProcessors.has(name)) return;
   checkName(name, 'the processor');
@@ -241,7 +247,11 @@ const dialects: Readonly<Record<string, taskd.CronDialect>> = {
 
 const format1 = Symbol('format-1');
 
-/** Marks a definition to be stored with the legacy dialect. Only for jobs that already had this dialect. @internal */
+/**
+ * Returns a copy of `job` that `jobPut` stores with the legacy cron dialect, that of taskd's first release. Use this
+ * only for jobs that already have that dialect.
+ * @internal
+ */
 export function withFormat1(job: JobDefinition): JobDefinition {
   return { ...job, [format1]: true } as JobDefinition;
 }

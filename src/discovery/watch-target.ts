@@ -12,7 +12,10 @@ export interface WatchScope {
   readonly selector?: string;
 }
 
-/** A service and a scope. An empty service name means all services of the group. */
+/**
+ * What to watch in the registry: a service name, and a `WatchScope` with its defaults filled in. An empty service name
+ * means all services of the group.
+ */
 export interface WatchTarget {
   readonly namespace: string;
   readonly group: string;

@@ -2,9 +2,9 @@
  * Appends records to one partition, in order and exactly once.
  *
  * One Kafka batch is in flight at a time. Appends that arrive meanwhile are combined into the next batch. A failed
- * batch is resent with the same bytes, so Kafka detects a duplicate and returns the original offset. If the appender
- * gives up on a batch, it increments the producer epoch. Kafka then expects sequence 0, and refuses the old batch if it
- * arrives late.
+ * batch is resent with the same bytes. If Kafka had already stored it, Kafka recognizes the duplicate and returns the
+ * original offset. If the appender gives up on a batch, it increments the producer epoch and restarts at sequence 0.
+ * Once Kafka has seen the new epoch, it refuses the old batch if that arrives late.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { batchRecordsMax, deliveryTimeoutMs } from '../base/limits.js';
@@ -44,7 +44,10 @@ export class LogAppender {
   #epoch = 0;
   #sequence = 0;
 
-  /** The batches of appenders with the same `purpose` and the same partition leader can be sent in one request. */
+  /**
+   * `purpose` selects the connection to Kafka (see `to` in brokers.ts). Appenders with the same `purpose` can share one
+   * request if their partitions have the same leader.
+   */
   constructor(client: KafkaClient, partition: KafkaPartition, purpose: string) {
     this.#client = client;
     this.#partition = partition;
@@ -52,8 +55,8 @@ export class LogAppender {
   }
 
   /**
-   * See `TaskLog.append`. If `batch.appendTimestampMs` is set, the batch is a copy of a batch in another log, and is
-   * never split.
+   * See `TaskLog.append`. A large batch is normally split into several Kafka batches. The exception is a batch with
+   * `appendTimestampMs`, which is a copy of a batch in another log.
    */
   append(batch: NewBatch, verify: Append['verify']): Promise<readonly number[]> {
     if (batch.records.length === 0) return Promise.resolve([]);

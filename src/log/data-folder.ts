@@ -26,7 +26,7 @@ export interface DataFolder {
  * Name of a marker file. If it exists, the cluster's jobs are in Kafka, and any jobs in this folder are out of date.
  */
 export const onKafkaName = 'on-kafka';
-/** Name of the subfolder in which a scheduler on Kafka keeps its index of the history. */
+/** Name of the subfolder for the run history's index, used by a scheduler whose logs are in Kafka. */
 export const kafkaHistoryName = 'kafka-history';
 
 /**
@@ -51,7 +51,7 @@ const allowedNames: ReadonlySet<string> = new Set([
   'lost+found',
 ]);
 
-/** See `LogStore.open`, which documents the errors. */
+/** Opens the folder, and initializes it if it is new. `LogStore.open` documents the errors. */
 export async function openDataFolder(runtime: Runtime, folder: string, clusterId?: string): Promise<DataFolder> {
   if (clusterId !== undefined && !isClusterId(clusterId)) {
     const rule = 'use 1 to 128 letters, digits, dots, dashes or underscores';
@@ -122,8 +122,8 @@ export async function readDataFolder(files: Files, folder: string): Promise<Stop
 }
 
 /**
- * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, deletes one of
- * the files that reserve disk space and retries (see `disk-space.ts`).
+ * Opens the state journal. Opening writes to the journal, so it can fail on a full disk. In that case, frees space by
+ * deleting a reserve file, and retries. Reserve files exist only to set disk space aside (see `disk-space.ts`).
  */
 async function openJournal({ clock, files }: Runtime, folder: string, diskId: Uint8Array): Promise<StateJournal> {
   const reserves = [`${folder}/${journalReserveName}`, `${folder}/${reserveName}`];

@@ -32,7 +32,7 @@ import type { PendingCall } from './pending-call.js';
 const backoffFirstMs = 50;
 const backoffMaxMs = 1_000;
 const dialTimeoutMs = 5_000;
-/** A connection that lasted this long resets the backoff. */
+/** When a connection ends, the backoff is reset only if the connection lasted at least this long. */
 const shortSessionMs = 10_000;
 const sweepMsMin = 5;
 const silent = 'the server does not answer';
@@ -121,15 +121,15 @@ export class AddressCaller implements Caller {
   }
 
   /**
-   * One callback per queued stream, called when the stream is sent. From then on, the `ClientStream` that `open`
-   * returned forwards `credit` and `cancel` to that connection.
+   * One callback per queued stream. It is called with the connection on which the stream is sent. From then on, the
+   * `ClientStream` that `open` returned forwards `credit` and `cancel` to that connection.
    */
   readonly #whenSent = new WeakMap<PendingCall, (connection: RpcConnection) => void>();
 
   /**
-   * Resets the connections and fails all calls. Use this when the server is unresponsive. New calls then fail
-   * immediately, because they would probably wait for a dial that hangs too. That ends when a dial succeeds, or after
-   * `dialTimeoutMs`.
+   * Resets the connections and fails all calls. Use this when the server is unresponsive. Until a dial succeeds, but
+   * for at most `dialTimeoutMs`, new calls also fail immediately. Otherwise they would wait for a dial that will
+   * probably hang too.
    */
   abandon(): void {
     this.#abandonedUntilMs = this.#runtime.clock.monotonicMs() + dialTimeoutMs;

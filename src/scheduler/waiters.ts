@@ -31,8 +31,9 @@ export class Waiters {
   /**
    * Calls `waiter.done` once the record at `offset` has been applied. `arrivedMs` is when the caller's request arrived.
    *
-   * The caller could name an offset that the log doesn't have. To avoid waiting forever, `waiter.done` is also called
-   * when a read that began after `arrivedMs` reaches the end of the log.
+   * The request could name an offset that doesn't exist, and would then wait forever. So `waiter.done` is also called
+   * when a read that began after `arrivedMs` reaches the end of the log. By then, every record that existed when the
+   * request arrived has been applied.
    */
   awaitApplied(offset: number, arrivedMs: number, waiter: Waiter): () => void {
     if (offset < this.#lowestOffset) this.#lowestOffset = offset;

@@ -17,8 +17,9 @@ const caseNames: OptionNames<RetryRuleCases> = { errors: true };
  * Tests a retry rule with each error and each possible attempt number. Throws INVALID if the rule throws, returns an
  * invalid decision, or returns a delay above 7 days.
  *
- * Errors from a processor's thread or process reach the rule as copies. This function therefore also throws if the rule
- * decides differently for an error and its copy. Two delays count as the same decision, even if their lengths differ.
+ * If a processor runs in its own thread or process, the rule gets a copy of the error, not the original. This function
+ * therefore also throws if the rule decides differently for an error and its copy. In this comparison, any two delays
+ * count as the same decision.
  */
 export function checkRetryRule(rule: RetryRule, cases: RetryRuleCases = {}): void {
   checkOptions(cases, 'checkRetryRule', caseNames);

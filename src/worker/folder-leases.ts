@@ -17,8 +17,8 @@ export class FolderLeases<L> {
   /** The latest position in the shard's log that a scheduler has reported to this worker. */
   mark: LogMark | undefined;
   /**
-   * True if the broker's folder was restored from a backup that doesn't contain these leases. The worker never sends
-   * their reports and log lines.
+   * True if the broker's folder was restored from a backup that doesn't contain these leases. The worker then sends
+   * neither reports nor log lines for these leases.
    */
   isReplaced = false;
   #deletions = 0;

@@ -20,8 +20,8 @@ export class MemberlessGroups {
   }
 
   /**
-   * Returns a QUOTA error if the client has reached its limit. A group stops counting once it is deleted or has
-   * members. This method also removes such groups from `#creators`.
+   * Returns a QUOTA error if the client can't create `group` because it has reached its limit. Groups that were deleted
+   * or have members don't count, and this method removes them from `#creators`.
    */
   problem(group: string, clientId: string): TaskdError | undefined {
     let count = 0;

@@ -12,7 +12,7 @@ export class LeaderContact {
 
   constructor(clock: Clock) {
     this.#clock = clock;
-    // Count the start as a contact, because this broker might have accepted a heartbeat just before it restarted.
+    // Assume a contact at startup, because this broker might have accepted a heartbeat just before it restarted.
     this.#latestMs = this.#formerMs = clock.monotonicMs();
   }
 
@@ -21,8 +21,8 @@ export class LeaderContact {
   }
 
   /**
-   * How long the leaders of earlier terms have been silent: the time since one of their heartbeats was last accepted,
-   * here or by a broker that reported it.
+   * Time since a heartbeat from the leader of an earlier term was last accepted, by this broker or by another one (see
+   * `reported`).
    */
   get formerSilentMs(): number {
     return this.#clock.monotonicMs() - this.#formerMs;

@@ -16,8 +16,8 @@ const answerBytesMax = 2_048;
 const mailLengthMax = 50_000;
 
 /**
- * Delivers a message. On failure, rejects with an error in which the receiver's secrets are redacted. If only some
- * recipients of a mail were refused, resolves with a description of the problem.
+ * Sends an alarm notification by mail or HTTP. On failure, rejects with an error in which the receiver's secrets are
+ * redacted. If the mail server refused only some recipients, resolves with a text that names them.
  */
 export async function deliver(receiver: Receiver, message: AlarmMessage): Promise<string | undefined> {
   try {

@@ -25,7 +25,10 @@ export interface Entry {
   readonly hasDoubleBackslash: boolean;
 }
 
-/** Maximum number of variables that apply to a line. A limit is needed because each script gets a copy of them all. */
+/**
+ * Maximum number of variables that apply to a line. The limit is needed because the import copies all of a line's
+ * variables into the script that it generates for the line.
+ */
 export const variablesMax = 200;
 /** Maximum total length of those variables, in characters. */
 export const variablesLengthMax = 16_384;
@@ -60,7 +63,8 @@ function variableOf(text: string): [name: string, value: string] | undefined {
   const value = withoutEndBlanks(match[4]!);
   if (!/^["']/.test(value)) return [name, value];
   if (value.indexOf(value[0]!, 1) !== value.length - 1) return undefined;
-  // Like Debian's cron, trim trailing blanks from the quoted text, then strip any inner pair of quotes.
+  // Like Debian's cron, remove the quotes, then trailing blanks, then a second pair of quotes around the rest. For
+  // example, "'a' " becomes a.
   return [name, withoutEndBlanks(value.slice(1, -1)).replace(/^(["'])(.*)\1$/s, '$2')];
 }
 

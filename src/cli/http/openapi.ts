@@ -39,8 +39,8 @@ export function openApi(routes: readonly Route[]): object {
 }
 
 function operation({ id, summary, method, path, query, body, status, answer, event }: Route): object {
-  // Declare a body for every request that needs a JSON content type (see guard.ts). Generated clients send the content
-  // type only if there is a body.
+  // guard.ts requires a JSON content type for these methods, but generated clients send a content type only with a
+  // body. So declare a body even if the route reads none.
   const needsBody = method !== 'GET' && method !== 'DELETE';
   const content = body === undefined ? { 'application/json': { schema: { type: 'object' } } } : json(body, 'input');
   const variables = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => ({

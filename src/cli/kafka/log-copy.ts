@@ -12,7 +12,7 @@ import { loadCheckpoint } from '../../scheduler/shard-loader.js';
 
 /** Roughly how many bytes of a log are held in memory at a time. */
 const stretchBytes = 4 * 1024 * 1024;
-/** How long the read of one chunk tolerates NOT_READY errors. Any other error fails the read at once. */
+/** NOT_READY errors are ignored for this long after the read of a chunk begins. Other errors fail the read at once. */
 const troubleMs = 60_000;
 
 export interface LogSource {
@@ -116,7 +116,7 @@ async function* blockBatches({ files }: Runtime, path: string): AsyncGenerator<O
 }
 
 export interface LogSummary {
-  /** SHA-256 of all records, with the offset, class and append time of each batch. */
+  /** SHA-256 over all records and over the offset, class and append time of each batch. */
   readonly digest: string;
   readonly records: number;
 }

@@ -51,8 +51,9 @@ export class BrokerKeys {
   #exchange: TokenExchange | undefined;
   #localAdmin: Parameters<ClusterKeeper['inviteLocalAdmin']> | undefined;
   /**
-   * The end of the queue of `#inTurn`. The queue keeps a member's `renewed` and `refresh` from running while
-   * `#becomeKeeper` stores the received keys. `renewed` and `#becomeKeeper` both write `token-key.pem`.
+   * Resolves when the last task queued by `#inTurn` has ended. `#inTurn` runs its tasks one at a time, so a member's
+   * `renewed` and `refresh` never run while `#becomeKeeper` stores the received keys. This matters because `renewed`
+   * and `#becomeKeeper` both write `token-key.pem`.
    */
   #turn: Promise<unknown> = Promise.resolve();
   #isStopped = false;
@@ -86,7 +87,7 @@ export class BrokerKeys {
     return this.identity;
   }
 
-  /** Brings the revocations up to date, here and on the other brokers. */
+  /** Updates the list of revoked tokens, on this broker and on the others. */
   async refresh(): Promise<void> {
     await Promise.all([this.#inTurn(() => this.#cluster.refresh()), this.#exchange?.repair()]);
   }
@@ -111,7 +112,8 @@ export class BrokerKeys {
 
   #serve(keeper: ClusterKeeper): void {
     const { nodeId, others } = this.#options;
-    // Use the keeper's credentials. They trust only the cluster's own CA, even if `--join` specifies another one.
+    // Use the keeper's credentials, because they trust only the cluster's own CA. `this.credentials` could trust
+    // another CA, if `--join` specifies one.
     const { credentials } = keeper;
     const connections = new Connections(this.#runtime, { clientId: nodeId, kind: 'node', credentials });
     this.#connections = connections;

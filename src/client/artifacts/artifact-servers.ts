@@ -5,8 +5,8 @@ import type { Address } from '../../runtime/net.js';
 import type { BrokerSource } from '../topic-directory.js';
 
 /**
- * How long callers keep retrying if a cluster on Kafka lists no server with the role `artifacts`. Once this process has
- * seen such a server, this limit no longer applies.
+ * A cluster on Kafka needs a server with the role `artifacts`. If the registry lists none, callers retry for this long
+ * and then fail. The limit no longer applies once this process has seen such a server.
  */
 const firstWaitMs = 10_000;
 

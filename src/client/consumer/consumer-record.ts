@@ -51,7 +51,8 @@ export class ConsumerRecord {
   }
 
   /**
-   * Returns a new copy of the record as it was read, without any assignments that a handler made to its fields.
+   * Returns a new copy of the record as it was read. If a handler has assigned to this record's fields, the copy still
+   * has the original values.
    * @internal
    */
   asStored(): ConsumerRecord {

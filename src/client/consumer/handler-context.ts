@@ -22,8 +22,8 @@ export class HandlingStopped extends Error {
 /** Passed to a handler together with the record. */
 export interface HandlerContext {
   /**
-   * Aborted when the handler should stop: it has exceeded its time limit, its partition moves to another member, or the
-   * consumer closes.
+   * Aborted when the handler should stop: it has exceeded its time limit, its partition moves to another member of the
+   * group, or the consumer closes.
    */
   readonly signal: AbortSignal;
   /**
@@ -64,7 +64,7 @@ export class Handling {
   startedMs: number;
   /** How many times the time limit was extended because the event loop was blocked. */
   extensions = 0;
-  /** The handler has settled, or the consumer no longer waits for it. */
+  /** True once the handler has finished, or the consumer has stopped waiting for it. */
   isOver = false;
   abortCause: AbortCause | undefined;
   /** Id of the timer for the handler's time limit, or for the grace period after that limit. 0 if none was started. */

@@ -40,8 +40,8 @@ export function checkPartitions(given: unknown, what: string): readonly number[]
 
 /**
  * Where a consumer starts in a partition that has no committed offset. 'latest' means the first record stored after the
- * consumer started, no matter when the partition is assigned. If a partition was created after the consumer started,
- * all its records are that new, so the consumer reads them all.
+ * consumer started, no matter when the partition is assigned. So if a partition was created after the consumer started,
+ * the consumer reads it from the beginning.
  * @internal
  */
 export class StartPosition {

@@ -47,16 +47,17 @@ export class Owner {
   /** When any node last heard from this owner. */
   aliveMs: number = Number.NEGATIVE_INFINITY;
   /**
-   * Total length of this node's pauses before `aliveMs`. `Owners.ageMs` uses it to add the later pauses to the owner's
-   * age. The age is sent to peers, so it must be in real time, and live time leaves pauses out.
+   * Total length of this node's pauses before `aliveMs`. The owner's *age* (the time since `aliveMs`) is sent to peers,
+   * so it must be in real time. `Owners.ageMs` therefore adds the pauses after `aliveMs`: all pauses minus this total.
    *
-   * If `aliveMs` was set right after a pause, this total excludes that pause. The frame might have arrived when the
-   * pause began, so the pause must count towards the age.
+   * If `aliveMs` was set right after a pause, that pause counts as one after `aliveMs`. The frame that set `aliveMs`
+   * might have arrived when the pause began, and waited unread since then.
    */
   aliveSkippedMs = 0;
   /** When the owner last reported that it hears from this node. */
   hearsUsMs: number = Number.NEGATIVE_INFINITY;
   goneSinceMs: number | undefined;
+  /** When the owner announced its shutdown. Cleared when it restarts, or when `sweep` hides it for having left. */
   leftMs: number | undefined;
   /** True if the owner shut down cleanly and hasn't started again. */
   hasLeft = false;
@@ -75,7 +76,7 @@ export class Owner {
       }
     | undefined;
   /**
-   * The owner's log position as reported by another peer, which recently caught up with the owner (rule `relayBack`).
+   * Like `digest`, but from the digest of another peer that had recently caught up with the owner (rule `relayBack`).
    */
   relayed: Owner['digest'];
   /**
@@ -108,7 +109,10 @@ export class Owner {
   floor = 0;
   /** A random number that the owner chooses at each start. */
   boot = 0;
-  /** The time stamp in the owner's last heartbeat. This node echoes it in its digests. */
+  /**
+   * The time stamp in the owner's last heartbeat. This node echoes it in its digests, so that the owner can tell how
+   * recently a digest was made.
+   */
   stamp = 0;
   /** How far the owner has acknowledged this node's log. */
   receivedAck: { readonly incarnation: number; readonly sequence: number } | undefined;
@@ -209,7 +213,7 @@ export class Owners {
     return Number.isFinite(heardMs) ? Math.round(this.#time.nowMs - heardMs) : 0;
   }
 
-  /** True if every peer that was heard from within `silentMs` has acknowledged all of this node's log. */
+  /** True if every peer that sent a frame in the last 2 s has acknowledged all of the given log, this node's own. */
   haveAcknowledged({ incarnation, sequence }: OwnerLog): boolean {
     const sinceMs = this.#time.nowMs - silentMs;
     for (const { heardMs, receivedAck } of this.#owners.values()) {
@@ -239,9 +243,12 @@ export class Owners {
   }
 
   /**
-   * True if there might be live instances that this node doesn't know. That is the case while an owner's clients might
-   * be moving to other nodes, or while this node might lack part of an owner's log. Answers to clients are then marked
-   * incomplete (rules `backSus`, `sureCaught`).
+   * True if there might be live instances that this node doesn't know. Answers to clients are then marked incomplete.
+   * The cases are:
+   * - An owner is gone but not hidden yet. Its clients might be moving to other nodes.
+   * - An owner is back but still hidden, so this node hasn't caught up with its log yet (rule `backSus`).
+   * - An owner is neither hidden nor shut down, and this node hasn't caught up with it for `behindMs` (`sureCaught`).
+   * - This node started less than 20 s ago, and doesn't know all configured peers yet.
    */
   get mayMissInstances(): boolean {
     const caughtSinceMs = this.#time.nowMs - behindMs;
@@ -263,9 +270,10 @@ export class Owners {
   }
 
   /**
-   * Combines the latest digests of all peers. `lowest`: for each log, the position that every peer has reached.
-   * `madeAfterMs`: all these digests were made at this time or later. Returns undefined if a peer hasn't sent a digest
-   * yet.
+   * Combines the latest digests of all peers, except peers that have shut down and are hidden. Returns undefined if a
+   * digest is missing.
+   * - `lowest`: for each log, the position that all these peers have reached
+   * - `madeAfterMs`: all these digests were made at this time or later
    */
   peerPositions(): { readonly madeAfterMs: number; readonly lowest: ReadonlyMap<string, OwnerPosition> } | undefined {
     if (this.#owners.size < this.#configured) return undefined;
@@ -299,8 +307,7 @@ export class Owners {
    * is hidden (rule `freeze`).
    *
    * An owner is marked as gone only while this node still hears from another peer, because otherwise this node might be
-   * the one that is cut off. `isLoneExpiry` disables this check. It is meant for two-node clusters, which have no other
-   * peer.
+   * the one that is cut off. In a two-node cluster there is no other peer, so `isLoneExpiry` can disable this check.
    */
   sweep(expiresNothing: boolean, isLoneExpiry: boolean): void {
     const nowMs = this.#time.nowMs;
@@ -359,8 +366,8 @@ export class Owners {
    * Returns the `hiddenMark` field to send when relaying a log: the last hidden sequence plus 1, or 0 if nothing is
    * hidden.
    *
-   * After a pause or a network partition, this node may not yet have hidden an owner that has been silent for 20 s. The
-   * result then marks the whole log as hidden, so that the receiver doesn't treat the stale claims as new.
+   * After a pause or a network partition, an owner can be silent for 20 s without this node having hidden it. Its whole
+   * log is then marked as hidden anyway. Otherwise the receiver would show the owner's outdated instances as new ones.
    */
   hiddenMark(log: OwnerLog): number {
     const owner = this.#owners.get(log.owner);
@@ -413,8 +420,8 @@ export class Owners {
   #unhide(owner: Owner, by: NonNullable<Owner['digest']>): void {
     const { log } = owner;
     const { nowMs, resumedMs } = this.#time;
-    // A digest with an earlier incarnation than the log doesn't prove that this node has caught up. A restarted owner
-    // may send such digests until it has chosen an incarnation above the one that its peers know.
+    // A digest with a lower incarnation than our copy of the log doesn't prove that the copy is up to date. A restarted
+    // owner can send such digests until it has chosen an incarnation above the one that its peers know.
     if (by.incarnation !== log.incarnation) return;
     if (owner.goneSinceMs !== undefined || by.atMs <= nowMs - goneMs) return;
     // Shortly after a process pause, ignore digests that might have been made before the pause ended. A newer digest

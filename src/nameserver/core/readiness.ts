@@ -50,8 +50,9 @@ export class Readiness {
   /** True if this node is ready and hears from none of its peers. Always false if `#isLoneExpiry` is set. */
   isAlone = false;
   /**
-   * True if this node hears from no peer. Instances registered at other nodes then don't expire (rule `freeze`). Unlike
-   * `isAlone`, this flag is also set before the node is ready.
+   * True if this node hears from none of its peers. Instances registered at other nodes then don't expire (rule
+   * `freeze`). Like `isAlone`, this is always false if `#isLoneExpiry` is set. Unlike `isAlone`, it can be true before
+   * the node is ready.
    */
   expiresNothing = false;
   /** True if this node is ready and doesn't reach a majority. */
@@ -104,7 +105,8 @@ export class Readiness {
   /** True if this node's answers are complete. */
   get isComplete(): boolean {
     if (!this.isSource || this.isFrozen || this.isCold || this.#owners.mayMissInstances) return false;
-    // Give the clients of a dead name server time to move to a reachable one (rule `majWait`).
+    // A hidden owner's clients may still be looking for another node. Give them `hideMs`, counted from when this node
+    // became ready or regained a majority (rule `majWait`).
     return !this.#owners.isAnyHidden || this.#time.nowMs - this.#majoritySinceMs >= hideMs;
   }
 
@@ -115,7 +117,7 @@ export class Readiness {
     this.tryToOpen();
   }
 
-  /** Call this after a pause of this process, because its view may be outdated. */
+  /** Call this after a pause of this process. Shuts the gate, because this node may have missed changes. */
   resumed(): void {
     this.#shut();
   }

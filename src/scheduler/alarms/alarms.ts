@@ -24,7 +24,10 @@ import { errorOf } from './run-error.js';
 import type { StallAlarm } from './stall-alarm.js';
 
 export const alarmsTopicName = 'taskd.alarms';
-/** Retention of the topic. Active alarms are never lost: their records are rewritten long before they expire. */
+/**
+ * Retention of the topic. It never deletes an active alarm, because the alarm's record is written again long before it
+ * expires.
+ */
 export const alarmsRetentionMs: number = 30 * 24 * 3_600_000;
 /** How often each shard is checked. A condition that clears between two checks may go unreported. */
 const checkMs = 5_000;
@@ -39,8 +42,9 @@ export interface AlarmOptions {
   /** Default: 5 seconds. */
   readonly checkMs?: number;
   /**
-   * The alarm for a scheduler that can't use its logs. Pass it if it was started before the scheduler, while the
-   * process waited for other servers. The scheduler then uses it instead of creating its own, and stops it at shutdown.
+   * The alarm that reports a scheduler that can't read or write its logs. A process can start this alarm before the
+   * scheduler, to cover the time in which it waits for other servers. If it did, pass the alarm here. The scheduler
+   * then uses this alarm instead of creating one, and stops it at shutdown.
    */
   readonly stall?: StallAlarm;
 }
@@ -235,8 +239,8 @@ export class Alarms {
 
   #send(): void {
     if (this.#isStopped || this.#log?.isCaughtUp !== true) return;
-    // Only the owner of the first undamaged shard sends. This selects one sender, because all schedulers agree on who
-    // owns each shard.
+    // Only the owner of the first undamaged shard sends notifications. All schedulers agree on who owns that shard, so
+    // there is only one sender.
     if (this.#drivers.find(({ isDamaged }) => !isDamaged)?.state === 'active') this.#sender.send();
     else this.#sender.pause();
   }

@@ -40,8 +40,8 @@ const partEntriesMax = 256;
 const jobWeight = 4;
 
 /**
- * The tables of interned values. Each pair names the `SavedState` field in which a table is saved, and the `RunTable`
- * column that holds indexes into that table.
+ * The tables of interned values. A value that many runs share is stored once in a table, and each run has only its
+ * index. Each pair is [the `SavedState` field that holds the table, the `RunTable` column that holds the indexes].
  */
 const tables = [
   ['queues', 'queue'],
@@ -75,7 +75,7 @@ export class Checkpoints {
     return weight;
   }
 
-  /** Encodes the state in parts. Their concatenation is a `SavedStates` message. */
+  /** Encodes the state as several byte arrays. Concatenated, they form one `SavedStates` message. */
   save(): Uint8Array[] {
     return Array.from(this.#parts(), (part) => taskd.SavedStates.encode({ parts: [part] }).finish());
   }
@@ -125,8 +125,8 @@ export class Checkpoints {
   }
 
   /**
-   * Returns the offsets of the run results in the log of `shard` that this state's jobs and runs use as inputs. `shard`
-   * can be this state's own shard or another one.
+   * Finds the run results that this state's jobs and runs use as inputs, and returns the offsets of those that are in
+   * the log of `shard`. `shard` can be this state's own shard or another one.
    */
   inputsFrom(shard: number): number[] {
     const { jobs, relations } = this.#state;

@@ -19,8 +19,10 @@ export class RunWaits {
 
   /**
    * Call this when this process acquires the shard. Arms a timer for the remainder of each wait. `logMs` is the append
-   * time of the Acquire record. Every wait began before that record was written. If a wait's recorded start is
-   * nevertheless later than `logMs`, the wall clock must have been set back. The run then waits its full delay again.
+   * time of the Acquire record, and serves as the current time.
+   *
+   * Every wait began before that record was written. So if a wait's recorded start is later than `logMs`, the wall
+   * clock was set back in between. It is then unknown how long the run has waited, and it waits its full delay again.
    */
   activate(monoMs: number, logMs: number): void {
     const runs = this.#runs;

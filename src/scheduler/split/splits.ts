@@ -1,10 +1,12 @@
 /**
  * Splits an app over several shards, and merges the app back into its home shard.
  *
- * A shard's core accepts the runs of any app, so a split is only a list of extra shards in the topic taskd.apps. Each
- * change of the list is one record, and existing runs stay in their shards. So a crash can't leave a change half done.
- * The owner of the app's home shard tells clients to which shards they can submit runs, and tells workers with which
- * shards they need sessions.
+ * A shard's core accepts the runs of any app, so a split needs nothing but a list of the app's extra shards. The list
+ * is stored in the topic taskd.apps. A crash can't leave a split or a merge half done, because each one writes a single
+ * record and moves no existing runs.
+ *
+ * The owner of the app's home shard tells clients which shards accept their runs, and tells workers which shards to
+ * open sessions with.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { appShardsMax } from '../../base/limits.js';
@@ -93,8 +95,8 @@ export class Splits {
   }
 
   /**
-   * Handles `SplitAppRequest`. `groups` is the requested number of shards, including the home shard. 0 merges the app
-   * and re-enables automatic splitting. Resolves with the shards that take new runs, home shard first.
+   * Handles `SplitAppRequest`. `groups` is the requested number of shards, including the home shard. If `groups` is 0,
+   * merges the app and re-enables automatic splitting. Resolves with the shards that take new runs, home shard first.
    */
   async setByHand(app: BoundApp, groups: number): Promise<number[]> {
     const { core } = this.#drivers[app.shard]!;
@@ -126,8 +128,9 @@ export class Splits {
 }
 
 /**
- * True if the shard can take runs of a split app. A shard uses `replayRulesCheckpoints` only once all schedulers know
- * these rules, and every scheduler that knows them also supports splits.
+ * True if the shard can take runs of a split app. The check of `core.rules` ensures that all schedulers support splits:
+ * a shard switches to `replayRulesCheckpoints` only when all schedulers know these rules, and every release with these
+ * rules supports splits.
  */
 function isUsable({ isCurrent, isDamaged, core }: ShardDriver): boolean {
   return isCurrent && !isDamaged && core.owner !== undefined && core.rules >= replayRulesCheckpoints;
