@@ -24,7 +24,8 @@ export async function answerMarks(
 
 /**
  * True if the log doesn't reach the mark's offset, or has a different append time there. False if the marked record was
- * deleted or is damaged: a client that reads such a record gets a more specific error anyway.
+ * deleted or is damaged, because its append time can't be compared then. A client that reads such a record gets a more
+ * specific error anyway.
  */
 async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
   const partition = partitions.find(mark.topicId, mark.partition);

@@ -28,8 +28,10 @@ const notEncrypted =
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
  * The API answers only requests that arrive on a loopback address, because its tokens grant write access and would be
- * sent unencrypted. If the port also listens on other addresses, every request for `/metrics` or the API needs a token.
- * This includes requests on a loopback address, because a local proxy could have forwarded them from another machine.
+ * cross the network unencrypted.
+ *
+ * If the port also listens on other addresses, every request for `/metrics` or the API needs a token. This includes
+ * requests on a loopback address, because a local proxy could have forwarded them from another machine.
  */
 export class AdminServer {
   readonly #server: Server;

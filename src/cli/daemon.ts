@@ -38,7 +38,10 @@ import { roleNames } from './settings.js';
 import { AdminPortError, explainStart, readSettingsFile, ZeroCopyError } from './start-errors.js';
 import { readStaticInstances } from './static-instances.js';
 
-/** Time limit for a graceful stop. After it, the process exits anyway. That is safe: data on disk survives a crash. */
+/**
+ * Time limit for a graceful stop. After this time, the process exits even if it hasn't finished draining. Exiting early
+ * is safe, because the data on disk is designed to survive a crash.
+ */
 const stopMsMax = 15_000;
 
 /**
@@ -208,8 +211,8 @@ export class Daemon {
   }
 
   /**
-   * Checks that the data folder matches the configured log (broker or Kafka). If the log is Kafka, also connects to it,
-   * and waits without a time limit.
+   * Checks that the data folder matches the configured log storage, which is either taskd's own broker or Kafka. With
+   * Kafka, also connects to the cluster, and waits indefinitely while Kafka is unavailable.
    */
   async #chooseLog(runtime: Runtime): Promise<void> {
     const { kafka, roles, dataFolder } = this.#config;

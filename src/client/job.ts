@@ -14,7 +14,10 @@ export const skipReasons = ['overlap', 'missed', 'merged', 'clock'] as const;
 /** Consecutive fires that created no run. */
 export interface Skip {
   readonly reason: SkipReason;
-  /** Time of the first skipped fire. For 'merged', it is instead the time of the fire whose run replaces them. */
+  /**
+   * Time of the first skipped fire. If `reason` is 'merged', one run replaces all the skipped fires, and this is
+   * instead the time of the fire that created that run.
+   */
   readonly fireMs: number;
   readonly count: number;
 }
@@ -57,7 +60,8 @@ export interface Job extends RunPolicy, JobPolicy {
   /** Why the last change to the job was rejected. Empty if it was accepted. */
   readonly refusal: string;
   /**
-   * Why the job can't fire or make progress, or empty. Pausing a job, or giving it no schedule, doesn't set this field.
+   * Why the job can't fire or make progress. Empty if there is no problem. Being paused or having no schedule doesn't
+   * count as a problem.
    */
   readonly problem: string;
   /**

@@ -66,8 +66,9 @@ export class Claim {
   }
 
   /**
-   * Returns the version with which to deregister the instance. If this claim was superseded, it has raised its own
-   * incarnation. That incarnation is copied to `UsedVersions` here, so that claims created later use higher versions.
+   * Returns the version with which to deregister the instance. Also raises `UsedVersions.incarnation` to this claim's
+   * incarnation, which is higher if the claim was superseded. Otherwise, a later claim for the same instance could use
+   * a lower version than the deregistration.
    */
   lastVersion(): InstanceVersion {
     this.#used.incarnation = Math.max(this.#used.incarnation, this.#incarnation);
@@ -76,7 +77,7 @@ export class Claim {
 
   /**
    * Call this when a name server reports a version of our instance. Returns `stale` if that version is at or below our
-   * current version, because it then came from one of our own requests.
+   * current version: the report is then about one of our own requests, or about a registration that ours replaces.
    */
   superseded(seen: InstanceVersion, nowMs: number): Supersession {
     return this.#compare(seen) <= 0 ? 'stale' : this.#raise(seen, nowMs);

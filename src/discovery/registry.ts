@@ -20,8 +20,8 @@ export type { WatchScope } from './watch-target.js';
 export type { InstancesListener, Watch } from './watches.js';
 
 /**
- * After this long without a connection, watches that have no list yet use the cache file, even if some name servers are
- * still untried.
+ * After this long without a connection to a name server, a watch that has no list of instances yet takes its list from
+ * the cache file. It doesn't wait until all name servers have been tried.
  */
 const useCacheAfterMs = 1_000;
 
@@ -120,9 +120,9 @@ export class Registry {
   }
 
   /**
-   * Like `register`, but calls `mayReturn` before each re-registration, which happens after a reconnect or after the
-   * instance was superseded. The instance is registered again only if `mayReturn` resolves with true. `mayReturn` must
-   * not reject.
+   * Like `register`, but calls `mayReturn` before it registers the instance again. That happens after a reconnect, or
+   * after a name server has reported a higher version of the instance (see claim.ts). The instance is registered again
+   * only if `mayReturn` resolves with true. `mayReturn` must not reject.
    * @internal
    */
   registerChecked(
@@ -163,9 +163,10 @@ export class Registry {
   }
 
   /**
-   * Resolves with the service's instances. The first call opens a watch, so later calls for the same service resolve
-   * immediately. If a name server refuses a new watch because there are too many, a watch that this method opened
-   * earlier is closed. The next call for that watch's service opens it again.
+   * Resolves with the service's instances. The first call for a service opens a watch and keeps it open, so later calls
+   * for that service resolve immediately. If a name server refuses a new watch because there are too many, the registry
+   * makes room by closing one of the watches that were kept open. A later call for the service whose watch was closed
+   * opens a new watch.
    *
    * If the list of instances isn't known yet, waits up to 10 s for a name server to send it. Rejects if the list
    * doesn't arrive, or if the name server refuses the watch.
@@ -202,7 +203,7 @@ export class Registry {
         isOver = true;
         timer.cancel();
         this.#waiting.delete(waiting);
-        // Keep one watch open, for the next call.
+        // Keep the watch open for the next call, unless a concurrent call has already kept one for this service.
         if (this.#lookupWatches.has(key)) watch.close();
         else this.#lookupWatches.set(key, { target, watch });
         settle();
@@ -233,7 +234,8 @@ export class Registry {
   }
 
   /**
-   * True if no registered instance has `nodeId` as its id. False if one has, or if no name server answers.
+   * True if a name server confirms that no instance with the id `nodeId` is registered in the default namespace and
+   * group. False if there is such an instance, or if no name server answers.
    * @internal
    */
   async lacksServer(nodeId: string): Promise<boolean> {

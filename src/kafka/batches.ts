@@ -123,7 +123,7 @@ export interface Decoded {
 /**
  * Decodes the records of a fetch. Adds `base` to Kafka's offsets to get taskd's offsets (see `KafkaPartition.base`).
  * Ignores an incomplete batch at the end. The result shares no memory with `bytes`. Throws DATA_LOSS for a damaged
- * batch, and UNSUPPORTED_VERSION for a newer format.
+ * batch, and UNSUPPORTED_VERSION if a newer taskd wrote the batch in a format that this version can't read.
  */
 export function decodeBatches(bytes: Uint8Array, base: number): Decoded {
   const batches: CommittedBatch[] = [];
@@ -190,8 +190,9 @@ function decodeRecords(bytes: Uint8Array, baseOffset: number, into: CommittedBat
     if (isFirst) {
       if (bytes[at + 1] !== format) throw newerFormat(bytes[at + 1]!);
       const batchClass = bytes[at + 2] as BatchClass | typeof fillerClass;
-      // An 11-byte key contains the append time. Otherwise read it from the Kafka batch's header: with the topic
-      // setting LogAppendTime, Kafka stores the append time there, and doesn't change the records' timestamps.
+      // An 11-byte key contains the append time. With a 3-byte key, use the Kafka batch's maximum timestamp. taskd's
+      // topics have the setting LogAppendTime, so Kafka overwrites that header field with the append time. The
+      // timestamps of the individual records can't be used, because Kafka leaves them unchanged.
       const appendTimestampMs = readU64(bytes, keyBytes === 3 ? At.MAX_TIMESTAMP : at + 3) ?? 0;
       if (batchClass === fillerClass) records = undefined;
       else into.push({ baseOffset: baseOffset + i, appendTimestampMs, batchClass, records: (records = []) });

@@ -8,15 +8,18 @@ import type { Runtime } from '../runtime/runtime.js';
 import { type KafkaAccess, KafkaConnection, retryMs, unavailable } from './connection.js';
 
 /**
- * A partition of a Kafka topic. `KafkaBrokers` keeps `leader`, `epoch` and `replicas` up to date; others only read
- * them.
+ * A partition of a Kafka topic. `KafkaBrokers` keeps `leader`, `epoch` and `replicas` up to date. Other classes must
+ * not change these fields.
  */
 export interface KafkaPartition {
   readonly topic: string;
   /** Kafka's id of the topic. A topic that is deleted and created again gets a new one. */
   readonly uuid: string;
   readonly index: number;
-  /** taskd's offsets are Kafka's offsets plus this number. It is above 0 if the log is a copy of a trimmed log. */
+  /**
+   * The number to add to Kafka's offsets to get taskd's offsets. For example, if a log that was trimmed to offset 500
+   * is copied to Kafka, its first record gets Kafka's offset 0, and `base` is 500.
+   */
   readonly base: number;
   /** The id of the broker that leads the partition, or -1 if there is none. */
   leader: number;
@@ -146,7 +149,7 @@ export class KafkaBrokers {
     return new Promise((resolve) => this.runtime.clock.timer(retryMs, resolve));
   }
 
-  /** Repeats `request` after temporary errors, for up to `withinMs`. */
+  /** Calls `request`, and retries it for up to `withinMs` while it rejects with NOT_READY. */
   async persist<T>(withinMs: number, request: () => Promise<T>): Promise<T> {
     const { clock } = this.runtime;
     for (const endMs = clock.monotonicMs() + withinMs; ; await this.pause()) {
@@ -240,7 +243,10 @@ export class KafkaBrokers {
   }
 }
 
-/** Groups items by the topic of their partition, as Kafka's requests need them. */
+/**
+ * Groups items by the topic of their partition, because Kafka's requests list partitions per topic. Returns one pair
+ * per topic: the partition of the topic's first item, and all of the topic's items.
+ */
 export function byTopic<T>(items: Iterable<T>, partitionOf: (item: T) => KafkaPartition): [KafkaPartition, T[]][] {
   const topics = new Map<string, [KafkaPartition, T[]]>();
   for (const item of items) {

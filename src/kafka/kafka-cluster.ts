@@ -1,6 +1,9 @@
 /**
- * The topics of one taskd cluster in Kafka. Opening a topic creates it if necessary, checks its settings, and registers
- * it in `PREFIX.cluster` as belonging to this cluster. Several servers may open a topic at the same time.
+ * The topics of one taskd cluster in Kafka. Their names begin with the cluster's prefix, written PREFIX below. The
+ * topic `PREFIX.cluster` is the *cluster's log*: it records which topics belong to the cluster (see cluster-record.ts).
+ *
+ * Opening a topic creates it if necessary, checks its settings, and registers it in the cluster's log. Several servers
+ * may open a topic at the same time.
  */
 import { apiVersionsV3, createTopicsV7, describeConfigsV4, type metadataV12 } from '@platformatic/kafka';
 import { ErrorCode, TaskdError } from '../base/errors.js';
@@ -79,7 +82,10 @@ export class KafkaCluster {
   readonly #waitMs: number;
   readonly #opened: [rule: TopicRule, logs: readonly KafkaTaskLog[]][] = [];
   #log: ShardRuntime<void> | undefined;
-  /** Callers that wait for a check of the cluster's log that began at `sinceMs` or later. */
+  /**
+   * Pending calls of `refresh`. Each waits for a *check* that begins at `sinceMs` or later. A check reads the cluster's
+   * log up to its current end.
+   */
   readonly #refreshing = new Set<{ readonly sinceMs: number; readonly resolve: () => void }>();
   /** When the last complete check of the cluster's log began. */
   #checkedMs = Number.NEGATIVE_INFINITY;
@@ -189,7 +195,8 @@ export class KafkaCluster {
   }
 
   /**
-   * Opens a topic. If the topic will be a copy of another log, `copied` gives the topic id and base offsets to keep.
+   * Opens a topic. Pass `copied` if another log will be copied into the topic. It holds that log's topic id and the
+   * offset at which each partition starts, so that the copy keeps the same id and offsets.
    */
   async open(name: string, rule: TopicRule, copied?: Pick<OwnTopic, 'topicId' | 'bases'>): Promise<KafkaTopic> {
     const kafkaName = this.#kafkaName(name);
@@ -212,8 +219,9 @@ export class KafkaCluster {
       );
       const ends = await this.#persist(() => Promise.all(all.map((each) => offsets.end(each))));
       const topicId = copied?.topicId ?? 2 ** 16 + runtime.random.below(2 ** 30);
-      // Register the topic only if it is empty. If it has records and is ours, another server has already registered
-      // it, because servers do that before they write. A refresh then finds that entry.
+      // Register the topic only if it is empty. If it has records, there are two cases. Either another server of this
+      // cluster wrote them: servers register a topic before writing to it, so `refresh` finds the registration. Or the
+      // topic belongs to another cluster or program, and the check below throws.
       if (ends.some((end) => end > 0)) await this.refresh();
       else await this.write({ kind: 'topic', topic: { name, uuid, topicId, bases }, replaces: before?.uuid });
     }
@@ -250,7 +258,11 @@ export class KafkaCluster {
     throw new TaskdError(ErrorCode.UNSUPPORTED_VERSION, `${this.name} is older than Kafka 3.7: update Kafka`);
   }
 
-  /** Looks a topic up in Kafka and checks its settings. Rejects with INVALID if they are unsafe. */
+  /**
+   * Looks a topic up in Kafka and checks its settings. Rejects with INVALID if the settings are unsafe. If the topic is
+   * missing, creates it if `mayCreate` is true. Otherwise rejects with NOT_FOUND, or with NOT_READY if `hasExisted` is
+   * true, so that the caller retries.
+   */
   async #find(topic: string, rule: TopicRule, mayCreate: boolean, hasExisted = false): Promise<Found> {
     const { brokers, topics } = await this.client.brokers.describe([topic]);
     const metadata = topics[0]!;

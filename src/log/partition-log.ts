@@ -29,12 +29,14 @@ import { TailCache } from './tail-cache.js';
 import { findTruncationPoint, type TruncationPoint, truncateFiles } from './truncation.js';
 import type { WriteGroup } from './write-group.js';
 
-/** Persist the recovery point after this many synced bytes, to limit how much crash recovery has to rewrite. */
+/**
+ * Persist the recovery point after this many synced bytes, because crash recovery rewrites all bytes after the point.
+ */
 const recoveryBytesMax = 64 * 1024 * 1024;
 
 /**
- * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. The last two are exclusive and lie at batch boundaries. A record is
- * committed once it is below `syncedEnd`. In a replicated log, it must also be below `committedEnd`.
+ * `logStart` ≤ `syncedEnd` ≤ `logEnd` always holds. `syncedEnd` and `logEnd` are exclusive and lie at batch boundaries.
+ * A record is committed once it is below `syncedEnd`. In a replicated log, it must also be below `committedEnd`.
  */
 export class PartitionLog {
   readonly topicId: number;
@@ -44,7 +46,7 @@ export class PartitionLog {
   readonly isReadable: boolean;
   /** Called after each sync, never from inside `append`. All records below `syncedEnd` are on disk. */
   onSynced: (syncedEnd: number) => void = () => {};
-  /** Called after each write if there is a flush interval. A power loss can still lose records below `writtenEnd`. */
+  /** Called after each write if there is a flush interval. Until the next sync, a power loss can undo the write. */
   onWritten: (writtenEnd: number) => void = () => {};
   /** True for taskd's own topics: their logs may use the reserved disk space. */
   isInternal = false;
@@ -52,7 +54,7 @@ export class PartitionLog {
   onFull: () => void = () => {};
   /** Called once, when the log fails. Batches above `syncedEnd` will never be acknowledged. */
   onFailed: (error: TaskdError) => void = () => {};
-  /** Raft's commit offset, or Infinity without Raft. Caps the recovery point, as Raft can truncate later batches. */
+  /** Raft's commit offset; Infinity without Raft. Raft can truncate to this offset, so it caps the recovery point. */
   committedEnd: number = Number.POSITIVE_INFINITY;
   /** Manages the log's start, retention and snapshot. */
   readonly keeper: LogKeeper;
@@ -202,7 +204,8 @@ export class PartitionLog {
    *
    * If it throws, nothing was appended. "Retry AFTER" means that the caller can try again after a delay.
    * - STORAGE_FAILED, final: a write or sync has failed, or the log has a `problem`.
-   * - STORAGE_FULL, retry AFTER: the disk is full, or space is low. taskd's own records (`isOwn`) ignore low space.
+   * - STORAGE_FULL, retry AFTER: the disk is full, or free space is low and `isOwn` is false. Set `isOwn` for batches
+   *   that may use the reserved disk space, such as taskd's own records.
    * - BUSY, retry AFTER: too many bytes are waiting to be synced.
    */
   append(batch: Uint8Array, isOwn: boolean = this.isInternal, keptTimeMs?: number, term: number = this.#term): number {
@@ -300,7 +303,7 @@ export class PartitionLog {
     return Math.max((await this.#reader.offsetForTime(timestampMs)) ?? end, this.logStart);
   }
 
-  /** Call periodically. Closes the last segment if it is old or large. Frees the preallocated space of an idle log. */
+  /** Call periodically. Marks the last segment as full if it is old or large. Frees preallocated space when idle. */
   maintain(): void {
     if (this.#problem !== undefined || this.#isClosed) return;
     this.keeper.closeLast();
@@ -311,7 +314,7 @@ export class PartitionLog {
    * Moves the log's start up to `offset`. When the call resolves, the new start is durable in the state journal, and
    * reads below the start get OFFSET_OUT_OF_RANGE. A segment wholly below the start is removed from disk as soon as its
    * file is no longer being read or sent. Does nothing if `offset` is below the start. Rejects with OFFSET_OUT_OF_RANGE
-   * if `offset` is above `syncedEnd`. The caller must have a snapshot at or above `offset`.
+   * if `offset` is above `syncedEnd`. A snapshot (see `saveSnapshot`) must already cover all records below `offset`.
    */
   async trimTo(offset: number): Promise<void> {
     if (this.#isClosed) throw closed(this.#name);

@@ -9,9 +9,10 @@ import { loadCheckpoint, readLog } from './shard-loader.js';
 const stepRecords = 12_000;
 
 /**
- * Finds ended runs that a shard evicted from memory before they were written to the history. This happens after an
- * upgrade from a version without a history, or after a history outage. The class replays the shard's log a second time,
- * in steps, at the pace of the history writer.
+ * Finds ended runs that a shard evicted from memory before they were written to the history. Such runs exist after an
+ * upgrade from a version without a history, or after the history was unavailable. To find them, this class replays the
+ * shard's log into a second `ShardCore`. It replays in steps: the history writer calls `next` whenever it needs more
+ * runs.
  */
 export class HistoryBacklog {
   readonly core: ShardCore;

@@ -7,7 +7,7 @@ export interface Moving {
 }
 
 interface Queue<T> {
-  /** In the order of their offsets, including those that are being sent. */
+  /** The queued records in offset order, including the records that are being sent. */
   items: T[];
   /** Number of items at the front that are being sent. */
   sending: number;
@@ -16,8 +16,8 @@ interface Queue<T> {
 const batchRecordsMax = 8_192;
 const batchBytesMax = 1024 * 1024;
 /**
- * Maximum records and bytes that one reader (*cursor*) of a `LevelMover` may queue. A cursor
- * always reads whole batches, so it may exceed the limits by one batch. The limits are low because a broker has about a
+ * Maximum records and bytes that one reader (*cursor*) of a `LevelMover` may queue. A cursor always reads whole
+ * batches, so it can exceed the limits by one batch. The limits are low to bound memory use: a broker has about a
  * hundred cursors.
  */
 const heldRecordsMax = 8_192;

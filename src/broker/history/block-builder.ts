@@ -13,8 +13,8 @@ const entryBytesMax = 4 * 1024 * 1024;
 /** A block is also full at this many runs, provided that their end times span at least `spanMsMin`. */
 const runsUsual = 4_096;
 /**
- * A block can grow past `runsUsual` while its runs' end times span less than this. So fewer files are written under
- * heavy load. Each file needs a sync, which delays the syncs of the partition logs.
+ * A block can grow past `runsUsual` while its runs' end times span less than this. That reduces the number of files
+ * written under heavy load, which matters because syncing each file delays the syncs of the partition logs.
  */
 const spanMsMin = 500;
 
@@ -90,7 +90,8 @@ export class BlockBuilder {
   get artifacts(): NonNullable<BlockHead['artifacts']> {
     const { apps, positions, count } = this.#index;
     const byApp = new Map<number, Set<string>>();
-    // Most blocks contain no digest. So first search the whole buffer, which is much faster than searching each entry.
+    // Most blocks contain no artifact digest. So search the whole buffer once first, which is much faster than
+    // searching each entry separately.
     const hasDigests = !digestsIn(this.#entries.subarray(0, this.#bytes)).next().done;
     for (let at = 0; at < count && hasDigests; at++) {
       for (const hex of digestsIn(this.#entries.subarray(positions[at], positions[at + 1]))) {
@@ -118,8 +119,8 @@ export class BlockBuilder {
   close(): void {}
 
   /**
-   * Returns the content of the block's file. `ends` must identify each shard's latest run in this block or any earlier
-   * one.
+   * Returns the content of the block's file. `ends` must give the latest run of each shard in the whole history so far,
+   * that is, in this block and all earlier blocks together.
    */
   finish(ends: Ends): EncodedBlock {
     const { bytes: signatures, size } = foldSignatures(this.#index.signatures, Math.ceil(this.count / groupRuns));

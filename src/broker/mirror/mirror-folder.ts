@@ -84,7 +84,8 @@ export class MirrorFolder {
   }
 
   /**
-   * Moves the synced temporary file at `path` to the place of the file `name`. The move is durable after `syncNames`.
+   * Renames the temporary file at `path` to `pathOf(name)`. The file must already be synced. Call `syncNames`
+   * afterwards to make the rename durable.
    */
   async adopt(path: string, name: string): Promise<void> {
     const target = this.pathOf(name);
@@ -142,8 +143,8 @@ export class MirrorFolder {
     const all = await this.#allBlocks();
     const kept = new Set(uncovered(all, (range) => range));
     if (kept.size === all.length) return;
-    // Sync the folder first. Otherwise a crash could lose a newly renamed block after the blocks that it contains were
-    // deleted.
+    // Sync the folder first, because the rename that added the containing block might not be durable yet. Otherwise, a
+    // crash could undo that rename but keep the deletions below, and the runs would be in no block.
     await this.#files.syncFolder(this.#history);
     await this.#remove(this.#history, all.filter((range) => !kept.has(range)).map(blockName));
   }

@@ -104,8 +104,9 @@ function eventDays(
 
   if (rules.length === 1 && isAnniversary(rules[0]!, start) && added.length + removed.size === 0 && start <= today) {
     const days = Array.from({ length: Math.min(length, 366) }, (_, i) => dayText(start + i).slice(5));
-    // Use yearless dates (MM-DD), unless February 28 or 29 is a day of the event other than its last day. Such an event
-    // covers different dates in leap years than in other years.
+    // The event repeats every year, so try to use yearless dates (MM-DD). That fails if the event continues past
+    // February 28 or 29, because its dates then depend on the year. For example, a two-day event that starts on
+    // February 28 ends on February 29 in a leap year, but on March 1 in other years.
     if (!days.slice(0, -1).some((day) => day === '02-28' || day === '02-29')) return { days, isCut: false };
   }
   let isCut = false;
@@ -124,7 +125,8 @@ function eventDays(
  * Omits days before 1969-12-31, because no job can fire on them.
  */
 function* covered(starts: readonly number[], length: number): Generator<string> {
-  // Start at 1969-12-31. West of Greenwich, that was the local date when 1970 began in UTC.
+  // Day -1 is 1969-12-31. Jobs can't fire before 1970-01-01 00:00 UTC, but west of Greenwich, the local date at that
+  // moment was still 1969-12-31.
   let day = -1;
   for (const start of starts) for (day = Math.max(day, start); day < start + length; day++) yield dayText(day);
 }
@@ -169,8 +171,8 @@ function lengthOf(event: Component, start: number): number {
 }
 
 /**
- * Returns the last day on which an instance is allowed to start. UNTIL is normally in UTC even if the event has a time
- * zone, so it is converted to that zone.
+ * Returns the last day on which the rule's UNTIL allows an instance to start. UNTIL is normally in UTC. If the event
+ * has a time zone, this function converts UNTIL to that zone.
  */
 function untilDay({ until }: Rule, begin: Property): number {
   if (until === undefined) return Number.POSITIVE_INFINITY;

@@ -102,7 +102,10 @@ function openToAll(path: string): string {
   return `every user may write to ${path}: remove that right with chmod o-w`;
 }
 
-/** Returns the paths in `folder`. Returns none if it can't be listed, although its programs might still be run. */
+/**
+ * Returns the paths of the files in `folder`, or an empty array if the folder can't be listed. A folder that can't be
+ * listed might still contain programs that the worker can run.
+ */
 function filesOf(folder: string): string[] {
   try {
     return readdirSync(folder).map((name) => join(folder, name));

@@ -19,7 +19,7 @@ export interface LastOutput {
   readonly notes: readonly string[];
 }
 
-/** How much of each stream a result keeps. */
+/** The run's result includes at most this many bytes from the end of each stream. */
 export const tailBytes: number = 16 * 1024;
 
 interface Chunk {

@@ -79,8 +79,8 @@ function setWorkers(draft: Draft, row: Row): void {
   }
   const filters = [row.word('designated_workers'), dispatch === 'SPECIFY' ? row.word('dispatch_strategy_config') : ''];
   for (const filter of new Set(filters.filter((each) => each !== ''))) {
-    // In PowerJob, a worker must match any one entry of the list. In taskd, a worker must have all tags of the job. So
-    // convert the whole list to a single tag.
+    // In PowerJob, a worker must match any one entry of the list. In taskd, a worker must have all tags of the job, so
+    // one tag per entry would be too strict. Convert the whole list to a single tag instead.
     const tag = plainName(filter.replace(/^tag(?:In|Equals):/, '').replaceAll(',', '|'));
     job.tags = [...(job.tags ?? []), tag];
     draft.differs(
@@ -122,7 +122,7 @@ function setDaily(draft: Draft, daily: Row, options: ImportOptions): void {
     fromSec: secondOfDay(daily.word('startTimeOfDay').split(':')),
     toSec: secondOfDay(daily.word('endTimeOfDay').split(':')),
     everySec: (daily.integer('interval') * (unitsMs.get(daily.word('intervalUnit') || 'SECONDS') ?? 0)) / 1_000,
-    // In PowerJob, 1 is Monday and 7 is Sunday.
+    // PowerJob counts from 1 (Monday) to 7 (Sunday). Convert to 1 (Sunday) to 7 (Saturday).
     weekdays: (daily.word('daysOfWeek').match(/\d+/g) ?? []).map((day) => (day === '7' ? 1 : Number(day) + 1)),
   };
   setDailyWindow(draft, window, serverZone(options), options.nowMs);

@@ -3,9 +3,9 @@
  * Kafka stores only the hash of the certificate authority, and the list of tokens without their secrets. Writing that
  * hash to Kafka *registers* the keys.
  *
- * A set of keys must be used by only one cluster, because a second cluster wouldn't know which tokens are revoked. So a
- * server never registers the keys that it finds in its folder: they might belong to another cluster. Only two commands
- * register keys: `taskd keys` for new keys, and `taskd move` for existing keys together with their token list.
+ * Two clusters must never share keys: a token that was revoked in one cluster would still be valid in the other. So a
+ * server never registers the keys that it finds in its folder, because they might belong to another cluster. Only two
+ * commands register keys: `taskd keys` for new keys, and `taskd move` for existing keys together with their token list.
  */
 import { createPrivateKey } from 'node:crypto';
 import { readdir } from 'node:fs/promises';

@@ -16,9 +16,9 @@ export interface IssuedToken extends TokenClaims {
 }
 
 /**
- * Maximum length of the list. A token counts towards the limit until `keptMs` after it expires, even if it is revoked,
- * because dropping a revoked token too early would make it valid again. The limit also bounds the revocation list that
- * other servers poll.
+ * Maximum length of the list. A token counts towards the limit until `keptMs` after it expires. Revoking a token
+ * doesn't free its place: this list is the only record of the revocation, so dropping the token would make it valid
+ * again. The limit also bounds the revocation list that other servers poll.
  */
 const tokensMax = 10_000;
 /** Tokens are listed for this long after they expire. */
@@ -92,7 +92,10 @@ export class IssuedTokens {
       .map((each) => (each.isRevoked ? { ...each, revokedMs: Math.min(each.revokedMs!, nowMs) } : each));
   }
 
-  /** Ids of revoked tokens. Includes expired tokens, because a server whose clock is behind may still accept them. */
+  /**
+   * Ids of revoked tokens. Includes revoked tokens that have expired, because a server whose clock is behind would
+   * otherwise still accept them.
+   */
   revoked(nowMs: number): string[] {
     return this.all.filter((each) => each.isRevoked || isDue(each, nowMs)).map(({ id }) => id);
   }
@@ -114,7 +117,8 @@ export class IssuedTokens {
     const newer = newerTokens(others, this.all);
     if (newer.length === 0) return false;
     const merged = mergedTokens(this.all, newer);
-    // Merging can restore expired tokens that one of the copies had dropped. Drop them again if the list is too long.
+    // `others` can contain long-expired tokens that this list had already dropped, and merging adds them back. If the
+    // merged list is too long, drop the long-expired tokens.
     const kept = merged.length <= tokensMax ? merged : merged.filter((each) => isRecent(each, nowMs));
     // Ignore a failure here: `saved` and `settle` retry the save, and report the error.
     this.#save(kept).catch(() => {});

@@ -4,8 +4,8 @@
  * unusable, expired or not yet valid, a warning is logged once and the old certificate stays in use.
  *
  * At startup, unusable files are an error, but a certificate that has expired or is not yet valid only causes a
- * warning. One reason is that the clock may be wrong after a boot. The other is that the server also has a certificate
- * from the cluster's certificate authority, and clients that use that one can still connect.
+ * warning. There are two reasons. First, the clock might be wrong after a boot. Second, the server has another
+ * certificate, issued by the cluster's certificate authority. Clients that trust that authority can still connect.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';

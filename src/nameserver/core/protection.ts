@@ -9,11 +9,11 @@ const protectedMin = 3;
 /**
  * Updates `service.isProtected`, and returns true if it changed. The flag advises clients to use all instances of the
  * service, even the unhealthy ones. It doesn't change the health that is reported for each instance. (taskd's own
- * `Balancer` doesn't read the flag. It has a similar rule: see `panicBelow`.)
+ * `Balancer` doesn't read the flag, but has a similar rule: see `panicBelow`.)
  *
  * A service becomes *protected* when the share of its healthy instances drops from at least half to below half.
- * Instances rarely fail together, so this name server is then probably wrong about their health. A service that never
- * had half of its instances healthy doesn't become protected.
+ * Instances rarely fail together, so such a drop probably means that this name server is wrong about their health. A
+ * service that never had half of its instances healthy doesn't become protected.
  *
  * Protection ends when at least half of the instances are healthy again, or when clients can see fewer than
  * `protectedMin` instances.

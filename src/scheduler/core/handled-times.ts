@@ -8,12 +8,13 @@ const none: number[] = [];
  * run or been skipped. The job fires only outside these periods. As a result, setting the wall clock back never repeats
  * a fire, and a temporary forward jump doesn't stall the job.
  *
- * Example: a job fires every hour, starting at 00:00. At 03:00 the clock jumps ahead by a day, and the job fires for
- * 03:00 tomorrow. A few minutes later, the clock is corrected. The handled periods are now 00:00 to 03:00 today and the
- * single instant 03:00 tomorrow, so the next fire is at 04:00 today.
+ * Example: a job fires every hour, starting at 00:00. At 02:59 the clock jumps ahead by a day. The job fires for 03:00
+ * today, which is now overdue, and misses the next 23 fires. A minute later, it fires for 03:00 tomorrow. Then the
+ * clock is corrected. The handled periods are now 00:00 to 03:00 today and the single instant 03:00 tomorrow, so the
+ * next fire is at 04:00 today.
  */
 export class HandledTimes {
-  /** The start and the end of each period, in ascending order. Plain numbers take half the memory of objects. */
+  /** The periods in ascending order, as [start, end, start, end, …]. Objects would take twice the memory. */
   #bounds: number[] = none;
   /**
    * Index in `#bounds` of the current period, which the next fire extends. If -1, the next fire starts a new period.
@@ -21,9 +22,10 @@ export class HandledTimes {
   #current = -1;
 
   /**
-   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. The next fire
-   * doesn't extend the period of `atMs`, but starts a new one. `atMs` comes from the broker's clock, and the fire from
-   * the scheduler's clock, which could be years ahead. A single period would mark all those years as handled.
+   * Records that the job's schedule applies from `atMs` on, for example because the job was just created. Marks the
+   * instant `atMs` as handled, and makes the next fire start a separate period. The reason is that `atMs` comes from
+   * the broker's clock, while the time of the fire depends on the scheduler's clock, which could be years ahead. One
+   * period from `atMs` to that fire would mark all those years as handled.
    */
   planned(atMs: number): void {
     this.#begin(atMs);
@@ -31,8 +33,9 @@ export class HandledTimes {
   }
 
   /**
-   * Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after it were missed. The next fire
-   * then starts a new period.
+   * Marks the fire at `fireMs` as handled. `hasMissed` is true if the fires right after `fireMs` were missed. The next
+   * fire then starts a new period, so the missed fires don't count as handled. They can still happen if the clock is
+   * set back.
    */
   fired(fireMs: number, hasMissed: boolean): void {
     if (this.#current < 0) this.#begin(fireMs);
