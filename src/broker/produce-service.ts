@@ -147,9 +147,10 @@ function writtenByBrokers(name: string): TaskdError {
 }
 
 /**
- * The error for a producer id that this cluster never issued. Such ids are refused for two reasons. A client may have
- * got its id while the broker used a different data folder, and this cluster could issue the same id to another client.
- * Also, made-up ids could exhaust a partition's limit on producers.
+ * The error for a producer id that this cluster never issued. Such ids are refused for two reasons:
+ * - The client might have got the id while the broker was using a different data folder. The current folder has no
+ *   record of that id, so the broker could issue it again, to another client.
+ * - Made-up ids could exhaust a partition's limit on producers.
  */
 function neverGivenOut(producerId: number): TaskdError {
   const message = `producer id ${producerId} was not issued by this cluster; ask a broker for one (initProducer)`;
@@ -157,8 +158,8 @@ function neverGivenOut(producerId: number): TaskdError {
 }
 
 /**
- * The error for a mover (which forwards delayed records) that has resent records. The error's `hint` is the mover's
- * last sequence number in this partition.
+ * The error for a mover that sends records that this partition already has. (A mover forwards delayed records.) The
+ * error's `hint` is the last sequence number that the partition has from this mover.
  */
 function sequenceOverlap(lastSequence: number): TaskdError {
   const message = `this partition already has the mover's records up to sequence ${lastSequence}; send only the records after that`;

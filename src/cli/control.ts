@@ -83,7 +83,7 @@ export interface ControlWorld {
   readonly nowMs: number;
   /** The lines of standard input, with their original bytes. */
   lines(): AsyncIterable<string | Uint8Array>;
-  /** Connects to the cluster. Rejects if no server answers within a time limit, which is short for interactive use. */
+  /** Connects to the cluster. Rejects if no server answers in time. The timeout is short, because a user is waiting. */
   connect(cluster: ClusterEntry): Promise<ControlClient>;
   /** Returns a client for the name servers. It connects only when the first request is made. */
   nameServers(cluster: ClusterEntry): NameServers;
@@ -215,11 +215,13 @@ function usageError(text: string): string {
 }
 
 /**
- * Makes `command` and its subcommands reject empty flag and argument values. These usually come from an unset shell
- * variable. For example, `--cron "$CRON"` could remove a job's schedule by accident.
+ * Makes `command` and its subcommands reject empty values of flags and arguments. An empty value usually comes from an
+ * unset shell variable. For example, `--cron "$CRON"` could remove a job's schedule by accident.
  *
- * The exceptions are flags and arguments that are named `key` or `value` (as for a record), are named `group` in a
- * `taskctl ns` command, or are empty by default.
+ * A flag or argument may still be empty in these cases:
+ * - Its name is `key` or `value`, like the key and value of a record.
+ * - Its name is `group`, and it belongs to a `taskctl ns` command.
+ * - Its default value is the empty string.
  */
 function refuseEmpty(command: Command): void {
   const isServices = command.parent?.name() === 'ns';

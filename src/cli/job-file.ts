@@ -26,8 +26,9 @@ export interface JobFileEntry {
   readonly name: string;
   readonly job: JobDefinition;
   /**
-   * True if the entry says `dialect: format-1`. This is the cron dialect of jobs that the first release of taskd
-   * created. It is accepted only for an existing job of that dialect whose cron expression and zone stay the same.
+   * True if the entry says `dialect: format-1`. That is the cron dialect of jobs created by the first release of taskd.
+   * Such an entry is accepted only if the job already exists with that dialect, and the entry changes neither its cron
+   * expression nor its time zone.
    */
   readonly isFormat1: boolean;
   /** File, line and name, for messages: `jobs.yaml:12, job mail/digest`. */
@@ -146,7 +147,8 @@ function valueIn({ settings, place }: ListEntry, key: string): unknown {
   if (settings[key] !== undefined) {
     throw new InvalidArgumentError(`${place}: ${key} and ${option} mean the same: remove one of them`);
   }
-  // In the printed form, an empty list means the default. So does 0 for the attempts and the timeout.
+  // `jobs get` prints some defaults as special values: an empty list, or 0 for the attempts and the timeout. Treat
+  // these values as if the setting were absent.
   const isDefault = Array.isArray(printed)
     ? printed.length === 0
     : printed === 0 && (key === 'attempts' || key === 'timeout');

@@ -5,13 +5,16 @@ import { taskd } from '../wire/generated/messages.js';
 
 export type OwnerStateText = 'self' | 'alive' | 'suspect' | 'gone' | 'hidden' | 'left' | 'unknown';
 
-/** The state of the name server whose node id is `owner`, as seen by the name server that answered the request. */
+/**
+ * What the answering name server knows about one name server of the cluster. `owner` is the node id of the server
+ * described. Here, an *owner* is a name server with which instances register, not the owner of a shard.
+ */
 export interface OwnerView {
   readonly owner: string;
   readonly state: OwnerStateText;
   readonly incarnation: number;
   readonly sequence: number;
-  /** Time since the name server was last known to be alive. */
+  /** Time since `owner` was last known to be alive. */
   readonly ageMs: number;
   readonly instances: number;
 }

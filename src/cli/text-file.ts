@@ -45,9 +45,9 @@ export function decodeText(bytes: Uint8Array, name: string): string {
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 
 /**
- * Detects the encoding from the byte-order mark. Without a mark, the text is UTF-16 if exactly one of the first two
- * bytes is zero. That works because YAML and JSON files start with an ASCII character, which UTF-16 pads with a zero
- * byte.
+ * Detects the encoding from the byte-order mark. Without a mark, the text is taken to be UTF-16 if exactly one of the
+ * first two bytes is zero. That works because YAML and JSON files start with an ASCII character, and in UTF-16, one of
+ * the two bytes of an ASCII character is zero.
  */
 export function encodingOf([first, second]: Uint8Array): Encoding {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';

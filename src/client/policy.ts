@@ -41,7 +41,10 @@ export type Strategy =
 
 /** Settings that jobs and single runs share. */
 export interface RunPolicy {
-  /** Groups related runs, for example by customer. The scheduler serves keys in turn, and applies limits per key. */
+  /**
+   * Groups related runs, for example by customer. The scheduler starts runs from the different keys in round-robin
+   * order, and applies `concurrency` and `rate` to each key separately.
+   */
   readonly key?: string;
   /**
    * Maximum number of concurrent runs with this key. For a job without a key, the limit applies to all of the job's
@@ -50,7 +53,7 @@ export interface RunPolicy {
   readonly concurrency?: number;
   /** Limits how often runs start, including retries. Applies to the same runs as `concurrency`. */
   readonly rate?: Rate;
-  /** The key's weight: how many of its runs start each time the scheduler serves the key. 1 to 1,000. Default 1. */
+  /** The key's weight in the round-robin: how many of its runs start in each of its turns. 1 to 1,000. Default 1. */
   readonly share?: number;
   /** How the run's worker is chosen. Default 'least-dispatched'. */
   readonly strategy?: Strategy;
@@ -76,11 +79,14 @@ export type JobReference = string | { readonly app: string; readonly job: string
 
 /** Settings of jobs. A job has at most one of `cron`, `everyMs`, `afterEndMs` and `after`. */
 export interface JobPolicy<Time = number> {
-  /** What happens if the job fires while an earlier run is unfinished. Default 'queue-one'. */
+  /**
+   * What happens if the job fires while an earlier run is executing or waiting for its first attempt. Default
+   * 'queue-one'.
+   */
   readonly overlap?: (typeof overlapNames)[number];
   /**
-   * With overlap 'queue-all', the maximum number of the job's runs that wait to start. With 'allow', running ones count
-   * too. Runs that wait for a retry don't count. Default 1,000.
+   * Limits how many of the job's runs can pile up. With overlap 'queue-all', only the runs that wait to start are
+   * counted. With 'allow', running runs are counted too. Runs that wait for a retry are never counted. Default 1,000.
    */
   readonly queueMax?: number;
   /** What to do if the job fires more than a minute late. Default 'once'. */
@@ -99,11 +105,11 @@ export interface JobPolicy<Time = number> {
   readonly jitterMs?: number;
   /** Names of calendars of this app. The job doesn't fire on the days that they list. */
   readonly calendars?: readonly string[];
-  /** The job fires once all these jobs have succeeded since it last fired. At most 10 jobs. */
+  /** The job fires when each of the listed jobs has succeeded since this job's last fire. At most 10 jobs. */
   readonly after?: readonly JobReference[];
   /** A successful run of a job listed in `after` is ignored once it is older than this. */
   readonly afterWithinMs?: number;
-  /** Other apps whose jobs are allowed to list this job in `after`, and to read its results. */
+  /** Names of other apps. Their jobs are allowed to list this job in `after`, and to read this job's results. */
   readonly sharedWith?: readonly string[];
 }
 
@@ -224,7 +230,10 @@ export const jobPolicyNames: OptionNames<JobPolicy> = namesOf(jobSettings);
 
 const isDefault = (field: unknown): boolean => !field || (Array.isArray(field) && field.length === 0);
 
-/** Returns the fields for the settings in `options`, or undefined if all have their defaults. */
+/**
+ * Converts the settings in `options` to the fields of a log record. Omits settings that have their default value, and
+ * returns undefined if no field remains.
+ */
 function encoded(options: object, settings: Readonly<Record<string, Setting>>): object | undefined {
   let fields: Record<string, unknown> | undefined;
   for (const name in options) {

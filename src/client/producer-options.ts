@@ -5,8 +5,8 @@ import { Compression } from '../batch/body.js';
 
 export interface ProducerOptions {
   /**
-   * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. A batch can grow beyond this size
-   * if too many earlier batches are still in flight. Default 64 KiB.
+   * Once a batch reaches this many bytes, it is sent without waiting for `lingerMs`. If too many earlier batches are
+   * still in flight, it can't be sent yet, and keeps growing beyond this size. Default 64 KiB.
    */
   readonly batchBytes?: number;
   /**

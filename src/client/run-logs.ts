@@ -78,8 +78,9 @@ export async function logPage(
     const answer = await ask(schedulers, { shard, run, after: next, waitMs: leftMs });
     const lines = (answer.parts as taskd.RunLogPart[]).flatMap(linesOf);
     next = answer.next;
-    // The server returns an empty page when a long stretch of the log has no lines for this run. Return an empty page
-    // only if the run's lines are complete, or if the end of the log was reached and `waitMs` has passed.
+    // The server can answer with no lines before it reaches the end of the log, if it has scanned a long stretch
+    // without finding any for this run. In that case, ask again. Give the caller an empty page only if the run will
+    // have no more lines, or if the server has reached the end of the log and `waitMs` has passed.
     if (lines.length > 0 || answer.complete || (answer.atEnd && clock.monotonicMs() >= endMs)) {
       return { lines, next: String(next), isComplete: answer.complete };
     }

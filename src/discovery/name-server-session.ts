@@ -31,7 +31,7 @@ const unansweredMax = 2;
 /** Timeout for connecting. The first request gets the same timeout. A live server needs only milliseconds. */
 const tryMs = 1_000;
 
-/** The callbacks of a session. None of them is called in the session's constructor. */
+/** The callbacks of a `NameServerSession`. None of them is called from its constructor. */
 export interface SessionListener {
   /** A session is established. `connection` can be used until `down` is called. */
   up(connection: OwnConnection): void;
@@ -73,14 +73,14 @@ export class NameServerSession {
     return this.#connection;
   }
 
-  /** Call this when the name server has sent something over this connection. */
+  /** Call this when the name server has sent anything over `connection`. Resets the count of unanswered beats. */
   heard(connection: OwnConnection): void {
     if (this.#connection === connection) this.#unanswered = 0;
   }
 
   /**
-   * Call this when the name server has reported that it is frozen. Moves to another one, if one is ready and not
-   * frozen.
+   * Call this when the current name server has reported that it is frozen. Moves to another name server if any of them
+   * is ready and not frozen.
    */
   leaveIfPossible(connection: OwnConnection): void {
     if (this.#connection === connection) this.#tryOthers(connection);
@@ -133,7 +133,7 @@ export class NameServerSession {
     this.#next = { server, atMs: clock.monotonicMs() + waitMs, timer };
   }
 
-  /** Connects and sends one beat. Only a name server that is ready answers it. */
+  /** Tries to start a session: connects and sends one beat. If the name server isn't ready, the beat fails. */
   async #try(server: number): Promise<void> {
     let connection: OwnConnection | undefined;
     try {

@@ -3,9 +3,9 @@
  * is copied only once, into its slab. The write to disk uses the slab, and readers near the end of the log get views of
  * the slab.
  *
- * When the oldest batches are dropped, their slab's memory is reused, because allocating new memory all the time would
- * keep the garbage collector busy. A slab is not reused if a reader ever got a view of it, because the reader may still
- * use the view.
+ * When the oldest slab is dropped, its memory is reused, because allocating new memory all the time would keep the
+ * garbage collector busy. But if a reader ever got a view of the slab, the memory is not reused, because the reader
+ * might still be using the view.
  */
 import { above } from './sparse-index.js';
 
@@ -13,7 +13,7 @@ const slabBytesMin = 16 * 1024;
 const slabBytesMax = 1024 * 1024;
 /** Maximum number of slabs kept for reuse, per `TailCacheBudget`. */
 const spareSlabsMax = 8;
-/** Memory limit of one log, not counting batches that aren't synced yet. */
+/** Memory limit of one log's cache. The cache can exceed it, because batches aren't evicted until they are synced. */
 const tailCacheBytesMax = 8 * 1024 * 1024;
 
 export class Slab {
@@ -21,7 +21,7 @@ export class Slab {
   readonly bytes: Uint8Array;
   /** Bytes used. */
   length = 0;
-  /** Base offset and position of each batch. */
+  /** For each batch, `bases` has the offset of its first record, and `positions` has its byte position in `bytes`. */
   readonly bases: number[] = [];
   readonly positions: number[] = [];
   /** The offset after the last record. */
@@ -96,8 +96,8 @@ export class TailCache {
   #nextSlabBytes = slabBytesMin;
 
   /**
-   * `budget` is called once, on first use. The budget depends on whether the topic is internal, and the log is marked
-   * as internal only after its cache has been constructed.
+   * `budget` returns the budget for this cache, and is called once, on first use. It can't be called earlier: internal
+   * topics have a separate budget, and a log is marked as internal only after its cache has been constructed.
    */
   constructor(budget: () => TailCacheBudget, syncedEnd: number) {
     let chosen: TailCacheBudget | undefined;

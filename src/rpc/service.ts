@@ -15,7 +15,10 @@ export interface Peer {
   /** The holder of the client's token. Undefined on a server without access control, where everything is allowed. */
   readonly principal?: Principal | undefined;
   readonly isOpen: boolean;
-  /** True once this server has sent GOAWAY or aborted the connection. A disconnect is then not the peer's fault. */
+  /**
+   * True once this server has asked the peer to leave (GOAWAY) or has aborted the connection. If the connection then
+   * closes, the server caused that, and it is no sign that the peer has died.
+   */
   readonly isSentAway: boolean;
   /** Bytes waiting to be sent to this peer. */
   readonly queuedBytes: number;
@@ -74,9 +77,10 @@ export interface ServerStream<A> {
 }
 
 /**
- * Components register their handlers here. If a handler throws, the call fails. Payloads are views of the receive
- * buffer, which is reused. The same applies to byte fields in `onSend` messages. To keep such bytes, copy them before
- * the handler returns.
+ * Components register their handlers here. If a handler throws, the call fails.
+ *
+ * Payloads are views of the receive buffer, and so are the byte fields of the messages that `onSend` handlers get. That
+ * buffer is reused. To keep such bytes, copy them before the handler returns.
  */
 export interface ServiceRegistry {
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void;

@@ -29,8 +29,8 @@ export class ClusterJobs implements JobDirectory {
   }
 
   /**
-   * Takes the jobs of the given shard that have had a successful run since the last call. Wakes their downstream jobs
-   * (those that name them in `after`) in all shards.
+   * For each job in the given shard that has succeeded since the last call, wakes the job's downstream jobs in all
+   * shards. A job's downstream jobs are those that list it in `after`.
    */
   passSuccesses({ core: { downstream }, state }: ShardDriver): void {
     if (downstream.succeeded.size === 0 || state === 'reading' || !this.#apps.isCaughtUp) return;

@@ -3,11 +3,11 @@
  * whether workers can reach that scheduler. So this class probes schedulers by connecting as a worker would, and adds
  * two rules:
  *
- * - If the wrapped assignment doesn't know whether a shard is ours, take over the shard if its owner doesn't answer the
- *   probes. This case occurs, for example, if the broker's log that stores the assignments is damaged.
+ * - Sometimes the wrapped assignment doesn't know whether a shard is ours, for example because the broker's log of
+ *   assignments is damaged. In that case, probe the shard's owner, and take over the shard if the owner doesn't answer.
  * - If this scheduler's own advertised address stops answering, leave the shards to other schedulers until the address
- *   answers again. This rule applies only if a probe of that address has succeeded before. Behind NAT, a scheduler may
- *   be unable to reach its own address, although other machines can reach it.
+ *   answers again. This rule applies only if a probe of that address has succeeded before. The reason is NAT: behind
+ *   it, a scheduler might never be able to reach its own address, although other machines can.
  */
 import type { Timer } from '../runtime/clock.js';
 import { type Address, formatAddress } from '../runtime/net.js';

@@ -55,7 +55,10 @@ interface Protobuf {
   readonly BufferWriter: new () => Writer & { buf: Buffer };
 }
 
-/** Maximum length of a varint, in bytes. Each holds a group of 7 bits, and 8 groups cover all numbers below 2^53. */
+/**
+ * Maximum length of a varint, in bytes. Each byte holds a *group* of 7 bits. 8 groups are enough for any number below
+ * 2^53.
+ */
 const GROUPS_MAX = 8;
 
 function readUint64(this: Reader): number {

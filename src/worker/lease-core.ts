@@ -28,9 +28,10 @@
  *   session. After a second without an acknowledgement, the worker appends the report to the log itself.
  * - If a run may be tried only once, its lease is *guarded*: the worker calls the processor only after the owner has
  *   confirmed that the start is on disk. Meanwhile the lease occupies one of the worker's concurrency slots.
- * - When a report is acknowledged, the worker forgets the lease. The acknowledgement contains the report's offset in
- *   the log. The worker sends the highest such offset with its next claim, and the owner reads the log up to this
- *   offset before it handles the claim. So the owner knows that the forgotten leases were reported, not lost.
+ * - When a report is acknowledged, the worker forgets the lease, so its next claim doesn't list that lease. An owner
+ *   that hasn't read the report yet could conclude that the lease was lost. To prevent this, each acknowledgement
+ *   contains the report's offset in the log, and the worker sends the highest of these offsets with its claim. The
+ *   owner reads the log up to that offset before it handles the claim.
  * - If the broker restarts with a different data folder, the worker lets its attempts finish, and keeps their reports
  *   until the original folder is back. Meanwhile it accepts leases from the new folder. See `follow`.
  */
@@ -65,11 +66,17 @@ export class HeldLease {
   phase: LeasePhase = LeasePhase.QUEUED;
   /** True if the worker must wait for the owner to confirm the start before it calls the processor. */
   readonly isGuarded: boolean;
-  /** The processor's own slots. Undefined if only the worker's limit applies. */
+  /**
+   * The concurrency slots of the run's processor, if that processor has its own limit. Undefined if only the worker's
+   * limit applies.
+   */
   readonly ownSlots: Slots | undefined;
   /** The set of leases to which this one belongs. There is one set for each data folder that the broker has used. */
   folder: FolderLeases<HeldLease> | undefined;
-  /** The last known log position when the lease arrived. Used to detect a log restored from an older copy. */
+  /**
+   * The latest position in the shard's log that the worker knew when the lease arrived. Used to detect that the log was
+   * later restored from an older copy.
+   */
   mark: LogMark | undefined;
   /** When the worker last asked for a confirmation of the start. Monotonic clock. */
   requestedMs: number | undefined;
@@ -104,7 +111,7 @@ export type DispatchAction = 'start' | 'repeat' | 'return';
 
 export class LeaseCore<L extends HeldLease> {
   readonly #slots: Slots;
-  /** Keyed by the topic id of taskd.jobs, which differs between data folders. */
+  /** The leases of each data folder. The key is the topic id of taskd.jobs, which differs between data folders. */
   readonly #folders = new Map<number, FolderLeases<L>>();
   #currentFolder = new FolderLeases<L>();
   /**
@@ -114,7 +121,8 @@ export class LeaseCore<L extends HeldLease> {
   readonly #slotQueues: SlotQueue<L>[] = [new SlotQueue<L>(new Slots(Number.POSITIVE_INFINITY), isQueued)];
   #nextQueue = 0;
   /**
-   * Guarded leases whose start isn't confirmed yet. May also contain leases that are no longer in the phase BEGINNING.
+   * Guarded leases whose start isn't confirmed yet. A lease that leaves the phase BEGINNING stays in this array until
+   * `takeBeginning` removes it.
    */
   #beginning: L[] = [];
   #outbox: L[] = [];
@@ -322,15 +330,16 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * Forgets a lease that `next` or `begun` allowed to start, but whose session ended before the processor was called.
+   * Forgets a lease whose processor will not be called after all. Call this if `next` or `begun` allowed the lease to
+   * start, but the session ended before the call of the processor.
    */
   drop(lease: L): void {
     if (lease.phase === LeasePhase.RUNNING) this.#forgetUnstarted(lease);
   }
 
   /**
-   * Queues the report of an attempt that has ended or was cancelled before it started. Returns false if the attempt
-   * already had a report.
+   * Queues the report of an attempt. The attempt has either ended, or was cancelled while it waited to start. Returns
+   * false if the attempt already had a report, or if its lease was forgotten.
    */
   finish(lease: L, nowMs: number): boolean {
     if (lease.phase === LeasePhase.QUEUED) this.#queuedCount--;
@@ -355,8 +364,8 @@ export class LeaseCore<L extends HeldLease> {
   }
 
   /**
-   * Returns at most `max` leases whose reports were not acknowledged in time. The worker must append these reports to
-   * the log itself.
+   * Returns at most `max` leases whose reports are still unacknowledged after `reportOverdueMs`. The worker must append
+   * these reports to the log itself.
    */
   takeOverdue(nowMs: number, max: number): L[] {
     const taken: L[] = [];

@@ -3,8 +3,8 @@
  * record is queued in the same event-loop turn. So a table may be ahead of the disk, and callers must await `written`
  * before they confirm a change to a client.
  *
- * Each record holds the complete state of the artifacts that it lists. So appending a record twice is harmless, and the
- * log can be trimmed once all artifacts have been written again.
+ * Each record holds the complete state of the artifacts that it lists, so appending a record twice is harmless. It also
+ * means that old records become unnecessary once the current state of every artifact has been appended: see `compact`.
  */
 import { digestAt, digestBytes } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -111,8 +111,9 @@ export class ArtifactLog {
   }
 
   /**
-   * Appends the current state of all artifacts, then trims the older records. Does nothing unless the obsolete entries
-   * outnumber the stored artifacts by more than `slack`.
+   * Appends the current state of all artifacts, then trims the older records. Each stored artifact needs one entry in
+   * the log, and all other entries are obsolete. Does nothing unless the obsolete entries outnumber the needed ones by
+   * more than `slack`.
    */
   async compact(slack: number): Promise<void> {
     let count = 0;

@@ -10,15 +10,16 @@
  * - A *FireDone* says which Fires have been delivered.
  * - A *Cancel* asks that one delayed record not be delivered.
  *
- * Each turn has these steps:
+ * The work is done in *turns*. Each turn is one call of `#work`, and has these steps:
  * 1. Read the committed records.
  * 2. Advance the core's time.
  * 3. Append Fires for the records that have become due.
  * 4. For each Fire that was read back, produce its records to the target.
  * 5. Once a second, append FireDones and trim the log.
  *
- * The records of a Fire are produced only after the Fire is committed. They are sent as one batch, with the Fire's
- * offset as its sequence number, so that the target can detect duplicates.
+ * The records of a Fire are produced only after the Fire is committed. They are sent as one batch, whose sequence
+ * number is the Fire's offset. If the batch is sent again, for example after a restart, it has the same sequence
+ * number, so the target recognises it as a duplicate.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { BatchBuilder } from '../../batch/builder.js';
@@ -82,7 +83,10 @@ export interface LastLevelHost {
    * to create it.
    */
   parking(level: number, partition: number): number | undefined;
-  /** True once all records of this partition that are due by `dueMs` have left the fixed-wait levels. */
+  /**
+   * True once no fixed-wait level holds a record that is due by `dueMs`. Checks only the partition with the number
+   * `partition` in each level.
+   */
   hasPassed(partition: number, dueMs: number): boolean;
 }
 
@@ -92,19 +96,24 @@ interface CancelWaiter {
 }
 
 /**
- * The cursor number of the last level. It is encoded in the producer id with which this level delivers records (see
- * `moverProducerId`). The fixed-wait levels use the numbers 1 and 2. Don't change it: producer ids are stored on disk.
+ * The number that identifies the last level in the producer id with which it delivers records (see `moverProducerId`).
+ * The cursors of the fixed-wait levels use the numbers 1 and 2. Don't change this number: producer ids are stored on
+ * disk.
  */
 const fireCursor = 3;
 const doneEveryMs = 1_000;
 const retryMs = 100;
-/** Check the time at least this often, because the clock may be changed. */
+/**
+ * While there is work pending, wake up at least this often. The wall clock can jump, so one long timer could miss a due
+ * time.
+ */
 const lookMs = 1_000;
 /** Stop reading the log for this turn after this many bytes. */
 const turnBytes = 4 * 1024 * 1024;
 /**
- * Maximum number of Cancels copied in one batch. A Cancel must stay in the log while its delayed record may still
- * arrive. Old Cancels are copied to the end of the log, so that they don't block a trim.
+ * Maximum number of Cancels that are copied to the end of the log in one batch. A Cancel must stay in the log as long
+ * as its delayed record could still arrive in this level. An old Cancel would therefore block a trim. Once it has been
+ * copied, the original can be trimmed.
  */
 const carriedMax = 10_000;
 
@@ -164,7 +173,10 @@ export class LastLevel implements CommitListener {
     return this.#isActive && this.#batches.offset >= this.#partition.logEnd;
   }
 
-  /** Resolves when the Cancel is committed and read back. The result is true if it prevented the delivery. */
+  /**
+   * Appends a Cancel, and resolves when it is committed and read back. The result is true if the Cancel prevents the
+   * delivery of its record.
+   */
   cancel(cancel: Omit<Cancel, 'carried'>): Promise<boolean> {
     if (!this.#isActive || this.#pump.isStopped) return Promise.reject(notReady());
     if (this.core.liveCancels + this.#cancels.size >= liveCancelsMax) return Promise.reject(tooManyCancels());
@@ -253,8 +265,8 @@ export class LastLevel implements CommitListener {
   }
 
   /**
-   * Appends Fires for the due records. If a target accepts no records, the records for it wait in memory. When memory
-   * is short, the waiting records are moved back to a fixed-wait level (see parked-record.ts).
+   * Appends Fires for the due records. If a target isn't accepting records, it gets no Fire, and its due records wait
+   * in memory. When memory is short, these records are moved back to a fixed-wait level (see parked-record.ts).
    */
   #fire(): void {
     const stuck: FireTarget[] = [];
@@ -385,7 +397,7 @@ export class LastLevel implements CommitListener {
     this.#pump.wakeIn(retryMs);
   }
 
-  /** Every second: writes which Fires are done, drops Cancels that are no longer needed, and trims the log. */
+  /** Once a second: appends FireDones for the delivered Fires, drops unneeded Cancels, and trims the log. */
   #housekeep(): void {
     const nowMs = this.#host.runtime.clock.monotonicMs();
     if (this.#isWriting || nowMs - this.#housekeptMs < doneEveryMs) return;

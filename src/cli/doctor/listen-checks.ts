@@ -6,7 +6,10 @@ import type { Load, Readings } from './readings.js';
 
 const restart = 'Then restart taskd: the kernel sets the length of the queue when a program starts to listen.';
 
-/** The queue length that the load needs. After a restart of the server, all clients connect at the same time. */
+/**
+ * The queue length needed if all clients connect at the same time, as they do after a restart of the server. Capped at
+ * `acceptBacklog`, the length that taskd asks the kernel for.
+ */
 function burst({ connections }: Load): number {
   return Math.min(connections, acceptBacklog);
 }
@@ -76,7 +79,7 @@ const synAckRetries: Check = {
     let seconds = 0;
     for (let retry = 0; retry <= value; retry++) seconds += Math.min(2 ** retry, 120);
     const found = `net.ipv4.tcp_synack_retries is ${value}: a handshake is abandoned after ${duration(seconds * 1_000)}`;
-    // With two retries, the kernel gives up after 7 s. That is longer than a client's connect timeout of 5 s.
+    // Two retries are enough: the kernel then gives up after 7 s, and a client's connect times out earlier, after 5 s.
     if (value >= 2 && value <= 5) return ok(found);
     return fix(`${found}; 2 to 5 retries suit taskd`, { commands: [sysctl({ 'net.ipv4.tcp_synack_retries': 5 })] });
   },

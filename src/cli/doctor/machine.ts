@@ -71,8 +71,8 @@ function attempt<T>(read: () => T): T | undefined {
  * all zeros. Rejects if koffi, the library for native calls, is not installed.
  */
 async function askClockErrorMs(): Promise<number | undefined> {
-  // The processors listed below are little-endian and 64-bit. On them, struct timex has 208 bytes, and `maxerror` is
-  // its fourth 8-byte field.
+  // The CPU architectures listed below are little-endian and 64-bit. On these, struct timex has 208 bytes, and
+  // `maxerror` is its fourth 8-byte field.
   if (process.platform !== 'linux' || !['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch)) return undefined;
   const { default: koffi } = await import('koffi');
   const timex = new BigInt64Array(32);
@@ -86,8 +86,9 @@ type Sampled = (path: string, parse: (text: string | undefined) => number | unde
 export async function takeReadings(load: Load, machine: Machine): Promise<Readings> {
   const proc = `/proc/${load.pid ?? 'self'}`;
   const netstat = `${proc}/net/netstat`;
-  // Ask for the clock's error before the first sample. The call loads a native library, which could cause CPU
-  // throttling. Between the two samples, that would be reported as a problem of the machine.
+  // Ask for the clock's error before the first sample of the counters. The call loads a native library, which can use
+  // enough CPU to get the cgroup throttled. If that happened between the two samples, the doctor would report the
+  // throttling that it had caused itself.
   const clockErrorMs = await machine.clockErrorMs();
   const [memory, cpu, pids] = ['memory', 'cpu', 'pids'].map((controller) => {
     const levels = locateCgroups(machine.text(`${proc}/cgroup`), machine.text('/proc/self/mountinfo'), controller);
@@ -135,7 +136,8 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
     systemFiles: open === undefined || max === undefined ? undefined : { open, max },
     totalMemoryBytes: totalMemoryKib === undefined ? undefined : totalMemoryKib * 1024,
     disk,
-    // Read the replica's files only if the disk probe succeeded, because a stalled file system would block the reads.
+    // Read the replica's files in the data folder only if the disk probe succeeded. If it didn't, the file system might
+    // be stalled, and these synchronous reads would block.
     replica: disk.state === 'found' ? readReplica(load.dataFolder, machine) : undefined,
     clockErrorMs,
     cgroups: {
@@ -147,8 +149,9 @@ export async function takeReadings(load: Load, machine: Machine): Promise<Readin
 }
 
 function sharesNetwork(machine: Machine, proc: string): boolean {
-  // Compare the inodes of ns/net. Only the user who owns the process can inspect that file, so fall back to
-  // net/netstat. The files in net/ are public, and also have different inodes in each namespace.
+  // Two processes are in the same network namespace if their ns/net files have the same inode. But only the user who
+  // owns a process can inspect its ns/net. So fall back to net/netstat: any user can inspect that file, and its inode
+  // also differs between namespaces.
   for (const file of ['ns/net', 'net/netstat']) {
     const [own, other] = [machine.inode(`/proc/self/${file}`), machine.inode(`${proc}/${file}`)];
     if (own !== undefined && other !== undefined) return own === other;

@@ -33,7 +33,7 @@ export interface ConsumptionEvents {
 }
 
 const leastShareBytes = 64 * 1024;
-/** Time limit for looking up the end of a log. */
+/** Time limit for asking the broker for a partition's end offset. */
 const endMs = 60_000;
 
 export class Consumption {
@@ -117,8 +117,9 @@ export class Consumption {
   /**
    * Stops reading the partition, and resolves once all of its handlers have finished.
    *
-   * A record can be committed only when all earlier records have been handled. So a queued record is still handled if
-   * the handler of a later record has already started. The other queued records are dropped.
+   * Queued records are dropped, except those that precede a record whose handler has already started. For example, if
+   * record 7 has started and record 5 is still queued, record 5 is handled too. Otherwise record 7 could not be
+   * committed, because a commit covers all earlier records.
    *
    * After 50 % of `limitMs`, no more handlers are started. After 80 %, the signals of running handlers are aborted.
    */
@@ -158,9 +159,11 @@ export class Consumption {
   }
 
   /**
-   * Calls `trouble` if the partition is stalled. That means that its reader has paused because too much is queued, and
-   * no queued record can start until a failed record is retried in place (without a retry topic). Each such failed
-   * record is reported only once.
+   * Calls `trouble` if the partition is stalled, which means that both of these are true:
+   * - Its reader has paused because too much is queued.
+   * - All queued records are blocked by a failed record that waits to be retried in place (without a retry topic).
+   *
+   * Each failed record that causes a stall is reported only once.
    */
   #checkStall(partition: OpenPartition, work: PartitionWork<ConsumerRecord>): void {
     if (work.blocking.size === 0 || work.isStopped || partition.reader?.isFull !== true) return;

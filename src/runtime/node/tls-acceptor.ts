@@ -1,6 +1,6 @@
 /**
- * Accepts connections with and without TLS on one port. The first byte shows whether a client uses TLS. Plaintext is
- * accepted so that a client without TLS can be sent a readable error.
+ * Accepts connections with and without TLS on one port. The first byte shows whether a client uses TLS. Plaintext
+ * connections are accepted so that the server can send these clients a readable error.
  *
  * A client has `helloDeadlineMs` to send its first byte, and the same time again to finish the handshake. Its
  * ClientHello may be at most `preHelloBytesMax` bytes. If more than `preHelloConnectionsMax` handshakes are pending,
@@ -47,8 +47,9 @@ export class TlsAcceptor {
   readonly #settle = new Map<string, () => void>();
   readonly #loggedMs = new Map<string, number>();
   /**
-   * TLS context for the certificate that the cluster's authority has signed. Set only if the operator has supplied
-   * another certificate. Otherwise the cluster's certificate is the server's default, and needs no separate context.
+   * TLS context for the cluster's certificate, which is the one signed by the cluster's certificate authority. Set only
+   * if the operator has supplied another certificate, which is then the server's default. Otherwise the cluster's
+   * certificate is the default, and needs no separate context.
    */
   #cluster: tls.SecureContext | undefined;
 
@@ -152,7 +153,8 @@ export class TlsAcceptor {
       }
       socket.unshift(start);
       if (isTls) {
-        socket.allowHalfOpen = false; // A client that leaves during the handshake has nothing more to read.
+        // If the client closes its side during the handshake, close ours too: there is no answer left to send to it.
+        socket.allowHalfOpen = false;
         socket.prependOnceListener('close', () => {
           if (this.#settle.get(peer) === settle) this.#warn(failedHandshake, host, 'the client left mid-handshake');
         });
@@ -173,8 +175,8 @@ export class TlsAcceptor {
     this.#isPausing = socket !== undefined;
     if (socket === undefined) return;
     if (!socket.destroyed) this.#server.emit('connection', socket);
-    // Node.js runs the handshake only after this callback has returned. `setImmediate` delays the start of the pause,
-    // so that the handshake doesn't use up the pause.
+    // Node.js runs the handshake only after this callback has returned. A timer that started now would run out during
+    // the handshake, and there would be no pause. So start the timer later, with `setImmediate`.
     setImmediate(() => setTimeout(this.#startHandshake, handshakePauseMs));
   };
 

@@ -3,7 +3,10 @@ import type { taskd } from '../../wire/generated/messages.js';
 import type { AlarmMessage, AlarmOutlet } from './alarm-rules.js';
 import type { AlarmTable, Outbox } from './alarm-table.js';
 
-/** Minimum interval between messages of the same kind to one receiver. */
+/**
+ * Minimum interval between two messages to one receiver about the same alarm kind. Messages about beginnings and
+ * messages about ends are limited separately.
+ */
 const collectMs = 60_000;
 const retryMsMin = 5_000;
 const retryMsMax = 10 * 60_000;
@@ -28,8 +31,9 @@ interface Receiver {
   /** When the next message may be sent. Monotonic clock. */
   retryMs: number;
   /**
-   * For each kind of message (see `keyOf`), the earliest time at which another may be sent. Until then, changes
-   * accumulate in the outbox. Monotonic clock.
+   * The earliest time at which the next message may be sent, on the monotonic clock. There is one entry for the
+   * beginnings of each alarm kind, and one for its ends (see `keyOf`). Until that time, changes accumulate in the
+   * outbox.
    */
   readonly quietMs: Map<string, number>;
 }
@@ -39,8 +43,8 @@ interface Receiver {
  * combined into one message, and the unsent ends into another. Each receiver gets one message at a time. Failed
  * messages are retried with exponential backoff, from 5 s to 10 min.
  *
- * Each delivery is recorded in the alarms topic. If this process ends before the record is written, the scheduler that
- * takes over sends the message again.
+ * Each delivery is recorded in the alarms topic. If this process ends after a delivery but before its record is
+ * written, the scheduler that takes over sends the message again.
  */
 export class AlarmSender {
   readonly #runtime: Runtime;

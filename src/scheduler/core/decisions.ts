@@ -2,8 +2,9 @@ import type { ReadyQueue } from './ready-queue.js';
 import type { Session } from './session.js';
 
 /**
- * A FIFO queue of decisions about runs. A decision stays in the queue until its record is read back from the log.
- * Records come back in queue order, because we append them in that order and no other process writes with our epoch.
+ * A FIFO queue of the owner's decisions about runs. A decision stays in the queue until its record is read back from
+ * the log. The records are read back in queue order: this owner appends them in that order, and no other process writes
+ * records with this owner's epoch.
  */
 export class DecisionsInFlight {
   #runs: number[] = [];

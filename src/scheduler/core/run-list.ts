@@ -1,6 +1,9 @@
 import type { RunTable } from './run-table.js';
 
-/** A doubly linked list of runs. The links are columns of the run table, so a run can be in only one list at a time. */
+/**
+ * A doubly linked list of runs. Each run is identified by its row in the run table, and row 0 means no run. The links
+ * are columns of that table, so a run can be in only one list at a time.
+ */
 export class RunList {
   head = 0;
   tail = 0;

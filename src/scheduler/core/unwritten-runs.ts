@@ -3,8 +3,8 @@ import { Flag } from './run-table.js';
 import type { ShardState } from './shard-state.js';
 
 /**
- * The position of an ended run in the order in which runs ended. `cause` is the offset of the record that ended the
- * run. `run` is the run's id. It breaks ties, because one record can end several runs, for example if a job is deleted.
+ * A sort key that orders runs by when they ended. `cause` is the offset of the record that ended the run. `run` is the
+ * run's id, and breaks ties. Ties occur because one record can end several runs, for example when a job is deleted.
  */
 export interface EndPosition {
   readonly cause: number;
@@ -32,7 +32,7 @@ export class UnwrittenRuns {
     this.#state.keptAfter = cause;
   }
 
-  /** Removes the limit on the number of runs that `keepAfter` keeps. */
+  /** From now on, the runs that `keepAfter` keeps in memory are never evicted, however many there are. */
   keepAll(): void {
     this.#state.keepsAll = true;
   }
@@ -52,7 +52,10 @@ export class UnwrittenRuns {
   after({ cause, run }: EndPosition): number[] {
     const { runs, ended, deadLetters } = this.#state;
     const rows: number[] = [];
-    /** Collects the run if it ended after the position. Returns false when the walk back can stop. */
+    /**
+     * Adds the run to `rows` if it ended after the position. The lists are walked from the newest run to the oldest,
+     * and returning false stops the walk.
+     */
     const visit = (row: number): boolean => {
       const at = runs.cause.get(row);
       if (at > cause || (at === cause && runs.id.get(row) > run)) rows.push(row);
