@@ -8,15 +8,15 @@ import { assert } from './errors.js';
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Bytes that a connection may send in total before its handshake (the hello) completes. */
+/** Maximum total bytes that a peer may send on a connection before the handshake (the *hello*) completes. */
 export const preHelloBytesMax: number = 16 * KIB;
-/** Time from accept until the hello must complete. */
+/** The hello must complete within this time after the server has accepted the connection. */
 export const helloDeadlineMs: number = 5_000;
 /** Concurrent connections whose hello is incomplete. If there are more, the oldest of them is closed. */
 export const preHelloConnectionsMax: number = 1_024;
 /**
  * Concurrent connections of a server, including those whose hello is incomplete. Further connections are reset. Some
- * systems allow a process only 20,000 file descriptors. This limit leaves 5,000 of them for files, such as segments,
+ * systems allow a process only 20,000 file descriptors. On those, 5,000 descriptors remain for files, such as segments,
  * and for connections to other servers.
  */
 export const connectionsMax: number = 15_000;
@@ -26,8 +26,8 @@ export const connectionsMax: number = 15_000;
  */
 export const nameServerConnectionsMax: number = 18_000;
 /**
- * Concurrent connections from one host, on servers that other hosts can reach. Further connections are reset. The limit
- * is high because many machines behind one router count as one host.
+ * Maximum concurrent connections from one host. Applies only if the server is reachable from other hosts. Further
+ * connections are reset. The limit is high because many machines behind one router count as one host.
  */
 export const hostConnectionsMax: number = 10_000;
 /**
@@ -37,7 +37,7 @@ export const hostConnectionsMax: number = 10_000;
 export const gatheredBytesMax: number = 256 * MIB;
 /** Maximum time from the first to the last byte of a frame. Applies after the hello. */
 export const unfinishedFrameMs: number = 60_000;
-/** Bytes of produce requests that a broker has not answered yet, over all connections. Above this: BUSY. */
+/** Maximum total size of a broker's unanswered produce requests, over all connections. Further ones fail with BUSY. */
 export const produceBytesMax: number = 256 * MIB;
 /** As `produceBytesMax`, for one connection. */
 export const peerProduceBytesMax: number = 64 * MIB;
@@ -51,7 +51,10 @@ export const metaBytesMax: number = 1 * MIB;
 export const heartbeatMs: number = 3_000;
 /** Calls that a server accepts in flight on one connection. */
 export const inFlightCallsMax: number = 4_096;
-/** Calls that a client queues for one connection while the maximum number of calls is in flight. Above this: BUSY. */
+/**
+ * A client queues calls while a connection is at its in-flight limit. If this many are queued, further calls fail with
+ * BUSY.
+ */
 export const queuedCallsMax: number = 65_536;
 /** Stop reading from a peer when its connection's send queue exceeds this size. */
 export const writeHighWaterBytes: number = 1 * MIB;
@@ -62,8 +65,8 @@ export const writeStallMs: number = 30_000;
 /** Bytes that a peer must read within `writeStallMs`. If fewer bytes are queued, it must read all of them. */
 export const writeStallBytes: number = 256 * KIB;
 /**
- * Maximum bytes of answers queued for a peer that has stopped reading. Above this, its calls of idempotent methods get
- * BUSY. Answers to fetches don't count, because they have limits of their own.
+ * Maximum bytes of answers queued for a peer that has stopped reading. Above this, the peer's calls of idempotent
+ * methods fail with BUSY. Answers to fetches don't count, because they have limits of their own.
  */
 export const unreadAnswerBytesMax: number = 16 * MIB;
 /**
@@ -71,7 +74,7 @@ export const unreadAnswerBytesMax: number = 16 * MIB;
  * data has waited longest are closed.
  */
 export const unreadBytesMax: number = 512 * MIB;
-/** How long peers have to disconnect after a server's GOAWAY. */
+/** How long peers have to disconnect after a server has announced its shutdown with a GOAWAY frame. */
 export const drainMs: number = 10_000;
 
 /** Largest batch, header included. */

@@ -70,8 +70,8 @@ function offsetOf(node: unknown): number | undefined {
 }
 
 /**
- * Returns a warning for an unquoted value such as `yes`, `None` or `1_000`. taskd reads these as strings, but the
- * author probably meant a boolean, null or a number, as some other programs would read them.
+ * Returns a warning for an unquoted value such as `yes`, `None` or `1_000`. taskd reads these as strings. Some other
+ * programs read them as a boolean, null or a number, which is probably what the author meant.
  */
 export function doubtAbout(source: string): string | undefined {
   const asText = `${source} is read as the string "${source}"`;

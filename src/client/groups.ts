@@ -183,7 +183,8 @@ export class Groups {
     try {
       await this.#leaders.askCoordinator(name, removeGroup, { group: name }, deadlineMs);
     } catch (error) {
-      // An interrupted earlier call may have deleted the group but not its retry topics. Finish that call's work.
+      // An earlier call may have been interrupted after it deleted the group. If retry topics are left, delete them and
+      // report success.
       if (isTaskdError(error, ErrorCode.NOT_FOUND) && (await this.#removeRetries(name)) > 0) return;
       throw error;
     }
@@ -197,8 +198,8 @@ export class Groups {
   async #removeRetries(group: string): Promise<number> {
     const topics = new Topics(this.#network.topics);
     const prefix = retryTopicName(group, '');
-    // Topic names from taskd's first release are ambiguous: retry.a.b.c may belong to group a or to group a.b. When
-    // deleting group a, keep that topic if group a.b exists.
+    // Retry topics that taskd's first release created have ambiguous names. For example, `retry.a.b.c` could belong to
+    // the group `a` or to the group `a.b`. When deleting `a`, keep that topic if `a.b` exists.
     const others = (await this.list(`${group}.`)).map(({ name }) => `retry.${name}.`);
     const isOwn = (name: string): boolean => name.startsWith(prefix) && !others.some((other) => name.startsWith(other));
     const own = (await topics.list()).filter(({ name }) => isOwn(name));

@@ -8,6 +8,7 @@ const idsMax = 256;
 export interface RunRange {
   /** The id of the `taskd.jobs` topic in the data folder that holds these runs. */
   readonly jobsTopicId: number;
+  /** The random number that the broker picked when it started. See `LogMark.startId`. */
   readonly startId: number | undefined;
   from: number;
   to: number;
@@ -16,9 +17,10 @@ export interface RunRange {
   /** Ids of the runs that this client submitted in the range. Undefined if there were more than `idsMax`. */
   ids: number[] | undefined;
   /**
-   * True once this client has found that the broker went back from this range's data folder to a folder that the client
-   * used earlier. Both folders can contain the same run ids. So `RunFolders.of` then matches only the runs in `ids`,
-   * instead of every run between `from` and `to`. If `ids` is undefined, this flag has no effect.
+   * True once this client has found that the broker has left this range's data folder for one that the client used
+   * earlier. For example, the client submitted to folder A, then to folder B, and now the broker uses A again. In a
+   * range of B, an id between `from` and `to` could also be that of a run in A, so with this flag, `RunFolders.of`
+   * matches only the runs in `ids`. If `ids` is undefined, this flag has no effect.
    */
   isLeft: boolean;
 }
@@ -30,8 +32,8 @@ export interface ShardRange {
 
 /**
  * Remembers which data folder the broker was using when each run was submitted. This matters because run ids can be
- * reused after the folder is replaced or restored from an older copy. Run ids increase within a shard, so a `RunRange`
- * with more than `idsMax` runs stores only its first and last id.
+ * reused after the folder is replaced or restored from an older copy. A `RunRange` with more than `idsMax` runs stores
+ * only its first and last id. Run ids increase within a shard, so all its other ids lie between these two.
  */
 export class RunFolders {
   /** Indexed by shard. Each shard's ranges are ordered newest first. */

@@ -1,8 +1,8 @@
 /** Splits the bytes of a log file into records. Pure. */
 
 /**
- * Maximum size of a record. A longer line is split into several records. A record of several lines ends before the line
- * that would make it too long.
+ * Maximum size of a record. A longer line is split into several records. If adding a line would make a multi-line
+ * record too long, that line begins a new record.
  */
 export const lineBytesMax: number = 1024 * 1024;
 /** Given at least this many bytes, `splitLines` always emits a record. */
@@ -16,8 +16,8 @@ const CR = 13;
 
 /**
  * What `splitLines` does at the end of its input:
- * - `wait`: don't emit a record that later input could extend. That is a line without a line break and, if
- *   `recordStart` is given, the last record.
+ * - `wait`: don't emit a record that later input could extend. A last line without a line break is held back. If
+ *   `recordStart` is given, the last record is held back too, because more of its lines could follow.
  * - `lines`: emit all complete lines.
  * - `all`: also emit a last line that has no line break.
  */

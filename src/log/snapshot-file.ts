@@ -17,8 +17,8 @@
  * A *replica* is this broker's copy of a partition. Its *salt* is a random number, chosen when the replica is created.
  *
  * The state journal (state-journal.ts) records which snapshots to use; all others are ignored. A snapshot is recorded
- * there only after its file and folder have been synced. A recorded snapshot is therefore complete, unless the disk
- * lost data.
+ * there only after its file and folder have been synced. So if the journal lists a snapshot, its file is complete,
+ * unless the disk lost data.
  */
 import { readU32, readU64, writeU32, writeU64 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';

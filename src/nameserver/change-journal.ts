@@ -16,7 +16,7 @@ export class ChangeJournal {
     this.#names.push(name);
   }
 
-  /** Returns the name at this position. The position must not have been dropped by `trim`. */
+  /** Returns the name at this position. Don't pass a position whose name `trim` has dropped. */
   at(position: number): string {
     return this.#names[position - this.#begin]!;
   }

@@ -21,7 +21,7 @@ export interface ClientIdentity {
   /** `client`, `worker`, `broker`, `scheduler`, `nameserver`, or a name chosen by the user. */
   readonly kind: string;
   /**
-   * The token and TLS settings. A server that is reachable from other hosts requires them. If they are omitted, the
+   * The token and TLS settings. They are required if the server is reachable from other hosts. Without them, the
    * connection is not encrypted.
    */
   readonly credentials?: Credentials | undefined;
@@ -166,7 +166,10 @@ export class RpcConnection implements OwnConnection {
     this.#correlator.submit(call);
   }
 
-  /** Returns the object that grants credit to, or cancels, a stream that was passed to `submit`. */
+  /**
+   * Returns a handle for a stream that was passed to `submit`. The handle can cancel the stream, or grant credit, which
+   * allows the server to push more messages.
+   */
   streamOf(call: PendingCall): ClientStream {
     const correlator = this.#correlator;
     return {

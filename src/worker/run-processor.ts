@@ -80,8 +80,8 @@ type AnyProcessor<A, R> = JsonProcessor<A, R> | BytesProcessor<R> | ManagedProce
 
 /**
  * Calls `processor` once. Pass `args` as you would when submitting a run. Resolves with the outcome, even if the
- * processor throws. Rejects if a client would refuse to submit these arguments. A managed processor is started before
- * the call, and closed after it.
+ * processor throws. Rejects if a client would refuse to submit these arguments. For a `ManagedProcessor`, calls its
+ * `start` method before the attempt, and its `close` method afterwards.
  */
 export function runProcessor<A, R>(
   processor: AnyProcessor<A, R>,

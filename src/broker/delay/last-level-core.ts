@@ -47,7 +47,7 @@ interface LiveCancel {
 
 /** Maximum number of live Cancels per delay partition. */
 export const liveCancelsMax = 1_000_000;
-/** With this many records in memory, the level accepts no new ones. It still reads those already in its log. */
+/** With this many records in memory, movers can't add more. Records that are already in the log are still loaded. */
 const heldMax = 100_000;
 /** Maximum bytes of records kept in memory. Records that don't fit are read from the log again when they are due. */
 const payloadBytesMax = 16 * 1024 * 1024;
@@ -61,11 +61,11 @@ export class LastLevelCore {
   readonly #open = new Map<number, OpenFire>();
   /** Live Cancels in log order, keyed by the origin of their record (see `originOf`). */
   readonly #cancels = new Map<number, LiveCancel>();
-  /** Origins of Cancels that have outlived `cancelKeepMs`. Each is dropped once its record can no longer arrive. */
+  /** Origins of live Cancels whose due time is at least `cancelKeepMs` ago. See `dropCancels` for their removal. */
   #expiredCancels: number[] = [];
   /**
-   * Records that were cancelled or fired, but are not due yet according to the log's timestamps. Keyed by origin, and
-   * used to refuse later Cancels of these records. A fired record is listed here only if the clock was set back.
+   * Cancelled or fired records, by origin, that the log's timestamps show as not due yet. Later Cancels of them are
+   * refused. A fired record is listed only if the clock was set back. A trim must keep the log from offset `low` on.
    */
   readonly #early = new Map<number, { readonly dueMs: number; readonly low: number }>();
   /** Offsets of a Cancel (`from`) and of the later record that it cancelled (`to`). A trim must not separate them. */
@@ -92,7 +92,7 @@ export class LastLevelCore {
     this.#payloadBytesMax = limits.payloadBytesMax ?? payloadBytesMax;
   }
 
-  /** Records that have not been fired. */
+  /** Number of records that have arrived, and are neither cancelled nor listed in a committed Fire. */
   get pending(): number {
     return this.#pending.size;
   }
@@ -167,9 +167,9 @@ export class LastLevelCore {
   }
 
   /**
-   * Notes a Fire. From now on, Cancels of its records must be refused. Normally such a Cancel is refused because its
-   * timestamp is not before the record's due time. But if the clock was set back, that test can fail. So `#early`
-   * remembers a fired record until the log's timestamps reach its due time.
+   * Notes a Fire. From now on, Cancels of its records must be refused. Normally `cancelled` refuses them because they
+   * were appended at or after the due time. But if the clock was set back, a Cancel can follow the Fire and still have
+   * a timestamp before the due time. For that case, the fired records are added to `#early`.
    */
   fired(offset: number, fire: Fire, appendTimestampMs: number): void {
     this.#forgetEarly(appendTimestampMs);
@@ -222,7 +222,7 @@ export class LastLevelCore {
     this.#forgetIdle(target);
   }
 
-  /** Notes a Cancel. Returns true if this Cancel prevents the record's delivery. */
+  /** Notes a Cancel. Returns true if it drops a pending record or becomes live. A duplicate Cancel returns false. */
   cancelled(offset: number, { origin, dueMs, carried, topicId = 0 }: Cancel, appendTimestampMs: number): boolean {
     this.#forgetEarly(appendTimestampMs);
     const record = this.#byOrigin.get(origin);
@@ -238,7 +238,7 @@ export class LastLevelCore {
     if (!carried && (appendTimestampMs >= dueMs || this.#early.has(origin))) return false;
     // No record can be due this far ahead. Ignore the Cancel, which would only occupy memory until that time.
     if (dueMs > appendTimestampMs + aheadMsMax) return false;
-    // The client supplies the due time. A Cancel with too early a due time must not replace a correct Cancel.
+    // Keep the Cancel with the later due time. Clients supply that time, and a wrong one must not hasten expiry.
     const known = this.#cancels.get(origin);
     if (known !== undefined && known.dueMs > dueMs) return false;
     // Delete the earlier Cancel first, because the map must stay in log order.
@@ -258,8 +258,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Call this when the clock was `byMs` ahead and has been corrected. Records created in that period have due times
-   * that are too late. Those that are not due yet are rescheduled `byMs` earlier.
+   * Call this when the clock was `byMs` ahead and has been corrected. Records created while it was ahead have due times
+   * that are too late. Reschedules a record `byMs` earlier if its timestamp and due time are both in the future.
    */
   clockWasAhead(byMs: number): void {
     for (const { offset, dueMs, timestampMs } of this.#pending.values()) {
@@ -297,8 +297,8 @@ export class LastLevelCore {
 
   /**
    * Returns a Fire that sends the ready records of `target` to another partition. Returns undefined if another Fire to
-   * that partition is in flight. *Named* records can't be diverted: the target may already have them, even if it
-   * answered with an error.
+   * that partition is in flight. Records that are already listed in a Fire can't be diverted: `target` may have stored
+   * them, even if it answered with an error.
    */
   divert(target: FireTarget, topicId: number, partition: number): NewFire | undefined {
     const instead = this.#target(topicId, partition);
@@ -365,8 +365,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Drops Cancels whose record can't arrive any more. `hasPassed` returns true if no fixed-wait level has a record that
-   * is due by the given time.
+   * Drops expired Cancels whose record can't arrive any more. The callback `hasPassed(dueMs)` must return true only if
+   * no fixed-wait level still holds a record that is due at or before `dueMs`.
    */
   dropCancels(hasPassed: (dueMs: number) => boolean): void {
     if (this.#expiredCancels.length === 0) return;
@@ -405,8 +405,8 @@ export class LastLevelCore {
   }
 
   /**
-   * Returns copies of at most `max` live Cancels below `offset`. Once the copies are at the end of the log, the
-   * originals no longer prevent a trim.
+   * Returns copies of at most `max` live Cancels below `offset`. The caller appends the copies to the log. Once they
+   * are read back, they replace the originals, which can then be trimmed.
    */
   carried(offset: number, max: number): Cancel[] {
     const carried: Cancel[] = [];

@@ -1,16 +1,16 @@
 /**
  * The leader's side of artifact replication. Each app has a *table* of its artifacts (see artifact-table.ts). An
  * artifact is added to the table only after a majority of the brokers has its file. Background repair *passes* (see
- * mirror-term.ts) copy the file to the remaining brokers, and delete files that no table lists. A pass sends a broker
- * the list of required files, one *page* at a time.
+ * mirror-term.ts) copy the file to the remaining brokers, and delete files that no table lists. A file is *required* if
+ * a table lists it. A pass sends each broker the names of the required files, one *page* at a time.
  *
  * A pass never deletes a required file, even if the leader that runs it has been deposed:
  * - A page is built from the tables, not from the leader's folder. It is sent only after the tables' changes are
  *   committed.
- * - Each file has a number. A broker deletes only files whose numbers are *settled*: lower than the file numbers of all
- *   uploads in progress.
- * - Each term uses higher file numbers than all earlier terms. So a later leader never gives a new file a settled
- *   number.
+ * - A file that is being uploaded is in no table yet, but must not be deleted. So files are numbered in ascending
+ *   order, and a broker deletes only files with *settled* numbers: numbers below those of all uploads in progress.
+ * - Each term uses higher file numbers than all earlier terms. So a page from a deposed leader can't delete a file that
+ *   was uploaded to a later leader: the page doesn't count that file's number as settled.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { copyMirrorFiles, keepMirrorArtifacts } from '../../wire/methods.js';
@@ -105,8 +105,8 @@ export class ArtifactMirror {
   }
 
   /**
-   * Reads a range from another broker, so that a client needn't wait for the download of a large file. Returns
-   * undefined if no broker has the file.
+   * Reads a byte range of a file from another broker, so that a client needn't wait until this broker has downloaded
+   * the whole file. Returns undefined if no broker has the file.
    */
   async readRange(file: ArtifactFile, offset: number, length: number): Promise<Uint8Array | undefined> {
     const { downloads, lifetime } = this.#mirrorTerm;
@@ -177,7 +177,8 @@ export class ArtifactMirror {
     for (const table of this.#log.tables.values()) {
       const least = files.length < pageFiles ? 0 : files[pageFiles - 1]!.number;
       for (const row of table.newest(before, pageFiles)) if (table.numbers[row]! > least) files.push(table.file(row));
-      // Sort and truncate as soon as the page is full, because `least` must be read from a sorted page.
+      // `least` is the lowest number that a full page includes, and is read from the sorted array. So sort and truncate
+      // as soon as `files` fills a page. After that, do so only when `files` has grown to two pages.
       if (files.length >= (least === 0 ? pageFiles : 2 * pageFiles)) cut();
     }
     cut();

@@ -50,18 +50,21 @@ export class Link {
   answer: taskd.MeetResponse | undefined;
   /** The `Peer.id` of the incoming connection from the other broker. Frames on any other connection are ignored. */
   peerId: number | undefined;
-  /** The `BrokerIdentity.process` that the other broker sent on the incoming connection. It changes at each start. */
+  /**
+   * The `BrokerIdentity.process` from the incoming connection: a random number that the other broker picks each time it
+   * starts.
+   */
   process: number | undefined;
   /** The client id of the incoming connection. */
   clientId: string | undefined;
   /**
-   * When the other broker, as leader, sent the latest heartbeat that this broker has accepted. The time is on the other
-   * broker's clock. It is sent back in `ReplicaFrame.followed_ms`.
+   * Used while the other broker leads: the send time of the latest heartbeat that this broker has accepted from it. The
+   * time is on the other broker's monotonic clock. This broker echoes it in `ReplicaFrame.followed_ms`.
    */
   followingMs = 0;
   /**
-   * When this broker, as leader, sent the latest heartbeat that the other broker has accepted. The time is on this
-   * broker's clock. It arrives in `ReplicaFrame.followed_ms`.
+   * Used while this broker leads: the send time of the latest heartbeat that the other broker has accepted. The time is
+   * on this broker's monotonic clock. The other broker echoes it in `ReplicaFrame.followed_ms`.
    */
   followedMs = 0;
   /** Why the other broker should not lead, according to its latest frame. Empty if it has no problem. */
@@ -113,7 +116,7 @@ export class Link {
     if (!this.#isDialing && !this.#isClosed) void this.#connect();
   }
 
-  /** True if the process that answered `meet` still answers. */
+  /** Repeats `meet` on the current connection. Resolves with true if the call succeeds in time. */
   async isAlive(): Promise<boolean> {
     const request = { sender: this.#host.identity(), to: this.id };
     const call = this.#connection?.call(meetBroker, request, { deadlineMs: dialMs / 2 });
@@ -156,8 +159,8 @@ export class Link {
   }
 
   /**
-   * Reconnects if no frame has arrived for `redialMs`. Call this periodically, but not before both brokers are expected
-   * to send frames.
+   * Reconnects if no frame has arrived for `redialMs`. Call this periodically, but only once replication has started.
+   * Until then, it is normal that no frames arrive.
    */
   check(): void {
     const sinceMs = Math.max(this.#heardMs, this.#openedMs);

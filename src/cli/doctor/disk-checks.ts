@@ -13,8 +13,8 @@ const GIB = 2 ** 30;
 const slowSyncMs = 500;
 const freeInodesMin = 1_000;
 /**
- * The lowest acceptable limit on dirty pages (`vm.dirty_bytes`). The kernel throttles writers at about half of that
- * limit, and one write group should fit without being throttled.
+ * The lowest acceptable limit on dirty pages (`vm.dirty_bytes`). The kernel begins to throttle writers at about half of
+ * that limit. So the limit must be twice the largest write group, or writing a single group could be throttled.
  */
 const dirtyBytesMin = 2 * writeGroupBytesMax;
 const moveData = 'Move the data folder to a disk or a volume, and give taskd the new path with --data.';

@@ -23,8 +23,9 @@ export function readDump(text: string, file: string, wanted: RegExp): Tables {
 }
 
 /**
- * Finds the table of jobs, whose name ends with `suffix`, and returns the part of its name before that, such as
- * `qrtz_`. Throws if the dump has no such table, or if several such tables contain rows.
+ * Finds the table of jobs by the `suffix` of its name, and returns the prefix. For example, the suffix `job_details`
+ * and the table `qrtz_job_details` give `qrtz_`. Throws if the dump has no such table, or if several such tables
+ * contain rows.
  */
 export function prefixOf(tables: Tables, suffix: string, file: string, remedy: string): string {
   const names = [...tables.keys()].filter((name) => name.endsWith(suffix));
@@ -66,7 +67,7 @@ class DumpReader {
   #table(): string | undefined {
     let name = this.#sql.next().text.toLowerCase();
     // `readDump` detects PostgreSQL by the dump's header, but tools other than pg_dump might not write one. So also
-    // detect it by its default schema, `public`.
+    // assume PostgreSQL if a table is in the schema `public`, which is PostgreSQL's default.
     if (name === 'public') this.#sql.isPostgres = true;
     while (this.#sql.accept('.')) name = this.#sql.next().text.toLowerCase();
     if (!this.#wanted.test(name)) return undefined;

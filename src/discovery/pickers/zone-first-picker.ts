@@ -14,21 +14,25 @@ export interface CallerZones {
   counts?(): ReadonlyMap<string, number> | undefined;
 }
 
-/** Placeholder zone for all candidates when zones are ignored. No real zone can have this name. */
+/** Placeholder zone for all candidates when zones are ignored. The picker assumes that no real zone has this name. */
 const anyZone = '*';
 
 interface Zone {
   readonly picker: Picker;
   candidates: readonly Candidate[];
-  /** Cumulative probability. A random number r in [0, 1) selects the first zone with r < `below`. */
+  /**
+   * The probability that this zone or an earlier one in `#order` is chosen. A random number r in [0, 1) selects the
+   * first zone with r < `below`.
+   */
   below: number;
 }
 
 /**
  * `zone-first`: prefers candidates in the caller's own zone. If that would overload the zone (say it has 40 % of the
- * callers but only 25 % of the weight), some calls spill over to zones with spare capacity. `zoneSplit` computes the
- * split with Envoy's formula. Unlike Envoy, this picker prefers the caller's zone even if there are only a few
- * candidates. If the caller has no zone, or its zone has no usable candidates, all zones are treated as one.
+ * callers but only 25 % of the candidates' total weight), some calls spill over to zones with spare capacity.
+ * `zoneSplit` computes the split with Envoy's formula. Unlike Envoy, this picker prefers the caller's zone even if
+ * there are only a few candidates. If the caller has no zone, or its zone has no usable candidates, all zones are
+ * treated as one.
  *
  * Each zone has an inner picker that chooses among its candidates. A pick costs O(zones) plus the inner pick.
  */

@@ -122,9 +122,9 @@ export class OwnInstances {
   }
 
   /**
-   * Ends this node's claim on the instance if a tombstone or a higher claim supersedes it. In one case, described
-   * below, a grace period comes first. The answer to the client's next beat reports that its claim is superseded (rule
-   * `superseded`).
+   * Ends this node's claim on the instance if a tombstone or a higher claim supersedes it. The answer to the client's
+   * next beat reports that its claim is superseded (rule `superseded`). The claim first gets a grace period if a
+   * different client process caused the conflict, and no visible claim would replace it (rule `tombWait`).
    */
   resolveConflict(instance: KnownInstance): void {
     const { session, tombstone } = instance;
@@ -139,8 +139,9 @@ export class OwnInstances {
       this.#notifiedMs.delete(instance);
       return;
     }
-    // If two claims have equal versions, the claim at the other name server can win. But our client reacts only to a
-    // version above its own. So in a tie, report the client's version with `counter + 1`.
+    // Our claim can lose to a claim with the same version at another name server, because the higher node id wins a
+    // tie. But our client reacts only to a version above its own. So in a tie, tell the client that its claim was
+    // superseded by the next version (`counter + 1`).
     const tie = { incarnation: version.incarnation, counter: version.counter + 1 };
     const by = isEnded ? tombstone.version : order === 0 ? tie : claimed;
     session.supersede(supersededClaim(instance, by));

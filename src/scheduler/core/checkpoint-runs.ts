@@ -55,7 +55,10 @@ export function savedRuns({ runs, relations }: ShardState, rows: Uint32Array): U
   });
 }
 
-/** Restores runs and the state derived from them. Due runs aren't queued until `restoreOrder` is called. */
+/**
+ * Restores the runs that `savedRuns` packed, and rebuilds derived state such as reference counts. Due runs aren't
+ * queued until `restoreOrder` is called.
+ */
 export function restoreRuns(state: ShardState, maps: IndexMaps, packed: readonly Uint8Array[]): void {
   const { runs, relations } = state;
   const column = (name: Column): Float64Array => unpackNumbers(packed[savedColumns.indexOf(name)]!);
@@ -105,8 +108,8 @@ function linkJob({ runs, relations }: ShardState, row: number, job: Job): void {
 }
 
 /**
- * Returns three lists of run ids for a checkpoint: due runs, dead letters and other ended runs, each in its current
- * order. Enqueuing the due runs in the saved order rebuilds each queue.
+ * Returns three lists of run ids for a checkpoint: due runs in the order of their queues, dead letters from oldest to
+ * newest, and other ended runs from oldest to newest. Enqueuing the due runs in the saved order rebuilds each queue.
  *
  * A run with a concurrency or rate limit needs a permit (see gates.ts). Runs that hold a permit are listed before runs
  * that wait for one, so that the same runs get the permits after a restore.

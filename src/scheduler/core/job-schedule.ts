@@ -34,7 +34,8 @@ export function isSameSchedule(a: taskd.JobPut, b: taskd.JobPut): boolean {
  * Returns the schedule of a job, or undefined if it has none. `cron` is the schedule of the job's cron expression.
  *
  * A job with `afterEndMs` fires that long after its last run has ended, so it has no fixed times. Its schedule contains
- * every millisecond that the job's start, end and calendars allow.
+ * every millisecond that the job's start, end and calendars allow. The caller computes when the delay ends, and uses
+ * the schedule to find the first allowed time from then on.
  */
 export function scheduleOf(
   put: taskd.JobPut,

@@ -14,7 +14,7 @@ const batchOverheadBytes = 64;
 /** Minimum distance between two sample points (see `#pointOffsets`), as a fraction of the log's size. */
 const pointShare = 1 / 256;
 
-/** A series of Carry records. */
+/** The Carry records that are written for one trim. A ShardHead record follows them, and sets the log's new start. */
 class Carries {
   offsets: number[] = [];
   /** For each Carry, the original offset of the first record copied into it. */
@@ -23,7 +23,11 @@ class Carries {
   bytes = 0;
 }
 
-/** A candidate for the log's new start. `gain` = bytes freed - `freedPerCopied` * bytes copied. */
+/**
+ * A possible trim. `base` would be the log's new start. `gain` is the number of bytes that the trim would free, minus a
+ * penalty for the bytes that it would copy into Carry records. Each copied byte costs `freedPerCopied` bytes (see
+ * `bestCut`).
+ */
 export interface Cut {
   readonly base: number;
   readonly gain: number;
@@ -89,8 +93,9 @@ export class LogSpace {
   }
 
   /**
-   * Returns the offset at which the record with the original offset `offset` can be read. From `base` on, that is
-   * `offset` itself. Below `base`, it is the offset of the only Carry that can hold a copy, or -1 if none can.
+   * Returns where to read the record that was originally written at `offset`. From `base` on, that is `offset` itself.
+   * Below `base`, it is the offset of the last Carry whose first copy came from `offset` or below, or -1 if there is no
+   * such Carry. If the record was copied at all, the copy is in that Carry.
    */
   placeOf(offset: number): number {
     if (offset >= this.base) return offset;
@@ -98,8 +103,9 @@ export class LogSpace {
   }
 
   /**
-   * Returns the best new start of the log at or below `limit`. `needed` are the sorted offsets of the records that the
-   * state refers to. The estimate assumes that the records between two points have equal sizes.
+   * Returns the trim with the highest estimated gain whose new start is at or below `limit`. `needed` holds the sorted
+   * offsets of the records that the shard's state refers to. A trim must copy those that are below its new start. The
+   * estimate assumes that the records between two points have equal sizes.
    */
   bestCut(needed: Float64Array, limit: number, freedPerCopied: number): Cut {
     const offsets = this.#pointOffsets;

@@ -15,8 +15,9 @@ export class LogClock {
 
   batchRead(appendMs: number, monoMs: number): void {
     this.monoMs = monoMs;
-    // A delay between appending and reading a batch makes `offsetMs` too small, so the largest value is the most
-    // accurate. Accept a smaller value only if the broker's clock was set back.
+    // `offsetMs` estimates the broker's clock minus our monotonic clock. Any delay between appending and reading a
+    // batch makes the estimate too small, so the largest one is the most accurate. Accept a smaller value only if the
+    // broker's clock was set back.
     const offsetMs = appendMs - monoMs;
     if (offsetMs > this.#offsetMs || offsetMs < this.#offsetMs - setBackMs) this.#offsetMs = offsetMs;
   }

@@ -11,8 +11,9 @@ export const weightDefault = 100;
  */
 const answeredWithinMs = 4_000;
 /**
- * After a reservation times out, the session isn't reserved again for a while (see `pickIdle`). That pause is the
- * reservation's timeout multiplied by this number.
+ * After a session's reservation has timed out, there is a pause before the session can be reserved again. The pause is
+ * the timeout multiplied by this number. For example, a timeout of 5 s is followed by a pause of 20 s. `pickIdle`
+ * explains reservations.
  */
 const pausesPerReservation = 4;
 const soleIsolationMs = 10_000;
@@ -167,9 +168,10 @@ export class SessionTable {
   /**
    * Counts a lease against the session's limit, and advances the session's position in weighted fair queuing.
    *
-   * `session.key` is the session's virtual finish time: the lowest key gets the next run, and each lease raises the key
-   * by 1 / weight. The key is first raised to the app's virtual time, `app.pickedKey`. Otherwise a new or idle session
-   * would have a far lower key than the others, and would get every run until it caught up.
+   * `session.key` is the session's virtual finish time. The session with the lowest key gets the next run, and each
+   * lease adds 1 / weight to its key. Before that addition, a key below the app's virtual time (`app.pickedKey`) is
+   * raised to that time. Otherwise a new or idle session would have a far lower key than the others, and would get
+   * every run until it caught up.
    */
   useCredit(session: Session, queue: ReadyQueue): void {
     const { app } = queue;
@@ -180,8 +182,8 @@ export class SessionTable {
   }
 
   /**
-   * Frees the credit of a lease, so that the worker can get another run. `hasEnded` is true if the lease's attempt has
-   * ended.
+   * Stops counting a lease against the session's limit, so that the worker can get another run. `hasEnded` is true if
+   * the lease's attempt has ended.
    */
   freeCredit(session: Session, queue: ReadyQueue, hasEnded: boolean, monoMs: number): void {
     if (hasEnded) session.attemptEnded(queue, monoMs);
@@ -196,11 +198,12 @@ export class SessionTable {
   /**
    * Returns an idle session on which a *suspect* can run alone. A suspect is a run that is possibly crashing its
    * workers (see `isSuspect`). If no session is idle, returns undefined and reserves the least busy one. A reserved
-   * session gets no new leases until it is idle. No session is reserved if half of the app's responsive sessions
-   * (rounded down, but at least one) are already reserved or executing a suspect.
+   * session gets no new leases, so it becomes idle when its attempts end. No further session is reserved if half of the
+   * app's responsive sessions (rounded down, but at least one) are already reserved or executing a suspect.
    *
    * Two rules keep suspects from blocking other runs:
-   * - A session alternates between suspects and other runs.
+   * - After a suspect, a session must take an ordinary run before the next suspect, unless no ordinary run is ready for
+   *   it.
    * - A reservation times out if a long attempt keeps the session busy. After a pause, the session can be reserved
    *   again with twice the timeout, so the suspect runs eventually.
    */
@@ -241,9 +244,9 @@ export class SessionTable {
   }
 
   /**
-   * Lets the app's only responsive worker take other runs again once it has executed a suspect alone for
-   * `soleIsolationMs`. Otherwise one long-running suspect would block the whole app. Other suspects still wait until
-   * the worker is idle.
+   * If the app has only one responsive worker, limits how long a suspect (see `pickIdle`) has that worker to itself.
+   * After `soleIsolationMs`, the worker gets ordinary runs again, even though the suspect is still running. Otherwise
+   * one long-running suspect would block the whole app. Other suspects still wait until the worker is idle.
    */
   limitIsolation(app: App, monoMs: number): void {
     if (app.isolatedMs === undefined || monoMs - app.isolatedMs < soleIsolationMs) return;
@@ -299,7 +302,8 @@ export class SessionTable {
 }
 
 /**
- * Returns the payload of a session's timer in `Owner.wheel`. The payload is odd for a session, and even for a run.
- * Index 0 is not a real session: its timer checks the expiry of the leases that no session holds.
+ * Returns the payload of a session's timer in `Owner.wheel`. The payload is odd for a session, and even for a run. No
+ * session has the index 0. The timer with that index checks whether unclaimed leases (those without a session) have
+ * expired.
  */
 export const sessionPayload = (index: number): number => index * 2 + 1;
