@@ -48,9 +48,10 @@ function hint(name: string, names: Readonly<Record<string, true>>, remedies: Rea
 }
 
 /**
- * Returns the candidate in `names` that the user probably meant, or undefined. A candidate matches if it abbreviates
- * `name`, or the reverse. It also matches if it differs by at most one typo per three letters of `name`, and by at most
- * two in total. Case is ignored.
+ * Returns the candidate in `names` that the user probably meant by `name`, or undefined. Case is ignored. A candidate
+ * matches in either of these cases:
+ * - One of the two abbreviates the other, like `args` and `arguments`.
+ * - They differ by few typos: at most one if `name` has 3 to 5 letters, and at most two if it is longer.
  */
 export function nearestName(name: string, names: readonly string[]): string | undefined {
   const wanted = name.toLowerCase();
@@ -98,14 +99,19 @@ function invalid(message: string): TaskdError {
   return new TaskdError(ErrorCode.INVALID, message);
 }
 
-/** Unlike `instanceof Uint8Array`, also true for bytes from another realm, such as a test in Jest. */
+/**
+ * True if `value` is a Uint8Array. Unlike `instanceof`, this also works for arrays from another JavaScript realm. For
+ * example, Jest runs tests in a realm with its own Uint8Array class.
+ */
 export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array;
 
 /**
  * Returns a copy of `value`, down to `depth` levels. Use it for options that taskd reads after an `await`, because the
- * user's code could change them in the meantime. Arrays and plain objects are copied. A date becomes an object that has
- * only `getTime`. Other values are kept as they are. So, unlike with `structuredClone`, an invalid value still reaches
- * the option checks, which report it.
+ * user's code could change them in the meantime.
+ *
+ * Arrays and plain objects are copied. A date becomes an object that has only `getTime`. Other values are kept as they
+ * are. `structuredClone` would throw on some invalid values, for example a function. Here they are passed on, so that
+ * the option checks can report them.
  */
 export function copyOptions<V>(value: V, depth = 3): V {
   if (typeof value !== 'object' || value === null || depth === 0) return value;

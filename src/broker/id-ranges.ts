@@ -2,11 +2,11 @@ import type { Random } from '../runtime/random.js';
 
 /** Bounds for choosing a random starting id. See `IdRanges.draw`. */
 export interface IdSpace {
-  /** The lowest first id of a new data folder. */
+  /** In a new data folder, the first id is chosen at random. It is at least `firstMin`. */
   readonly firstMin: number;
-  /** The first id of a new data folder is below this. */
+  /** Exclusive upper bound of the first id in a new data folder. */
   readonly firstMax: number;
-  /** Limit on the ids skipped at each later start of the broker. */
+  /** Maximum number of ids to skip when the broker starts with a folder that has already issued ids. */
   readonly skipMax: number;
   /** The highest valid id. */
   readonly idMax: number;

@@ -8,8 +8,9 @@
  *  any state ──stop, or another broker leads──▶ stopped
  * ```
  *
- * - *opening*: nothing is served. The new term is made durable, then a no-op record is appended. On a replicated
- *   broker, Raft has already done these two steps. The high watermark is valid once the no-op is committed.
+ * - *opening*: nothing is served. The broker raises the partition's term and stores it on disk. Then it appends a no-op
+ *   record. On a replicated broker, Raft has already done both. The high watermark is valid once the no-op is
+ *   committed.
  * - *full*: the disk has no space for the no-op. Records committed before the broker started can be read. Appends are
  *   refused with STORAGE_FULL until there is space.
  * - *active*: appends and reads are served.
@@ -18,8 +19,8 @@
  *   Internal topics are the exception: their damaged logs are not served at all. A process that replayed such a log
  *   would mistake the surviving records for the whole log.
  *
- * Order of effects after a sync: update the committed state of the producers, call the readers in this process, answer
- * waiting requests in log order, wake waiting fetches.
+ * Order of effects after a sync: 1. update the committed state of the producers; 2. call the `CommitListener`s;
+ * 3. answer waiting requests, in log order; 4. wake waiting fetches.
  */
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
@@ -54,9 +55,9 @@ export interface Appended {
   /** True when nothing new was appended. */
   readonly duplicate: boolean;
   /**
-   * Set if a batch from a mover was refused because the partition already has some of its records (see mover-table.ts).
-   * This field is the last sequence that the partition has from that mover. Once `endOffset` is committed, the mover
-   * gets the error SEQUENCE_OVERLAP. It then sends a new batch that begins after this sequence.
+   * Set if a mover's batch was refused because the partition already has some of its records (see mover-table.ts). The
+   * value is the highest sequence number that the partition has received from the mover. Once `endOffset` is committed,
+   * the mover gets the error SEQUENCE_OVERLAP. The mover then sends a new batch that begins after that sequence number.
    */
   readonly overlap?: number;
 }
@@ -156,8 +157,8 @@ export class Partition {
   }
 
   /**
-   * True from the commit of the opening no-op until the partition is stopped. A failure doesn't reset it, because
-   * committed records are still served.
+   * True from the time when the opening no-op is committed until the partition is stopped. Unlike the state *active* at
+   * the top of this file, it stays true after a failure, because committed records are still served.
    */
   get isActive(): boolean {
     return this.#isActive && !this.#isStopped;
@@ -258,10 +259,12 @@ export class Partition {
   }
 
   /**
-   * Deletes the records below `offset`, which must not be above the watermark. Commits a control record with the
-   * offset, then saves the state of the producers, then moves the start of the log. Durable when it resolves. If a
-   * crash interrupts it, the trim is completed when the log is next opened. Does nothing if the log already starts at
-   * `offset` or above.
+   * Deletes the records below `offset`, which must not be above the high watermark. Does nothing if the log already
+   * starts at `offset` or above.
+   *
+   * First commits a control record that contains `offset`, then saves the state of the producers, then moves the start
+   * of the log. The trim is durable when the promise resolves. After a crash between these steps, the trim is completed
+   * when the log is next opened.
    */
   async trimBefore(offset: number): Promise<void> {
     this.assertWritable();
@@ -287,8 +290,8 @@ export class Partition {
     const { start, isLastOld } = await this.#log.keeper.expired();
     if (isLastOld && this.#log.logEnd > this.#rolledAt + 1) {
       // All records have expired, but a log's last segment is never deleted. Begin a new segment with a no-op, so that
-      // the old one can be deleted. The no-op will expire too. The check of `#rolledAt` avoids another roll just for
-      // that record.
+      // the old segment can be deleted. Later, the no-op expires too. The check of `#rolledAt` prevents another roll if
+      // the log contains nothing but that no-op.
       this.#rolledAt = this.#log.logEnd;
       this.#log.keeper.rollNext();
       await this.#appendControl(ControlRecord.NO_OP);
@@ -308,7 +311,9 @@ export class Partition {
     this.#end(new TaskdError(ErrorCode.NOT_FOUND, `${this.#name} has been deleted`));
   }
 
-  /** Stops serving. Batches that were already appended are still answered once they are on disk. */
+  /**
+   * Stops serving. Requests whose batches were already appended still get their answer once the batches are on disk.
+   */
   stop(): void {
     this.#isStopped = true;
   }
@@ -335,8 +340,10 @@ export class Partition {
   }
 
   /**
-   * Throws if the partition is stopped (DRAINING, or NOT_LEADER on a replicated broker), failed before it became active
-   * (STORAGE_FAILED), or is still being opened (NOT_READY).
+   * Throws if the partition:
+   * - is stopped: DRAINING, or NOT_LEADER on a replicated broker;
+   * - failed before it became active: STORAGE_FAILED;
+   * - is still being opened: NOT_READY.
    */
   assertServing(): void {
     if (this.#isStopped) throw stopped(this.#leader.hasFollowers);
@@ -450,7 +457,8 @@ export class Partition {
 
   #committed(end: number): void {
     this.#state.committed(end);
-    // Listeners come first, so that a scheduler in this process sends a run before the submitter gets its answer.
+    // Call the listeners first. A scheduler in this process can then send a submitted run to a worker before the broker
+    // answers the client that submitted the run.
     for (const listener of this.#listeners) listener.committed();
     this.#commitWaiters.settle(end);
     this.#writeWaiters.settle(end);

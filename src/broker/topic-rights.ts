@@ -2,9 +2,9 @@
  * Decides which topics the holder of a token may use. A `Principal` represents that holder. On a server that checks no
  * tokens, the principal is undefined and everything is allowed.
  *
- * The right to consume a topic also allows creating, producing to and consuming its retry and dead-letter topics,
- * whichever consumer group they belong to. Consumers need this, because they store the records that they could not
- * process in these topics, and read them again later.
+ * A token that allows consuming a topic also gives rights to that topic's retry and dead-letter topics, of any consumer
+ * group. The holder may create them, produce to them and consume them. Consumers need these rights: when a consumer
+ * can't process a record, it stores the record in one of these topics, and reads it again later.
  */
 
 import { isDelayTopic } from '../base/delay-level.js';
@@ -36,8 +36,9 @@ function rightFor(use: TopicUse, name: string): string {
 }
 
 /**
- * Returns an error if the token does not allow creating the topic. `isThere` is true if the topic already exists and
- * the request has `ifAbsent` set. Such a request creates nothing, so the right to produce or consume is enough.
+ * Returns an error if the token does not allow creating the topic. `isThere` is true for a request with `ifAbsent`
+ * whose topic already exists. Such a request creates nothing, so it only needs the right to produce to the topic or to
+ * consume it.
  */
 export function createProblem(
   principal: Principal | undefined,

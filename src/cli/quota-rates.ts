@@ -55,7 +55,7 @@ function parseList(text: string, kind: QuotaKind): [general: number | undefined,
   return [general, quotas];
 }
 
-/** Parses one rate or size. Returns it with an empty `problem`, or returns 0 and the reason why `text` is invalid. */
+/** Parses one rate or size. Returns `[value, '']`, or `[0, reason]` if `text` is invalid. */
 function quotaOf(text: string, { parse }: QuotaKind): [quota: number, problem: string] {
   try {
     return [parse(text), ''];

@@ -8,7 +8,10 @@ import { type App, appFields, type Schedulers } from './schedulers.js';
 const refreshMs = 2_000;
 /** The list of shards expires this long after it was requested. Runs then go to the home shard. */
 const validMs = 10_000;
-/** While an app isn't known to be split, only one in this many submissions checks whether a refresh is due. */
+/**
+ * While an app isn't known to be split, most submissions don't check whether its list of shards needs a refresh. Only
+ * one in this many does.
+ */
 const submitsMin = 16;
 /**
  * Maximum duration of a *series*: consecutive runs that all go to the same shard. Sending runs in series keeps batches
@@ -20,7 +23,9 @@ const seriesMax = 256;
 
 /** What the client knows about the shards of one app. */
 class Spread {
-  /** A copy of the app's `App` for each shard that takes new runs, home shard first. Empty if the app isn't split. */
+  /**
+   * One `App` object for each shard that accepts new runs of the app, home shard first. Empty if the app isn't split.
+   */
   targets: readonly App[] = [];
   processors: ReadonlySet<string> = new Set<string>();
   mark: LogMark | undefined;
@@ -71,9 +76,9 @@ export class Spreader {
     const answer = await this.#schedulers.ask(app.shard, submitTargets, appFields(app), refreshMs).catch(() => {});
     if (answer === undefined || app.mark === undefined) return;
     const { shards, processors, offset, appendMs } = answer;
-    // The mark identifies the record that split the app. If that record is lost because the log was restored from an
-    // older copy, the mark's check fails, and so do submissions to the extra shards. Without the mark, those runs would
-    // be stored in shards that no worker serves.
+    // Give the extra shards a mark (see log-mark.ts) for the record that split the app. If the log is restored from an
+    // older copy, that record can be lost, and no worker serves the extra shards any more. The check of the mark then
+    // fails, so submissions to those shards fail too. Without the mark, the runs would be stored but never executed.
     if (spread.mark?.offset !== offset) spread.mark = { ...app.mark, offset, appendMs, startId: undefined };
     const { mark } = spread;
     spread.targets = shards.length === 0 ? [] : [app, ...shards.map((shard) => ({ ...app, shard, mark }))];

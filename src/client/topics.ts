@@ -24,7 +24,7 @@ export interface TopicInfo {
   readonly internal: boolean;
   /** The effective settings, defaults included. */
   readonly config: FullTopicConfig;
-  /** Only the settings that were given explicitly for this topic. The other settings have their default values. */
+  /** The settings that were set explicitly for this topic. Unlike `config`, this omits the defaults. */
   readonly configured: TopicConfig;
 }
 

@@ -24,11 +24,11 @@ export class HeldCount {
 
   /**
    * Compares `held`, the name server's count from a heartbeat response, with `expected`, our own count. Returns true if
-   * the caller must reconnect and register everything again. Call this only while all registrations and deregistrations
-   * are confirmed.
+   * the caller must reconnect and register everything again. Call this only while no registration or deregistration is
+   * waiting for its confirmation.
    *
    * Ignores a mismatch if `changed` was called since the heartbeat was sent, because `held` might predate that change.
-   * Also ignores a mismatch for `againMs` after returning true.
+   * After this method has returned true, it also ignores all mismatches for `againMs`.
    */
   isWrong(held: number, expected: number, beatSentMs: number, nowMs: number): boolean {
     if (held === expected || beatSentMs <= this.#changedMs || nowMs - this.#foundMs < againMs) return false;

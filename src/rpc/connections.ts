@@ -36,9 +36,9 @@ export class Connections {
   }
 
   /**
-   * Returns the shared caller for an address and kind. The caller connects when the first RPC is made. It reconnects
-   * after a random backoff if the connection is lost or the server asks it to disconnect (GOAWAY). An RPC that could
-   * not be sent rejects with NOT_SENT.
+   * Returns the shared `Caller` for an address and kind. It connects when the first RPC is made. If the connection is
+   * lost, or the server asks the client to disconnect (GOAWAY), the `Caller` reconnects after a random backoff. An RPC
+   * that could not be sent rejects with NOT_SENT.
    */
   to(address: Address, kind: ConnectionKind = 'calls'): Caller {
     const key = `${kind} ${formatAddress(address)}`;
@@ -70,8 +70,9 @@ export class Connections {
   }
 
   /**
-   * Returns the number of socket reads on the shared connections to `address`. If this method returns the same number
-   * twice, the server was silent in between. Returns undefined if no RPC or stream is waiting for that server.
+   * Detects a silent server. Returns the total number of socket reads so far on the shared connections to `address`. If
+   * two calls return the same number, the server sent nothing between them. Returns undefined if no RPC or stream is
+   * waiting for that server.
    */
   readsWhileWaiting(address: Address): number | undefined {
     const callers = this.#callersOf(address);

@@ -17,7 +17,10 @@ export interface ConnectionEvents {
    * side finds out only when a later write fails.
    */
   end(): void;
-  /** Bytes were sent, so `queuedBytes` is smaller now. Always called when the queue empties, and possibly earlier. */
+  /**
+   * Bytes were sent, so `queuedBytes` has decreased. Always called when the send queue becomes empty. It can also be
+   * called while the queue still has bytes.
+   */
   drained(): void;
   /**
    * The connection is closed. No callback follows. `error` is set if the peer or the network broke the connection. It
@@ -42,10 +45,12 @@ export interface Connection {
   /** Call this once, in the same event-loop turn in which you get the connection from `dial` or `listen`. */
   start(events: ConnectionEvents): void;
   /**
-   * Queues `pieces` for sending. The caller must not change their bytes any more. A piece can also be a region of a
-   * file, which the connection releases after sending it. After `end`, `reset` or `closed`, `write` only releases the
-   * regions. If a file can't be read or is shorter than its region, the connection is reset, because the peer expects
-   * the missing bytes.
+   * Queues `pieces` for sending. The caller must not change their bytes any more.
+   *
+   * A piece can also be a region of a file. The connection releases the region after sending it. If the file can't be
+   * read, or ends before the region does, the connection is reset, because the peer would wait for the missing bytes.
+   *
+   * After `end`, `reset` or `closed`, this method sends nothing, but it still releases the regions.
    */
   write(pieces: readonly Piece[]): void;
   /** Sends everything queued, then FIN. Reading continues. */
@@ -61,7 +66,7 @@ export interface Connection {
 }
 
 export interface Listener {
-  /** If port 0 was requested, this has the port that the system has chosen. */
+  /** The address on which the listener listens. If port 0 was requested, it contains the port that the system chose. */
   readonly address: Address;
   /** Replaces the certificate for new connections. Only for a listener that was created with a certificate. */
   renew?(identity: ServerIdentity): void;
@@ -81,9 +86,11 @@ export interface TlsIdentity {
 /** The certificates and keys that a server uses to prove its identity. */
 export interface ServerIdentity extends TlsIdentity {
   /**
-   * An optional second certificate, supplied by the operator. The first one (`certificate`) is signed by the cluster's
-   * own certificate authority. Clients that trust this authority get the first one, and all other clients get `own`. If
-   * `own` is undefined, every client gets the first one.
+   * The operator's own certificate (`--tls-cert`), if any. A server then has two certificates:
+   *
+   * - The inherited field `certificate` is signed by the cluster's certificate authority. It is presented to clients
+   *   that trust that authority.
+   * - `own` is presented to all other clients. If `own` is undefined, they get `certificate` too.
    */
   readonly own?: TlsIdentity | undefined;
 }
@@ -99,8 +106,9 @@ export interface TlsTrust {
    */
   readonly authority: string | undefined;
   /**
-   * The hash of the public key of the cluster's own certificate authority. It is updated from each RPC handshake (the
-   * hello). Unless `authority` is a hash itself, certificates signed by this authority are accepted in addition.
+   * The hash of the public key of the cluster's certificate authority. Servers report it in the RPC handshake (the
+   * hello), and each handshake updates this field. If `authority` is a path or undefined, the client also accepts
+   * certificates that the cluster's authority has signed. If `authority` is a hash, this field is ignored.
    */
   clusterAuthority?: string;
 }

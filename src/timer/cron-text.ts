@@ -20,8 +20,8 @@ export const cronMacros: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * Matches the start of a day-of-week or year field. If a word after the fifth field doesn't match, the user probably
- * pasted a whole crontab line, including its command.
+ * Matches the start of a day-of-week or year field. Only these fields can be the sixth or a later word of an
+ * expression. If such a word doesn't match, the user probably pasted a whole crontab line, including its command.
  */
 const fieldStart = /^(?:[\d*?,]|\/\d|(?:SUN|MON|TUE|WED|THU|FRI|SAT|L)(?:L?|[A-Z]{0,3}DAY)(?![A-Z]))/i;
 

@@ -16,9 +16,12 @@ import { type Backlog, bulkBytes } from './backlog.js';
 import { type CloseMode, Handler, type Inbound, type UserEvent } from './handler.js';
 import { StallWatch } from './stall-watch.js';
 
-/** For the close mode `end`: maximum time from our FIN until the connection is closed. */
+/** For the close mode `end`: reset the connection if it isn't closed this long after the call of `close`. */
 const lingerMs = 5_000;
-/** For the close mode `leave`, which waits for the peer's FIN: maximum time until the connection is closed. */
+/**
+ * For the close mode `leave`, which waits for the peer's FIN: reset the connection if it isn't closed this long after
+ * the call of `close`.
+ */
 const leaveMs = 1_000;
 /** Once this many bytes are buffered, flush before the turn ends so that the peer can start processing them. */
 const earlyFlushBytes = 64 * 1024;
@@ -74,7 +77,10 @@ export class Channel implements ConnectionEvents {
   readonly #backlog: Backlog | undefined;
   /** Received bytes that `postpone` has kept for a later turn. The connection is paused until they are handled. */
   #rest: Uint8Array | undefined;
-  /** True while postponed bytes are handled. They are already a copy, so `postpone` needn't copy them again. */
+  /**
+   * True while postponed bytes are being handled. `postpone` has already copied them out of the connection's buffer, so
+   * it needn't copy them again if a part of them is postponed once more.
+   */
   #isHandlingPostponed = false;
   readonly #stall = new StallWatch();
   #handedBytes = 0;
@@ -127,7 +133,7 @@ export class Channel implements ConnectionEvents {
   get hasPeerEnd(): boolean {
     return this.#hasPeerEnd;
   }
-  /** Bytes that wait to be sent, here or in the socket. */
+  /** Number of bytes that wait to be sent, in `out` or in the connection's send queue. */
   get queuedBytes(): number {
     return this.out.pendingBytes + this.#connection.queuedBytes;
   }
@@ -140,8 +146,8 @@ export class Channel implements ConnectionEvents {
     return queuedBytes - queuedFileBytes + (this.#rest?.length ?? 0);
   }
   /**
-   * When we began waiting for the peer to read more (see `StallWatch`). Undefined if the send queue is empty. Updated
-   * by `tick`.
+   * The time at which the peer last made enough progress in reading our output, or at which output began to queue (see
+   * `StallWatch`). Undefined if the send queue is empty. Updated by `tick`.
    */
   get unreadSinceMs(): number | undefined {
     return this.#stall.sinceMs;
@@ -159,7 +165,10 @@ export class Channel implements ConnectionEvents {
     return this.#closeReason;
   }
 
-  /** Returns the monotonic time, cached from the first call in each event-loop turn. */
+  /**
+   * Returns the monotonic time. Only the first call in an event-loop turn reads the clock. Later calls in that turn
+   * return the same value.
+   */
   turnMs(): number {
     if (this.#turnMs === undefined) {
       this.#turnMs = this.clock.monotonicMs();
@@ -239,7 +248,7 @@ export class Channel implements ConnectionEvents {
     if (mode === 'end' || this.#hasPeerEnd) this.#connection.end();
   }
 
-  /** Stops reading, so that the peer's writes stop once the system's buffers are full. */
+  /** Stops reading. This applies backpressure: once the kernel's socket buffers are full, the peer can't send more. */
   stopReading(): void {
     if (!this.#isReading || this.#state !== 'active') return;
     this.#isReading = false;

@@ -4,11 +4,16 @@
  * The worker starts runs in groups. It first *announces* the starts to the scheduler, and then calls the processors one
  * by one. If a processor blocks the event loop, the runs after it are announced but have not started.
  *
- * When the event loop is blocked, the thread shuts the session: no run may start on it any more. The thread also tells
- * the scheduler which announced runs haven't started. Shutting can race with the start of a run, so the order matters.
- * The event loop first increments the count of processor calls, and then checks whether the session is shut. The thread
- * first shuts the session, and then reads the count. So either the event loop sees that the session is shut, or the
- * thread sees that the run has started.
+ * When the event loop is blocked, the thread *shuts* the session: from then on, the worker must not start runs of that
+ * session. The thread also tells the scheduler which announced runs haven't started.
+ *
+ * The event loop might resume and start a run just as the thread shuts the session. The two sides therefore access the
+ * shared memory in opposite order:
+ * - The event loop first increments the count of processor calls, and then checks whether the session is shut.
+ * - The thread first shuts the session, and then reads the count.
+ *
+ * So either the event loop sees the shut session and doesn't start the run, or the thread counts the run as started. A
+ * run that the thread reports as unstarted never starts.
  */
 
 /** Maximum number of run starts that a worker announces to the scheduler in one message. */
@@ -30,7 +35,10 @@ export interface StalledLoop {
 export class LoopSignals {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
-  /** The number of announced starts, followed by the tokens of the latest announcement. */
+  /**
+   * Element 0 is the total number of starts announced on this session. The lease tokens of the latest announcement
+   * follow.
+   */
   readonly #numbers: Float64Array;
 
   constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(wordBytes + (1 + announcedMax) * 8)) {
@@ -57,8 +65,8 @@ export class LoopSignals {
    */
   announce(leases: readonly { readonly token: number }[]): boolean {
     const words = this.#words;
-    // `shut` reports the tokens from index CALLED on. Set CALLED to its maximum while writing the tokens, so that
-    // `shut` reports no tokens instead of a half-written list.
+    // The thread could call `shut` while we write the tokens. `shut` reports the tokens at index CALLED and above as
+    // unstarted. So set CALLED to its maximum first: `shut` then reports no tokens instead of a half-written list.
     Atomics.store(words, Word.CALLED, announcedMax);
     for (let i = 0; i < leases.length; i++) this.#numbers[1 + i] = leases[i]!.token;
     this.#numbers[0]! += leases.length;

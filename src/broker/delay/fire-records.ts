@@ -9,8 +9,9 @@ import { taskd } from '../../wire/generated/messages.js';
 export const FireRecord = { FIRE: 2, FIRE_DONE: 3, CANCEL: 4 } as const;
 
 /**
- * The decision to write due records to a partition. Normally that is their target partition. It can also belong to the
- * dead-letter topic, or to a delay level in which the records are parked (see parked-record.ts).
+ * The decision to write due records to the partition that `topicId` and `partition` name. Normally that is the records'
+ * target partition. It can also be a partition of the dead-letter topic, or of a delay level in which the records are
+ * parked (see parked-record.ts).
  */
 export interface Fire {
   readonly topicId: number;

@@ -1,6 +1,7 @@
 /**
- * Moves the records of one partition of a delay level (see base/delay-level.ts) to other levels. In level k, the full
- * waiting time of a record is 4^k seconds. Two cursors, named `express` and `due`, read the partition:
+ * Moves the records of one partition of a delay level (see base/delay-level.ts) to other levels. A record normally
+ * waits 4^k seconds in level k, counted from its append time. That is the level's *full waiting time*. A record is
+ * *due* when it must be delivered to its target topic. Two cursors, named `express` and `due`, read the partition:
  *
  * - The `express` cursor follows the end of the log. It moves a record immediately if the record is due before its full
  *   waiting time here is over. This happens if a record arrived late after an outage, or was stored in the wrong level.
@@ -13,8 +14,9 @@
  * | before append time + 4^k s | express | immediately      | due time − append time              |
  * | later                      | due     | after its 4^k s  | due time − (append time + 4^k s)    |
  *
- * The last level can *park* a record that it couldn't deliver, by sending it back here (see parked-record.ts). A parked
- * record waits this level's full time, although it is already due. So it is always moved by the `due` cursor.
+ * If the last level can't deliver a record, it can *park* the record by writing it back to this level (see
+ * parked-record.ts). A parked record is an exception to the table: although it is already due, it waits this level's
+ * full time, and the `due` cursor moves it.
  *
  * The mover saves the positions of both cursors by appending a `Moved` record to its own partition. After a restart,
  * the cursors resume from the last committed `Moved`, so they may repeat some moves. A repeated record goes to the same
@@ -46,11 +48,11 @@ export interface MoverHost {
   readonly runtime: Runtime;
   readonly clockError: ClockError;
   /**
-   * Looks up a partition of the destination level. Returns undefined while that partition is being created or has no
-   * room. In that case, ask again later.
+   * Returns the given partition of the destination level. Returns undefined while that partition is being created or
+   * has no room for more records. The mover then asks again later.
    */
   destination(level: number, partition: number): Partition | undefined;
-  /** See `LogTrimmer`. */
+  /** Don't trim a log that is smaller than this. See `LogTrimmer`. */
   readonly trimBytes: number;
 }
 
@@ -60,12 +62,12 @@ const cursorNumbers = { express: 1, due: 2 } as const;
 const movedEveryMs = 1_000;
 /** After a record has waited its full time, delay its move by up to this long, to move several records together. */
 const dueTogetherMs = 100;
-/** Move a record at least this long before it is due, even if that shortens the `dueTogetherMs` wait. */
+/** Cut the `dueTogetherMs` delay short if less than this time would remain until the record is due. */
 const moveMs = 500;
 /** If the next record must wait longer than this, release its batch from memory and read it again later. */
 const holdMs = 1_000;
 const retryMs = 200;
-/** Check the time at least this often, because the clock may be changed. */
+/** While a record waits, check the time at least this often, because the wall clock can jump. */
 const lookMs = 5_000;
 /** Pause after a failed read of the log. */
 const readAgainMs = 60_000;
@@ -87,12 +89,15 @@ export class LevelMover implements CommitListener {
   readonly #pump: Pump;
   #express: Cursor | undefined;
   #due: Cursor | undefined;
-  /** The last `Moved` in the log, committed or not. */
+  /** The positions in the last `Moved` record of the log, whether or not that record is committed. */
   #written: Moved = { express: 0, due: 0 };
   #writtenMs = Number.NEGATIVE_INFINITY;
-  /** True if a cursor has read past a delayed record that the last `Moved` record doesn't cover. */
+  /** True if a new `Moved` record is needed: a cursor has read a delayed record at or after its saved position. */
   #hasPassedData = false;
-  /** The batch that the `due` cursor waits for. Its records will have waited their full time at `expiryMs`. */
+  /**
+   * The batch at which the `due` cursor has stopped. Its records will have waited their full time at `expiryMs`. The
+   * mover wakes at `wakeMs`, which is up to `dueTogetherMs` later.
+   */
   #head: { readonly offset: number; readonly expiryMs: number; readonly wakeMs: number } | undefined;
   #isWriting = false;
   /** Number of moved records, for metrics. */
@@ -128,7 +133,7 @@ export class LevelMover implements CommitListener {
     return this.#due === undefined ? 0 : Math.max(0, this.#partition.highWatermark - this.#due.queues.low);
   }
 
-  /** Records in memory. */
+  /** Number of records that the cursors have queued in memory for moving. */
   get held(): number {
     return (this.#express?.queues.records ?? 0) + (this.#due?.queues.records ?? 0);
   }
@@ -228,8 +233,9 @@ export class LevelMover implements CommitListener {
         count++;
         const dueMs = delayed.record.deliverAtMs;
         if (dueMs < expiryMs && delayed.record.type !== parkedType) return;
-        // If the record's own timestamp is far in the future too, the producer used the same wrong time. The due time
-        // is then `aheadMs` later than intended, so correct it.
+        // If the timestamp that the producer gave the record is far in the future too, then the producer's clock was
+        // ahead like ours. The producer computed the due time from that clock, so subtract the clock's error,
+        // `aheadMs`.
         const isLate = isAhead(batch.header.appendTimestamp) && isAhead(delayed.timestampMs);
         const moved = isLate ? { ...delayed, record: { ...delayed.record, deliverAtMs: dueMs - aheadMs } } : delayed;
         if (isOver) queues.add(delayLevelFor(dueMs - expiryMs), moved);
@@ -292,8 +298,9 @@ export class LevelMover implements CommitListener {
   }
 
   /**
-   * Saves the cursors' positions in a `Moved` record, at most once a second. Writes only after a cursor has passed a
-   * delayed record. Otherwise each `Moved` record would itself advance the cursors and cause another `Moved`.
+   * Saves the cursors' positions in a `Moved` record, at most once a second. Writes only if a cursor has passed a
+   * delayed record. The cursors also read past `Moved` records, which changes their positions. Without this condition,
+   * each `Moved` record would therefore cause another one.
    */
   #writePositions(express: Cursor, due: Cursor): void {
     const positions = { express: express.queues.low, due: due.queues.low };

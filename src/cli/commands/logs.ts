@@ -271,7 +271,7 @@ function recordLine(record: StoredRecord, timestampMs: number): string {
   return `${JSON.stringify(fields)}\n`;
 }
 
-/** Returns a value for JSON: text if the bytes are UTF-8, otherwise base64; null for undefined. */
+/** Converts bytes to a JSON value: a string if they are valid UTF-8, otherwise `{ base64 }`. Undefined becomes null. */
 function text(bytes: Uint8Array | undefined): unknown {
   if (bytes === undefined) return null;
   try {

@@ -1,4 +1,4 @@
-/** Converts each command line of the given crontabs into a job, and a script that the job runs. */
+/** Converts crontabs. Each line that has a command becomes a job, plus a script that the job runs. */
 import { createHash } from 'node:crypto';
 import { basename, dirname, join, resolve } from 'node:path';
 import { planCron } from '../../timer/cron-plan.js';
@@ -17,9 +17,11 @@ export interface Crontab {
   /** Undefined for standard input. */
   readonly path: string | undefined;
   readonly text: string;
-  /** The user as whom all of the crontab's commands run. Undefined if each line names its user in a user column. */
+  /** All commands of the crontab run as this user. Undefined for a system crontab, where each line names its user. */
   readonly owner: string | undefined;
-  /** True if all users can read the crontab. In that case, its scripts can be readable by all users too. */
+  /**
+   * True if all users can read the crontab. The scripts generated from it are then allowed to be world-readable too.
+   */
   readonly isPublic: boolean;
 }
 
@@ -37,7 +39,7 @@ export interface CrontabOptions {
 
 export interface CrontabConversion extends Conversion {
   readonly scripts: ReadonlyMap<Draft, Script>;
-  /** Each job's stem: its name without the suffix that distinguishes lines with the same program. */
+  /** Each job's *stem*: its name without the suffix that `nameJobs` adds if several lines start the same program. */
   readonly stems: ReadonlyMap<Draft, string>;
 }
 
@@ -111,9 +113,11 @@ export function namePrefix({ path, owner }: Crontab, host: string): string {
 }
 
 /**
- * Names each job after its program. If several lines start the same program, each name gets a hash of the line's
- * schedule, so that the names don't depend on the order of the lines. The command is not hashed, because it may contain
- * a password. Returns the stems: the names without the hashes.
+ * Names each job after the program that its line starts. If several lines start the same program, each name gets a hash
+ * of the line's schedule as a suffix. Unlike a counter, the hash doesn't depend on the order of the lines. A counter is
+ * added only if the hashes are equal too. The command is not hashed, because it might contain a password.
+ *
+ * Returns the stems: the names without these suffixes.
  */
 function nameJobs(items: readonly Item[], { host }: CrontabOptions): Map<Draft, string> {
   const counts = new Map<string, number>();

@@ -15,8 +15,8 @@ export class EventStreams {
 
   /**
    * Calls `read` every second. Sends the first result as an event, and then each result that differs from the previous
-   * one. Resolves when the client disconnects, which aborts `gone`. Polling pauses while a slow client is still
-   * receiving the previous event.
+   * one. Polling pauses while a slow client is still receiving the previous event. `gone` must be aborted when the
+   * client disconnects; the promise then resolves.
    */
   async follow(response: ServerResponse, gone: AbortSignal, name: string, read: () => Promise<unknown>): Promise<void> {
     if (this.#count >= streamsMax) {

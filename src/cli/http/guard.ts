@@ -11,8 +11,9 @@ const localHost = /^(?:localhost|[\w-]+\.localhost|127(?:\.\d{1,3}){3}|\[::1\])(
  * - If the server doesn't require tokens, `Host` must be this machine. This prevents DNS rebinding, where an attacker
  *   points a domain at 127.0.0.1 so that a page on that domain counts as same-origin.
  * - `Origin`, which browsers send with every write request, must be the same as `Host`.
- * - Write requests must have the content type `application/json`. To use this content type, another site needs a CORS
- *   preflight, which taskd never approves. DELETE is exempt, because browsers always preflight it.
+ * - Write requests must have the content type `application/json`. Before a browser sends such a request for a page of
+ *   another site, it asks for permission with a CORS preflight, which taskd never approves. DELETE needs no content
+ *   type, because browsers preflight every cross-site DELETE.
  */
 export function checkSite(method: string, headers: IncomingHttpHeaders, hasTokens: boolean): void {
   const { host = '', origin } = headers;

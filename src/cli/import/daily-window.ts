@@ -7,7 +7,7 @@ export interface DailyWindow {
   readonly fromSec: number;
   readonly toSec: number;
   readonly everySec: number;
-  /** 1 is Sunday. Empty for all days. */
+  /** The days on which the window applies, from 1 (Sunday) to 7 (Saturday). Empty means every day. */
   readonly weekdays: readonly number[];
 }
 
@@ -29,7 +29,8 @@ export function setDailyWindow(draft: Draft, window: DailyWindow, zone: string, 
   const times = Array.from({ length: Math.floor((toSec - fromSec) / everySec) + 1 }, (_, i) => fromSec + i * everySec);
   let fields = timeFields(times);
   if (fields === undefined) {
-    // Try again without the last time. "Every 15 minutes from 9:00 to 17:00" fits a cron expression only without 17:00.
+    // Try again without the last time. For example, no cron expression means "every 15 minutes from 9:00 to 17:00":
+    // including the hour 17 would add 17:15 to 17:45. But there is one for 9:00 to 16:45.
     const last = new Date(times.pop()! * 1_000).toISOString().slice(11, 19);
     fields = timeFields(times);
     if (fields === undefined) {

@@ -1,7 +1,7 @@
 /**
- * Prevents a data folder from being used with the wrong storage for its jobs: a broker instead of Kafka, or the
- * reverse. In this file, a folder's *mark* is its file `on-kafka`. That file records that the jobs are stored in Kafka,
- * and which taskd cluster they belong to.
+ * A cluster stores its jobs either in a broker or in Kafka. The checks in this file prevent a data folder of one kind
+ * of cluster from being used for the other kind. Here, a folder's *mark* is its file `on-kafka`. That file records that
+ * the jobs are stored in Kafka, and which taskd cluster they belong to.
  *
  * A broker refuses a folder that has a mark. A server that uses Kafka refuses a folder that has a broker's data but no
  * mark.
@@ -54,8 +54,9 @@ export async function checkBrokerFolder(files: Files, folder: string): Promise<v
 }
 
 /**
- * Connects a server to its taskd cluster on Kafka, and marks its data folder. If Kafka has no such cluster, creates it,
- * but only if the folder has no mark yet.
+ * Connects a server to its taskd cluster on Kafka, and marks the server's data folder. If the cluster doesn't exist in
+ * Kafka and the folder has no mark, creates the cluster. Rejects with CONFLICT if the folder has a mark for a cluster
+ * that is different or no longer exists, or if it has a broker's data but no mark.
  */
 export async function connectWithFolder(cluster: KafkaCluster, folder: string): Promise<void> {
   const { files } = cluster.client.runtime;

@@ -4,9 +4,11 @@ import type { Owners } from './owners.js';
 import type { VisibleInstance } from './view-state.js';
 
 /**
- * Grace period for a conflict between two client processes that use the same instance id. The losing registration
- * stays visible for this long. That gives its client time to learn of the conflict from a heartbeat response, and to
- * register again with a higher version. This is rule `tombWait`; ../README.md explains all named rules.
+ * Grace period for a conflict between two client processes that use the same instance id. Suppose that process A has
+ * registered the instance, and a tombstone or a hidden claim from process B has a higher version. That would hide the
+ * instance, but A's registration stays visible for this long. In that time, A can learn of the conflict from a
+ * heartbeat response, and register again with a higher version. This is rule `tombWait`; ../README.md explains all
+ * named rules.
  */
 export const conflictGraceMs = 5_000;
 /** Another name server counts as reachable if a frame from it arrived within this time. */
@@ -18,7 +20,9 @@ const heardMs = 2_000;
  *
  * - For each instance, the claim with the highest version wins. Ties go to the highest owner id.
  * - A *tombstone* records that an instance has ended. It hides all claims whose version is at most the tombstone's.
- * - If an owner has been down for long enough, its existing claims are hidden too.
+ * - If an owner has been down for long enough, the claims that it had at that time are hidden too.
+ * - A *ghost* is a claim that is no longer in any log. It is shown as suspect for a short time, unless a log has a
+ *   claim with the same or a higher version.
  *
  * An instance's visible state is recomputed only when something about that instance changes.
  */
@@ -27,8 +31,8 @@ export class MergedView {
   readonly #owners: Owners;
   readonly #changed: (instance: KnownInstance) => void;
   /**
-   * Instances that are visible only because of the grace period (`conflictGraceMs`). The caller must update them
-   * regularly, so that they disappear when the period ends.
+   * Instances that are visible only because of the grace period (`conflictGraceMs`). The user of this class must
+   * regularly call `update` for each of them, so that they disappear when the period ends.
    */
   readonly waiting: Set<KnownInstance> = new Set();
   /**
@@ -55,7 +59,7 @@ export class MergedView {
     return this.#visibleCount;
   }
 
-  /** Recomputes which claim of the instance is visible, if any. */
+  /** Recomputes which claim of the instance is visible, if any. `liveMs` is the current time (see live-time.ts). */
   update(instance: KnownInstance, liveMs: number): void {
     const best = instance.best();
     if (best !== undefined && instance.ghost !== undefined) {
@@ -85,11 +89,11 @@ export class MergedView {
 
   /**
    * Picks the claim to show during the grace period after a conflict (rule `tombWait`). `by` is the version of the
-   * tombstone or claim that won the conflict, and `atMs` is when it arrived. Claims with the same incarnation as `by`
-   * come from the same client process, and are never picked.
+   * winner of the conflict, which is a tombstone or a hidden claim. `atMs` is when the winner arrived.
    *
-   * Prefers the currently visible claim if its name server is alive. Falls back to a healthy claim on a reachable name
-   * server. Returns undefined if no claim qualifies, or if the grace period is over.
+   * Prefers the currently visible claim, if its name server is alive. Otherwise picks a healthy claim on a reachable
+   * name server. Never picks a claim with the same incarnation as `by`: it comes from the winner's own client process,
+   * so there is no conflict. Returns undefined if no claim qualifies, or if the grace period is over.
    */
   #visibleForNow(
     instance: KnownInstance,
@@ -123,7 +127,8 @@ export class MergedView {
   #setVisible(instance: KnownInstance, visible: VisibleInstance | undefined): void {
     const before = instance.visible;
     if (before === visible) return;
-    // An owner never has two claims with the same version, so equal versions mean equal claims.
+    // An owner never has two claims for an instance with the same version. So comparing owners and versions is enough
+    // to compare the claims.
     const isSame =
       before !== undefined &&
       visible !== undefined &&

@@ -6,15 +6,17 @@ import { windowChunks } from './snapshot-sender.js';
 import { tombstonesMax } from './tombstones.js';
 
 /**
- * After this long without progress, a pull can be sent again, to the same peer or to another one. A *pull* is a
- * request to a peer for the missing part of a name server's change log. The peer answers with the changes, or with a
- * snapshot in chunks.
+ * A *pull* is a request to a peer for the missing part of a name server's change log. The peer answers with the
+ * changes, or with a snapshot in chunks. If a pull makes no progress for this long, it can be sent again, to the same
+ * peer or to another one.
  */
 export const pullMs = 1_000;
 
 /**
- * The contents of a received snapshot. A snapshot contains either the state of one change log, or the *remains*: the
- * claims that this node held before it restarted, plus the sending peer's ghosts and tombstones.
+ * The contents of a received snapshot. There are two kinds of snapshot:
+ * - The state of one name server's change log.
+ * - The *remains*, which this node asks for after a restart. They consist of the claims that this node held before the
+ *   restart, plus the sending peer's ghosts and tombstones. ../README.md defines these terms.
  */
 export interface ReceivedState {
   readonly incarnation: number;
@@ -59,11 +61,13 @@ export class SnapshotReceiver {
   readonly #pulls = new Map<string, PullProgress>();
 
   /**
-   * Registers a pull of `log` from the peer `from` and returns true; the caller must then send the pull. Returns false
-   * if an earlier pull of the same log began or made progress within the last `pullMs`.
+   * Decides whether the caller may pull `log` from the peer `from` now. Returns false if an earlier pull of the same
+   * log began or made progress within the last `pullMs`. Otherwise registers the pull and returns true; the caller must
+   * then send the pull.
    *
-   * `floor` is the lowest incarnation of the log that this node accepts now. If `floor` has risen since the earlier
-   * pull, this node might have to reject that pull's answer as too old. So a new pull is allowed immediately.
+   * There is one exception. `floor` is the lowest incarnation of the log's owner that this node accepts. If `floor` has
+   * risen since the earlier pull, the answer to that pull might be too old to accept. A new pull is then allowed
+   * immediately.
    */
   mayPull(log: string, from: string, liveMs: number, floor: number): boolean {
     const pull = this.#pulls.get(log);

@@ -16,15 +16,15 @@ export interface NetworkSpeed {
 
 /**
  * TCP retransmits lost segments at growing intervals. To simulate this, a connection stays silent for a random time
- * after its link is unblocked. That time is at most as long as the block has held the connection's segments. This upper
- * bound is never less than `retransmitMs`.
+ * after its link is unblocked. If the block held the connection's segments for 5 s, the silence lasts 0 to 5 s. If it
+ * held them for less than `retransmitMs`, the silence lasts 0 to `retransmitMs`.
  */
 const retransmitMs = 200;
 /** Maximum time that a connection stays silent after its link is unblocked. */
 const retransmitMsMax = 60_000;
 /** An unanswered SYN is sent again after this time. The interval then doubles with each retry. */
 const synAgainMs = 1_000;
-/** Maximum number of retries of a SYN. Together they take longer than the timeout of any caller. */
+/** Maximum number of retries of a SYN. Every caller of `dial` times out before these retries are used up. */
 const synTriesMax = 6;
 
 interface Slow {
@@ -51,8 +51,8 @@ export class SimNetwork implements Carrier {
   /** For each address, the name of the process that last listened there. */
   readonly #lastListener = new Map<string, string>();
   /**
-   * Connection ends at which a segment arrived while their host had no power. Each sends an RST to its peer once the
-   * power is back.
+   * Endpoints that missed a segment because their host had no power. Each one sends an RST to its peer once the power
+   * is back.
    */
   readonly #orphans = new Set<SimConnection>();
   #nextPort = 40_000;
@@ -124,7 +124,10 @@ export class SimNetwork implements Carrier {
     }
   }
 
-  /** Drops segments that are waiting on a blocked link, because a host without power can't retransmit them. */
+  /**
+   * Notes that the host of `connection` has lost power. If a blocked link is holding segments that `connection` has
+   * sent, drops them, because the host can't retransmit them.
+   */
   #loseHost(connection: SimConnection): void {
     connection.isHostLost = true;
     if (connection.heldUntilMs > this.#loop.nowMs) connection.underWay.length = 0;
@@ -163,7 +166,9 @@ export class SimNetwork implements Carrier {
     this.#loop.at(from.lastArrivalMs - nowMs, undefined, () => this.#arrive(from));
   }
 
-  /** If the link is blocked in this direction, holds the segments until a random time after it is unblocked. */
+  /**
+   * If the link from `from` to its peer is blocked, delays the segments of `from` until a random time after the block.
+   */
   #hold(from: SimConnection): void {
     const { nowMs } = this.#loop;
     const blockedUntilMs = this.#blockedUntil(from.owner.processName, from.peer.owner.processName);

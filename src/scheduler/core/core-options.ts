@@ -21,6 +21,9 @@ export interface ShardCoreOptions {
   readonly directory?: JobDirectory;
   /** Creates load-balancing strategies. If omitted, runs that use `round-robin`, `random` or a plugin never start. */
   readonly pickers?: PickerSource;
-  /** Applies an app's limits across shards. If omitted, only the limits in this shard's own log apply. */
+  /**
+   * Says how many leases an app may get now, given its leases in other shards. If omitted, only the limits stored in
+   * this shard's own log apply.
+   */
   readonly allowance?: Allowance;
 }

@@ -15,13 +15,16 @@ export type Effect =
   /** Permission to start a single-attempt run. Its LeaseBegun is on disk, so the worker may call the processor. */
   | { readonly kind: 'begun'; readonly sessionId: number; readonly token: number }
   /**
-   * Tell the worker that it can forget its report for the lease with this token. Either the report is on disk, at
-   * `offset` or before it, or it can't change the run any more.
+   * Tell the worker that it can forget its report for the lease with this token. There are two cases: the report is on
+   * disk, at or before `offset`; or the report is no longer needed, because it can't change the run any more.
    */
   | { readonly kind: 'acknowledged'; readonly sessionId: number; readonly token: number; readonly offset: number }
   /** Answer to a session ping. */
   | { readonly kind: 'pong'; readonly sessionId: number; readonly sentMs: number; readonly epoch: number }
-  /** Answer to a worker's claim. The field `kept` lists the tokens of the leases that the worker keeps. */
+  /**
+   * Answer to a worker that has opened a new session and asked to keep its leases (a *claim*). `kept` lists the tokens
+   * of the leases that it keeps.
+   */
   | { readonly kind: 'claimed'; readonly sessionId: number; readonly epoch: number; readonly kept: readonly number[] }
   /** The core has ended the session, because this process no longer owns the shard, or is acquiring it again. */
   | { readonly kind: 'notOwner'; readonly sessionId: number }
@@ -43,7 +46,10 @@ export type Effect =
   | { readonly kind: 'skipped'; readonly appId: number; readonly job: string; readonly reason: taskd.SkipReason }
   /** A job stopped firing, because this process can't parse the job's cron expression or time zone. */
   | { readonly kind: 'unplannable'; readonly appId: number; readonly name: string; readonly problem: string }
-  /** A proposal for which `watchProposal` was called has been accepted or refused: see `ShardCore.verdict`. */
+  /**
+   * A proposal (a client's change of a job) has been accepted or refused. Requested only if `watchProposal` was called
+   * for it. `ShardCore.verdict` has the outcome.
+   */
   | { readonly kind: 'decided'; readonly offset: number };
 
 export type Notice = 'lost' | 'dead';
@@ -72,7 +78,10 @@ export interface DispatchEffect {
   readonly guarded: boolean;
   /** The submitter's trace context, or empty. */
   readonly traceparent: string;
-  /** The run's parent, key and inputs. The driver adds each input's result from the log before sending the dispatch. */
+  /**
+   * The run's parent, key and inputs. An input is another run whose result this run receives. The driver reads these
+   * results from the log and adds them before it sends the dispatch.
+   */
   readonly links: taskd.RunLinks.$Properties | null;
   /**
    * The run's arguments, or undefined if they are no longer in memory. The driver then reads the record at the offset

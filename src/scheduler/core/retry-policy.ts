@@ -30,7 +30,7 @@ export interface RunSpec {
   readonly delaysMs: readonly number[];
   /** Timeout of one attempt, or 0 if there is none. */
   readonly timeoutMs: number;
-  /** Why runs with this spec are refused, or empty. */
+  /** Why the settings are invalid, or empty if they are valid. Runs with invalid settings are refused. */
   readonly problem: string;
 }
 
@@ -56,7 +56,7 @@ export function runSpec(retry: Uint8Array, timeoutMs: number): RunSpec {
   } else if (timeoutMs > timeoutMsMax) {
     problem = `the timeout is ${timeoutMs} ms; at most ${timeoutMsMax} (7 days) are allowed`;
   }
-  // A spec with a problem gets the default delays instead of its own. Its runs are refused, so they never use them.
+  // Don't keep the delays of an invalid policy. Runs with this spec are refused, so its delays are never used.
   return { attemptsMax: attempts, delaysMs: problem === '' ? delaysMs : ladderDefaultMs, timeoutMs, problem };
 }
 
@@ -77,8 +77,8 @@ export function retryDelayMs(spec: RunSpec, run: number, attempts: number): numb
 }
 
 /**
- * Returns the wait before the next try of a run that has lost `lost` leases. The first wait is 0 and the second is 1 s.
- * After that, the wait doubles up to 30 s.
+ * Returns the wait before the next try of a run that has lost `lost` leases. There is no wait after the first loss.
+ * After the second loss, the wait is 1 s. It doubles with each further loss, up to 30 s.
  */
 export function lostDelayMs(lost: number): number {
   return lost <= 1 ? 0 : Math.min(lostDelayMsMax, second * 2 ** (lost - 2));

@@ -17,7 +17,10 @@ const checkMs = 1_000;
 export interface RunDecisions {
   /** Number of records that can still be added in this call of `decide`. */
   readonly room: number;
-  /** Adds a record about the run in `row`. Pass false for `isLast` if the next record is about the same run. */
+  /**
+   * Adds a record about the run in `row`. If you add several records about one run, pass true for `isLast` only with
+   * the last one. That call marks the run as having a pending decision.
+   */
   add(row: number, type: number, value: Uint8Array, isLast: boolean): void;
 }
 

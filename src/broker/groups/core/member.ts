@@ -40,7 +40,10 @@ export class Member {
     return this.instanceId === '' ? this.memberId : this.instanceId;
   }
 
-  /** Partitions that the member gets once other members have released them. */
+  /**
+   * Returns the partitions that are in `target` but not yet in `assigned`. The member gets each of them once its
+   * current owner has released it.
+   */
   standby(): number[] {
     const keys: number[] = [];
     for (const key of this.target) if (!this.assigned.has(key)) keys.push(key);
