@@ -1,7 +1,8 @@
 /**
- * The delay levels of delayed records. A level is an internal topic in which all records wait equally long. A record
- * starts in a level with a long wait, then moves through levels with shorter waits. The last level is different: the
- * record spends its final seconds there, and is delivered to the target topic when it is due.
+ * Defines the levels in which delayed records wait. A level is an internal topic that holds every record for the same
+ * fixed time. A record starts in the level with the longest wait that fits its delay, then moves through levels with
+ * shorter waits. Only the last level has no fixed wait. The record spends its final seconds there, and is delivered to
+ * the target topic when it is due.
  *
  * | level   | topic          | a record waits there |
  * |---------|----------------|----------------------|
@@ -46,7 +47,10 @@ export function isDelayTopic(name: string): boolean {
 
 const place = new Uint8Array(8);
 
-/** Maps a target partition to the partition that holds its delayed records. The result is the same in every level. */
+/**
+ * Returns the partition of a level's topic that holds the delayed records for the target `topicId` and `partition`.
+ * `partitions` is the partition count of the level's topic. The result is the same in every level.
+ */
 export function delayPartition(topicId: number, partition: number, partitions: number): number {
   writeU32(place, 0, topicId);
   writeU32(place, 4, partition);
@@ -65,7 +69,7 @@ export interface DelayedId {
   readonly targetTopicId?: number;
 }
 
-/** `partition:level:offset:deliverAtMs:targetTopicId`. */
+/** Formats the id as `partition:level:offset:deliverAtMs:targetTopicId`. */
 export function delayedIdText({ partition, level, offset, deliverAtMs, targetTopicId }: DelayedId): string {
   const place = `${partition}:${level}:${offset}:${deliverAtMs}`;
   return targetTopicId === undefined ? place : `${place}:${targetTopicId}`;

@@ -1,4 +1,7 @@
-/** Calls `work` for each item, at most `max` at a time. After a failure, waits for running calls, then rejects. */
+/**
+ * Calls `work` for each item, at most `max` at a time. If a call fails, starts no more calls, waits for those that are
+ * still running, and then rejects.
+ */
 export async function inParallel<T>(
   items: readonly T[],
   max: number,

@@ -4,8 +4,10 @@
  * concurrently.
  *
  * The size of an answer is known only after the read. So when a fetch starts, it reserves its `bytesMax` from the
- * quota. The reservation is corrected when the fetch is answered. A fetch fails with BUSY if its turn can't come before
- * its deadline, or if the client's queue is full.
+ * quota. When the fetch is answered, the answer's actual size replaces the reservation.
+ *
+ * A fetch fails with BUSY if the client can't be back within its limit before the fetch's deadline, or if the client's
+ * queue is full.
  */
 import type { ServerCall } from '../rpc/service.js';
 import type { Clock } from '../runtime/clock.js';
@@ -18,12 +20,12 @@ const waitingMax = 256;
 /** Answer a fetch at least this long before the caller's deadline, so that the answer arrives in time. */
 export const answerEarlyMs: number = 20;
 /**
- * Check at least this often whether the client is within its limit again. Quota can free up early, because
- * fetches often return fewer bytes than were reserved.
+ * Check at least this often whether the client is within its limit again. That can happen earlier than calculated,
+ * because fetches often return fewer bytes than they reserved.
  */
 const checkMs = 1_000;
 
-/** The part of a fetch that the quota uses. */
+/** The fields of a fetch that `FetchQuota` needs. */
 export interface MeteredFetch {
   readonly call: ServerCall<taskd.IFetchResponse>;
   readonly bytesMax: number;

@@ -6,12 +6,12 @@
  *
  * A rival is a server with the same node id, or a second broker (see `rivals.ts`).
  *
- * An unreplicated broker or an artifact server is never DISPLACED: it exits instead, because its data becomes outdated
- * once another server takes over. Such a server checks for rivals periodically, and before each re-registration (see
+ * Artifact servers and unreplicated brokers are never DISPLACED. They exit instead, because their data becomes outdated
+ * once another server takes over. They check for rivals periodically, and before each re-registration (see
  * `precedence.ts`).
  *
- * If no name server answers, a role checks the cached list of servers for rivals. If it finds none, it starts, and
- * registers later.
+ * If no name server answers, a role checks the cached list of servers for rivals. If it finds no rival, the role starts
+ * anyway, and registers as soon as a name server answers.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
 import { artifactsService, brokerService, type Instance, type NewInstance } from '../discovery/instance.js';
@@ -23,8 +23,8 @@ import type { Stage } from './precedence.js';
 import type { Rivals } from './rivals.js';
 
 /**
- * How often a broker or an artifact server checks the watched server list for rivals. A check sends no request unless a
- * rival is listed.
+ * How often a broker or an artifact server checks for rivals. It uses the list of servers that the registry client
+ * keeps up to date in memory, so a check sends no request unless the list contains a possible rival.
  */
 const lookMs = 1_000;
 /**
@@ -66,8 +66,7 @@ export class Membership {
 
   /**
    * Registers a role that can have rivals. Call `check` first. If no name server answers, resolves immediately and
-   * registers the instance later. Until it is registered, only clients that already know this server's address can use
-   * it.
+   * registers the instance later. Until then, this server can be used only by clients that already know its address.
    */
   async enter(instance: NewInstance): Promise<void> {
     const { service } = instance;

@@ -1,8 +1,8 @@
 /**
  * Decides which of two running brokers must stop. The same rule applies to two artifact servers.
  *
- * A broker goes through three *stages*: `starting`, `registered`, and `settled` (registered for 30 s). It publishes the
- * last two in its registry entry. It registers only if no other broker answers.
+ * A broker goes through three *stages*: `starting`, `registered`, and `settled` (registered for 30 s). Once it is
+ * registered, it publishes its stage in its registry entry. It registers only if no other broker answers.
  *
  * The *newer* broker is the one whose process started later. It has *replaced* the older broker in either of two cases:
  *
@@ -14,9 +14,11 @@
  *
  * If the older broker was replaced, it stops. Otherwise the newer broker stops.
  *
- * They never both stop. They agree on which is newer, because they compare the same two start times. Once the newer
- * broker reaches the stage at which it replaces the older one, it never gives way. The older broker stops only after the
- * newer one has published that stage. And a broker never returns to an earlier stage.
+ * The two brokers never both stop, for these reasons:
+ *
+ * - They agree on which is newer, because they compare the same two start times.
+ * - The older broker stops only after the newer one has published a stage at which it replaces the older one.
+ * - At that stage, the newer broker doesn't stop for the older one. And it never returns to an earlier stage.
  */
 import type { Instance } from '../discovery/instance.js';
 import type { ServerInfo } from '../rpc/connection.js';

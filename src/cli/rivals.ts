@@ -8,9 +8,9 @@
  *   to the other, and consumers would not find all of them. The same goes for a second server with the role
  *   `artifacts`.
  *
- * The registry may be stale, so a listed server counts as a rival only if it answers. However, if a listed broker
- * doesn't answer but its port is open, its process may just be paused. A new broker then waits up to `pausedMsMax` for
- * the name servers to remove that broker.
+ * The registry may be stale, so a server that it lists counts as a rival only if that server answers. But a listed
+ * broker that doesn't answer may just be paused. So if its port still accepts connections, a new broker delays its own
+ * start. It waits up to `pausedMsMax` for the listed broker to answer or to be removed from the registry.
  *
  * If two schedulers with the same node id register within two minutes of each other, the one that started first keeps
  * running. For brokers and artifact servers, see `precedence.ts`.
@@ -34,8 +34,9 @@ const retryMs = 1_000;
 const pausedMsMax = 30_000;
 
 /**
- * How many times a scheduler checks for rivals after it has registered. A rival can appear late, because servers
- * re-register after a pause or after the name servers restart.
+ * How many times a scheduler checks for rivals after it has registered. One check isn't enough, because a running rival
+ * can be missing from the registry for a while: after it was paused, or after the name servers have restarted. The
+ * rival appears only when it has registered again.
  */
 const checks = 40;
 /** Interval between those checks. */
@@ -60,7 +61,7 @@ export class Rivals {
   }
 
   /**
-   * Call this before this server registers. Rejects with CONFLICT if the name servers list a rival that answers. If no
+   * Rejects with CONFLICT if the name servers list a rival that answers. Call this before this server registers. If no
    * name server can be reached, checks the cached list of servers. Without a cached list, waits for a name server.
    */
   async refuse(registry: Registry, service: string): Promise<void> {
@@ -81,7 +82,7 @@ export class Rivals {
     }
   }
 
-  /** Rejects with CONFLICT if a rival that started before this server answers. Never uses the cached server list. */
+  /** Rejects with CONFLICT if a rival answers and is older than this server. Never uses the cached list of servers. */
   async assertNoOlderRival(registry: Registry, service: string): Promise<void> {
     await this.#refuse(registry, service, false, (other) => isOlder(other, this.#self));
   }
@@ -92,9 +93,9 @@ export class Rivals {
   }
 
   /**
-   * For a broker or an artifact server. Rejects with CONFLICT if this server must stop because of a rival that answers
-   * (see `precedence.ts`). `known` is the list of servers; if omitted, it is fetched from a name server. `stage` is a
-   * function, because the stage can change during the call.
+   * Rejects with CONFLICT if this broker or artifact server must stop because of a rival that answers (see
+   * `precedence.ts`). `known` is the list of the service's registered instances. If omitted, it is fetched from a name
+   * server. `stage` returns this server's stage. It is a function, because the stage can change during the call.
    */
   async assertPrecedence(
     registry: Registry,
@@ -139,7 +140,10 @@ export class Rivals {
     }
   }
 
-  /** Rejects with CONFLICT if there is a rival that answers. Returns a broker that may be paused, if there is one. */
+  /**
+   * Rejects with CONFLICT if there is a rival that answers. Otherwise returns a listed broker that doesn't answer
+   * although its port is open, which suggests that it is paused. Returns undefined if there is no such broker.
+   */
   async #refuse(
     registry: Registry,
     service: string,
@@ -179,7 +183,10 @@ export class Rivals {
     }
   }
 
-  /** True if the server that answered is this process. That can happen, for example after `--advertise` was changed. */
+  /**
+   * True if the server that answered is this process. For example, after `--advertise` was changed, the registry may
+   * still list this server's old address, and that address may still reach this server.
+   */
   #isSelf({ nodeId, incarnation }: ServerInfo): boolean {
     return nodeId === this.#self.nodeId && incarnation === this.#self.incarnation;
   }

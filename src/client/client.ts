@@ -188,15 +188,15 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     return consumer;
   }
 
-  /** All registered instances, of every service. */
+  /** Returns all instances that are registered with the name servers, for every service. */
   nodes(): Promise<readonly NodeInfo[]> {
     return this.#network.nodes();
   }
 
   /**
    * Closes the consumers and producers, then the connections. Consumers wait for their handlers, up to
-   * `closeTimeoutMs`. Each later step that waits for pending submissions, changes or records to be stored is limited to
-   * 5 seconds. Pending queries reject with CANCELLED.
+   * `closeTimeoutMs`. After that, `close` waits for pending submissions, changes and records to be stored. It does so
+   * in several steps, each limited to 5 seconds. Pending queries reject with CANCELLED.
    *
    * A consumer's handler may await this method without deadlocking: the promise resolves even though that handler is
    * still running.

@@ -43,8 +43,8 @@ export class DeadRecords {
   }
 
   /**
-   * Returns the dead letters that were neither replayed nor purged. If there are more than `limit`, only the newest
-   * `limit` are kept. The result is sorted oldest first. `limit` defaults to 1,000 and is capped at 10,000.
+   * Returns the dead letters that were neither replayed nor purged, oldest first. If there are more than `limit`,
+   * returns the newest ones. `limit` defaults to 1,000 and is capped at 10,000.
    */
   async list(group: string, filter: DeadFilter = {}, limit = 1_000): Promise<readonly DeadRecord[]> {
     filter = copyOptions(filter);
@@ -151,8 +151,7 @@ export class DeadRecords {
 
   /**
    * Returns the group's dead-letter topics that match the filter. If the filter has neither `topic` nor `ids`, topics
-   * that the client's token isn't allowed to read are left out. Rejects with FORBIDDEN if the token isn't allowed to
-   * read any of the group's dead-letter topics.
+   * that the client's token isn't allowed to read are left out. Rejects with FORBIDDEN if that leaves out every topic.
    */
   async #topics(group: string, filter: DeadFilter): Promise<DeadTopic[]> {
     checkName(group, 'the group');

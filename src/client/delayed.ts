@@ -60,10 +60,11 @@ function levelMs(level: string | number): number {
 }
 
 /**
- * Stores a delayed record in an internal topic, from which brokers later deliver it to `target`. `level` is one of the
- * internal levels in `base/delay-level.ts`, not a value of the option `delayLevel`. `metadata` describes that level's
- * topic. The record is on disk when this resolves. It is delivered once, at `deliverAtMs`, unless it is cancelled with
- * the returned `delayedId`.
+ * Stores a delayed record in the topic of an internal delay level (see `base/delay-level.ts`). `level` is the number of
+ * that level, and `metadata` describes its topic. These levels are unrelated to the option `delayLevel`.
+ *
+ * The record is on disk when this resolves. Brokers deliver it to `target` once, at `deliverAtMs`, unless it is
+ * cancelled with the returned `delayedId`.
  *
  * The producer's delivery timeout, which limits the time for storing the record, starts at `sinceMs`. Rejects with the
  * errors of `Producer.send`, and with NOT_FOUND if the target topic does not exist.

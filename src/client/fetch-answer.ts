@@ -7,11 +7,11 @@ import { BatchStream, type BatchStreamEvents } from './batch-stream.js';
 /** Callbacks that are invoked as a fetch response streams in. */
 export interface FetchAnswerEvents extends BatchStreamEvents {
   /**
-   * Called when the answer begins to arrive. `startId` is a random number that the broker draws at each start. Return
-   * false to ignore the answer and skip the remaining callbacks.
+   * Called when the answer begins to arrive. `startId` is a random number that changes each time the broker starts.
+   * Return false to ignore the answer and skip the remaining callbacks.
    */
   begins(found: taskd.IFetchedPartition, startId: number): boolean;
-  /** All batches of the answer were delivered. */
+  /** Called after the answer's last batch has been passed to the other callbacks. */
   complete(found: taskd.IFetchedPartition): void;
 }
 

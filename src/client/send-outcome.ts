@@ -29,11 +29,11 @@ export function outcomeUnknown(cause: TaskdError): TaskdError {
  * The error for records that were not acknowledged within the delivery timeout. `problem` is the last error of a
  * request for these records, or of an earlier request that held them up. The error code is the first of these that
  * applies:
- * - the code of `problem`, if `mayBeStored(problem)` is false
+ * - the code of `problem`, if that error shows that the broker did not store the batch (see `mayBeStored`)
  * - STORAGE_FULL, if `problem.hint` reports a full disk
  * - DEADLINE
  *
- * The first two keep the retry advice of `problem`.
+ * In the first two cases, `retry` and `retryAfterMs` are copied from `problem`.
  */
 export function timedOut(timeoutMs: number, problem: TaskdError | undefined): TaskdError {
   const message = `the broker did not store the records within the delivery timeout of ${timeoutMs} ms`;

@@ -1,7 +1,7 @@
 /**
  * Maps topics to their ids, partitions and leaders. Entries are cached without expiry, and refreshed when a caller
- * finds that a leader has changed. Only one refresh is in flight at a time; it covers the pending topics in one
- * request. With replicated brokers, all requests go to the leading broker (see `leading-broker.ts`).
+ * finds that a leader has changed. Only one refresh request is in flight at a time, but it can look up many topics.
+ * With replicated brokers, all requests go to the leading broker (see `leading-broker.ts`).
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError, withEarlierCause } from '../base/errors.js';
 import { describedTopicsMax } from '../base/limits.js';
@@ -19,7 +19,7 @@ import type { LeadingBroker } from './leading-broker.js';
 import { repeatCall } from './repeated-change.js';
 import { mayBeStored } from './send-outcome.js';
 
-/** Creates callers for addresses; implemented by `Connections`. */
+/** Provides a `Caller`, which sends RPC requests to the server at an address. Implemented by `Connections`. */
 export interface CallerSource {
   to(address: Address, kind?: ConnectionKind): Caller;
 }
@@ -28,7 +28,7 @@ export interface CallerSource {
 export interface BrokerSource {
   /** Brokers to ask, in order of preference; empty if none is known at present. */
   brokers(): Promise<readonly Address[]>;
-  /** Reports the result of a request: `broker` answered, or failed with `error`. */
+  /** Called after each request to `broker`. `error` is set if the request failed. */
   report?(broker: Address, error?: unknown): void;
 }
 
@@ -78,9 +78,9 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks a topic up by name. If the topic does not exist, the broker creates it when auto-creation is on; otherwise
-   * the call rejects with NOT_FOUND. `verb` is what the caller will do with the topic. If the caller's access token
-   * doesn't allow `verb`, the call rejects with FORBIDDEN.
+   * Looks a topic up by name. If the topic does not exist and auto-creation is on, the broker creates it. If the topic
+   * does not exist and isn't created, the call rejects with NOT_FOUND. `verb` is what the caller will do with the
+   * topic. If the caller's access token doesn't allow `verb`, the call rejects with FORBIDDEN.
    */
   async named(
     name: string,
@@ -101,7 +101,7 @@ export class TopicDirectory {
     return this.#learn(topics)[0];
   }
 
-  /** Creates a topic. With `ifAbsent`, an existing topic with the same number of partitions is accepted. */
+  /** Creates a topic. With `ifAbsent`, also succeeds if the topic exists and has the same number of partitions. */
   async create(name: string, partitions: number, ifAbsent: boolean, config: TopicConfig = {}): Promise<TopicMetadata> {
     const request = { name, partitions, replicas: 1, ifAbsent, config: writeTopicConfig(config) };
     const { topic } = await this.ask(createTopic, request);
@@ -139,8 +139,8 @@ export class TopicDirectory {
   }
 
   /**
-   * Like `leader()`, but returns a NOT_FOUND error if a lookup within the last `freshMs` showed that the topic or
-   * partition does not exist.
+   * Like `leader()`, but returns a NOT_FOUND error if a recent lookup showed that the topic or partition does not
+   * exist. A lookup is recent if its answer is less than `freshMs` old.
    */
   locate(topicId: number, partition: number): Address | TaskdError | undefined {
     const metadata = this.#byId.get(topicId);
@@ -153,7 +153,7 @@ export class TopicDirectory {
     return this.leader(topicId, partition);
   }
 
-  /** Removes a topic that a broker no longer knows, so that its name is looked up again. */
+  /** Removes a topic from the cache, so that its name is looked up again. Call this if a broker doesn't know the id. */
   forget(topicId: number): void {
     const metadata = this.#byId.get(topicId);
     if (metadata === undefined) return;
@@ -170,8 +170,9 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks the topic up again in the background, and keeps the cached entry until then. Call this if the entry may be
-   * outdated, for example if the partition's leader doesn't answer or says that it is no longer the leader.
+   * Looks the topic up again in the background, and keeps the cached entry until the answer arrives. Call this if the
+   * entry may be outdated, for example if the partition's leader doesn't answer or says that it is no longer the
+   * leader.
    */
   stale(topicId: number): void {
     this.#leading?.check();
@@ -245,8 +246,8 @@ export class TopicDirectory {
           this.#leading?.check();
         }
       }
-      // The request must go to another broker. Keep this pause short, because `LeadingBroker` already backs off while
-      // it searches for the leader.
+      // `Retry.OTHER` means that the request must go to another broker. Reset the backoff to keep the pause below
+      // short, because `LeadingBroker` has its own backoff while it searches for the leader.
       if (this.#leading?.isReplicated && problem?.retry === Retry.OTHER) failures = 0;
       const pauseMs = pauseLimitMs(pauseFirstMs, pauseMaxMs, failures);
       if (clock.monotonicMs() + pauseMs > endMs) throw problem ?? noBroker();
@@ -263,8 +264,8 @@ export class TopicDirectory {
     const brokers = this.#leading?.isReplicated ? [] : await listing;
     if (!this.#leading?.isReplicated) return brokers;
     listing.catch(() => {});
-    // Limit the wait, so that `anyBroker` soon calls this method again. That fetches the list of brokers, which may
-    // have changed.
+    // Limit the wait for a leader, because the list of brokers may change meanwhile. `anyBroker` then calls this method
+    // again, and each call asks `#source` for the current list.
     return [await this.#leading.find(Math.min(pauseMaxMs, endMs - this.#runtime.clock.monotonicMs()))];
   }
 
@@ -280,9 +281,11 @@ export class TopicDirectory {
   }
 
   /**
-   * Looks up the topics in `#missing` and calls the listeners, until `#missing` is empty. Pauses after a lookup that
-   * fails, or that leaves a topic or a leader unknown. A topic is removed from `#missing` once a broker has answered,
-   * even without a leader. The next call of `leader()` for a partition without a leader adds the topic again.
+   * Looks up the topics in `#missing` until the set is empty, and calls the listeners after each answer. Pauses if a
+   * lookup fails, doesn't find a topic, or finds a partition without a leader.
+   *
+   * A topic is removed from `#missing` once a broker has answered, even if one of its partitions has no leader. The
+   * next call of `leader()` for that partition adds the topic again.
    */
   async #refresh(): Promise<void> {
     while (this.#missing.size > 0 && !this.#isClosed) {

@@ -9,7 +9,10 @@ import { above } from './sparse-index.js';
 export interface Gap {
   readonly from: number;
   readonly to: number;
-  /** Base offset of the segment in which the gap begins. If the first segment is missing, this is the log start. */
+  /**
+   * Base offset of the segment in which the gap begins. If the gap exists because the log's first segment is missing,
+   * this is the log's start offset.
+   */
   readonly segmentBase: number;
   /** Byte position in that segment at which the gap begins. */
   readonly position: number;
@@ -20,9 +23,9 @@ export interface Gap {
 }
 
 /**
- * The gaps of one log, sorted by offset. If an operator has accepted the loss of a gap's records, the gap is stored in
- * a file (`gaps-file.ts`). Gaps found while reading are kept only in memory, because the next read after a restart
- * finds them again.
+ * The gaps of one log, sorted by offset. A gap is stored in a file (`gaps-file.ts`) only if an operator has accepted
+ * the loss of its records. Other gaps are found while reading, and are kept only in memory. After a restart, the first
+ * read that reaches such a gap finds it again.
  */
 export class Gaps {
   #gaps: Gap[];
@@ -66,8 +69,8 @@ export class Gaps {
   }
 
   /**
-   * True if the segment's base offset lies in a gap that began in an earlier segment. This happens when a repair has
-   * removed the segment from the log.
+   * True if the segment's base offset lies in a gap that began in an earlier segment. That means that a repair has
+   * removed this segment from the log, so callers ignore its file.
    */
   covers(segmentBase: number): boolean {
     const gap = this.at(segmentBase);
@@ -89,8 +92,8 @@ export class Gaps {
   }
 
   /**
-   * Returns the byte position from which to search the segment for `offset`: the end of the segment's last gap before
-   * `offset`, or 0 if there is no such gap.
+   * Returns the byte position at which to start searching the segment for `offset`. This is the end of the segment's
+   * last gap before `offset`, or 0 if there is no such gap.
    */
   beginFor(segmentBase: number, offset: number): number {
     const before = this.#gaps[this.#lastFrom(offset)];
@@ -98,7 +101,7 @@ export class Gaps {
   }
 
   /**
-   * Returns the start position of this segment's first gap after `offset`, or undefined if there is none.
+   * Returns the byte position at which the segment's first gap after `offset` begins, or undefined if there is none.
    */
   limitFor(segmentBase: number, offset: number): number | undefined {
     const next = this.#gaps[this.#lastFrom(offset) + 1];
@@ -116,9 +119,10 @@ export class Gaps {
 }
 
 /**
- * Returns the error for a reader that has reached the gap. The reader can continue at offset `to`. The error's field
- * `lost` contains the range of the gap. The field `hint` repeats the range as text: `from-to` or `from-to given up`.
- * That text is for people, and for older versions of taskd that don't know `lost`.
+ * Returns the error for a reader that has reached the gap. The reader can continue at offset `gap.to`.
+ *
+ * The error's field `lost` contains the range of the gap. The field `hint` repeats the range as text, such as `100-250`
+ * or `100-250 given up`. That text is for people, and for older versions of taskd that don't know `lost`.
  */
 export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: string, remedy: string): TaskdError {
   const { from, to, isGivenUp = false } = gap;
@@ -131,10 +135,10 @@ export function dataLost(gap: Pick<Gap, 'from' | 'to' | 'isGivenUp'>, where: str
 }
 
 /**
- * Determines the extent of a new gap. The gap begins at `end`, where a scan of the segment stopped. It extends to the
- * next intact batch that this replica wrote to the segment, searching up to byte `limit`. If there is no such batch, it
- * extends to `nextBase`, the base offset of the next segment. Returns undefined if there is no next segment either,
- * because the number of lost records is then unknown.
+ * Determines the extent of a new gap. The gap begins at `end`, where a scan of the segment stopped. This function
+ * searches from there up to byte `limit` for an intact batch that this replica wrote (see `look-ahead.ts`). The gap
+ * ends at that batch. If there is no such batch, the gap ends at `nextBase`, the base offset of the next segment. If
+ * there is no next segment either, the number of lost records is unknown, and the result is undefined.
  */
 export async function gapAfter(
   handle: FileHandle,

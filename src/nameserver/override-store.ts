@@ -6,9 +6,11 @@
  * acknowledged to the operator. Changes that arrive during a write are written together in the next write. If a write
  * fails, its changes don't take effect.
  *
- * A peer's change is applied and sent to watchers immediately. It is written to disk later, because the peer already
- * has it on disk. Name servers periodically exchange checksums of their overrides. If two name servers have different
- * checksums, each asks the other for all of its overrides.
+ * A change received from a peer is applied and sent to watchers immediately, and only then written to disk. This order
+ * is safe, because the peer already has the change on disk.
+ *
+ * Name servers periodically exchange checksums of their overrides. If two name servers have different checksums, each
+ * asks the other for all of its overrides.
  */
 import type { Logger } from '../base/logger.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -25,7 +27,7 @@ const pullMs = 2_000;
 const storeAgainMs = 5_000;
 
 export interface OverrideEvents {
-  /** The override for this instance changed. */
+  /** Called when the override for the instance `target` has changed. */
   changed(target: InstanceKey): void;
   /** Sends a frame to the peer with this node id, or to every peer if `to` is `allPeers`. */
   send(to: string, body: taskd.PeerFrame.$Properties): void;
@@ -109,8 +111,8 @@ export class OverrideStore {
   }
 
   /**
-   * Writes until everything is on disk. After a failed write, continues only if an operator has queued new changes.
-   * Otherwise it returns, and `tick` starts another write later.
+   * Repeats `#writeRound` until all changes are on disk. After a failed write, continues only if an operator has queued
+   * new changes. Otherwise returns, and `tick` retries later.
    */
   async #write(): Promise<void> {
     this.#isWriting = true;

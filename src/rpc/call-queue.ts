@@ -14,8 +14,8 @@ export class CallQueue {
   }
 
   /**
-   * No queued call has a deadline before this time. It can be the deadline of a call that has already left the queue.
-   * Infinity if the queue is empty.
+   * A lower bound for the deadlines of the queued calls, or Infinity if the queue is empty. It is only a bound, because
+   * it can be the deadline of a call that has already left the queue.
    */
   get earliestDueMs(): number {
     return this.#earliestDueMs;
@@ -58,7 +58,7 @@ export class CallQueue {
   }
 
   /**
-   * Removes and fails the calls whose deadline has passed. `errorOf` creates the error for each of them, which says why
+   * Removes and fails the calls whose deadline has passed. `errorOf` creates each call's error, which should say why
    * the call could not be sent.
    */
   expire(nowMs: number, errorOf: (call: PendingCall) => TaskdError): void {

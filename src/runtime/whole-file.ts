@@ -61,9 +61,9 @@ export async function syncParents(files: Files, folder: string): Promise<void> {
 }
 
 /**
- * Creates a folder inside a data folder. Rejects with ENOENT if the parent of `folder` is missing, because the data
- * folder may have been moved or deleted. Recreating it at the old path would be unsafe: data written there would be
- * missing after the next start.
+ * Creates a folder inside a data folder. Never creates the parent of `folder`, and rejects with ENOENT if it is
+ * missing. A missing parent suggests that the data folder was moved or deleted. Recreating the data folder at its old
+ * path would be unsafe: data written there would be missing after the next start.
  */
 export async function makeSubfolder(files: Files, folder: string): Promise<void> {
   if (!(await files.exists(parentOf(folder)))) throw new FileError('ENOENT', parentOf(folder));

@@ -18,20 +18,25 @@ export const lineBytes = (line: LogLine): number => Buffer.byteLength(line.text 
  *                                     └────── the attempt ends ──► the note, then the last lines
  * ```
  *
- * Lines that exceed a limit are *cut*: they are not queued for sending. The most recently cut lines are kept as the
- * *tail*, and older ones are dropped. If the attempt ends in the CUTTING state, the tail is sent despite the limits,
- * because the end of a log usually explains a failure.
+ * Lines that exceed a limit are *cut*: they are not queued for sending. A *note* is queued in their place. It is a log
+ * line that says how many lines are missing, and why.
+ *
+ * The most recently cut lines are kept as the *tail*, and older ones are dropped. If the attempt ends in the CUTTING
+ * state, the tail is sent despite the limits, because the end of a log usually explains a failure.
  */
 export class AttemptLog {
   readonly run: number;
   readonly attempt: number;
-  /** Identifies the broker's data folder at the time of the lease. Run ids are unique only within one folder. */
+  /**
+   * Identifies the data folder that the broker used when the run was leased. It is needed because runs in different
+   * data folders can have the same id.
+   */
   readonly folder: object | undefined;
   /** Size of the lines that wait to be sent. */
   waitingBytes = 0;
   /** True if the last send told the scheduler that more lines will follow. */
   isAnnounced = false;
-  /** Set when the first line is cut, and cleared when the attempt ends. */
+  /** True from the first cut line until the attempt ends. Meanwhile, `RunLogs` limits how much of this log it sends. */
   isFlooding = false;
   #lines: LogLine[] = [];
   #bytesLeft = logAttemptBytesMax;
@@ -99,8 +104,8 @@ export class AttemptLog {
   }
 
   #refusal({ cut, timeMs = 0 }: LogLine, bytes: number, hasRoom: boolean): string | undefined {
-    // A line with `cut` set is a "lines are missing" note. Never cut such a note. It comes, for example, from a
-    // processor that runs in its own thread or process, where some lines were already cut.
+    // A line with `cut` set is a "lines are missing" note, which must never be cut itself. For example, a processor
+    // that runs in its own thread or process sends such a note if lines were already cut there.
     if (cut) return undefined;
     if (!hasRoom) return 'the server did not accept them fast enough';
     if (bytes > this.#bytesLeft) {

@@ -10,7 +10,7 @@ import type { AttemptInfo, WorkerEvents } from './worker-events.js';
 
 type Listener = (...details: never[]) => unknown;
 
-/** Minimum time between two logged failures of one processor. See `#logFailure`. */
+/** Log at most one failure per processor within this time. See `#logFailure`. */
 const failureLogMs = 10_000;
 /** Maximum size of `#loggedMs`. */
 const processorsMax = 1_000;

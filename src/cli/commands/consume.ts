@@ -128,7 +128,7 @@ async function printAll(
   return exitCode;
 }
 
-/** Rejects an offset beyond the end of a partition. Otherwise the command would print nothing and give no reason. */
+/** Throws if --offset is beyond a partition's end. Without this check, the command would silently print nothing. */
 function checkOffset(
   topic: string,
   states: readonly PartitionInfo[],

@@ -1,4 +1,4 @@
-/** The commands for runs with parts. */
+/** The commands `taskctl runs map` and `taskctl runs parts`. A *part* is a run that belongs to a parent run. */
 import type { Command } from 'commander';
 import type { Part, RunState } from '../../client/run.js';
 import { mapItemsMax } from '../../wire/policy-rules.js';

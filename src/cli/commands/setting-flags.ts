@@ -1,4 +1,4 @@
-/** Turns the table in job-settings.ts into flags, and the values of these flags into options of the client. */
+/** Creates command-line flags from the table in job-settings.ts, and converts their values to client options. */
 import { type Command, Option } from 'commander';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { clientOptions, jobSettings, optionName } from '../job-settings.js';

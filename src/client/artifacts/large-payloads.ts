@@ -35,8 +35,8 @@ function notStored(what: string, digest: string | undefined): string[] {
 
 export class LargePayloads {
   /**
-   * Largest payload that is loaded in full. For a larger one, the methods `run` and `result` return only its beginning,
-   * and `job` returns the job unchanged.
+   * Size of the largest payload that is loaded in full. If a payload is larger, the methods `run` and `result` return
+   * only its first bytes, and the method `job` doesn't add the arguments to the job.
    */
   loadedBytesMax: number = payloadBytesMax;
   readonly #schedulers: Schedulers;
@@ -48,9 +48,11 @@ export class LargePayloads {
   }
 
   /**
-   * Uploads the record's arguments as an artifact, and returns a copy of the record that references the artifact. If
-   * the record already references an artifact, checks that it can serve as arguments and renews its lease, which
-   * postpones its expiry. Call this only if `needsArtifact` is true.
+   * Uploads the record's arguments as an artifact, and returns a copy of the record that references the artifact. Call
+   * this only if `needsArtifact` is true.
+   *
+   * If the record already references an artifact, uploads nothing and returns the record itself. In that case, renews
+   * the artifact's lease, which postpones its expiry. Rejects with INVALID if the artifact is a folder or too large.
    */
   async stored<R extends WithArguments>(app: App, record: R): Promise<R> {
     await this.#schedulers.requireRules(app, artifactRules, 'storing arguments as an artifact');

@@ -77,8 +77,9 @@ export class Transfers {
   }
 
   /**
-   * Returns the indexes of the digests for which the app has no artifact. Renews the leases of the artifacts that it
-   * has, for at least `keepMs`. An artifact's *lease* is the time during which the broker won't delete it.
+   * Returns the indexes of the digests for which the app has no artifact. `digests` holds the digests, concatenated.
+   * For the artifacts that exist, renews their leases for at least `keepMs`. An artifact's *lease* is the time during
+   * which the broker won't delete it.
    */
   async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
     const missing: number[] = [];
@@ -91,7 +92,7 @@ export class Transfers {
     return missing;
   }
 
-  /** Uploads the sources that the app doesn't have. Returns the number of bytes that were missing. */
+  /** Uploads each source for which the app has no artifact yet. Returns the number of bytes that the broker lacked. */
   async upload(app: string, sources: readonly Source[], keepMs: number): Promise<number> {
     const missing = await this.findMissing(app, Buffer.concat(sources.map(({ digest }) => digest)), keepMs);
     const distinct = new Map(missing.map((index) => [hexOf(sources[index]!.digest), sources[index]!]));
@@ -110,7 +111,7 @@ export class Transfers {
     return sentBytes;
   }
 
-  /** Uploads large arguments or a large result, and returns the digest as text. */
+  /** Uploads a run's large arguments or large result as an artifact, and returns the artifact's digest as text. */
   async store(app: string, bytes: Uint8Array): Promise<string> {
     const source = bytesSource(bytes);
     await this.upload(app, [source], 0);
@@ -119,14 +120,14 @@ export class Transfers {
   }
 
   /**
-   * Tells the broker to scan this artifact's text for the digests of other artifacts. The broker keeps those artifacts
-   * for as long as it keeps this one.
+   * Tells the broker to scan this artifact's text for the digests of other artifacts. The broker won't delete the
+   * referenced artifacts while the scanned artifact exists.
    */
   async markText(app: string, digest: Uint8Array): Promise<void> {
     await this.#call(addArtifactFolder, { app, digest, isText: true }, undefined, () => {});
   }
 
-  /** Returns the content of an artifact. Rejects with TOO_LARGE if it has more than `bytesMax` bytes. */
+  /** Returns the content of the artifact whose digest is `text`. Rejects with TOO_LARGE if it exceeds `bytesMax`. */
   async load(app: string, text: string, bytesMax: number): Promise<Uint8Array> {
     const digest = parseDigest(text);
     const { size } = await this.stat(app, digest);
@@ -136,7 +137,8 @@ export class Transfers {
         `${text} has ${size} bytes; at most ${bytesMax} can be read here: pass its digest in the arguments, and fetch it with artifacts.get`,
       );
     }
-    // On a digest mismatch, read once more if the broker has repaired its copy from another broker (see `#check`).
+    // If the content doesn't match the digest but the broker's copy is now intact, download it once more. The broker
+    // may have repaired its copy from another broker (see `#check`).
     return this.#loadOnce(app, { digest, size }).catch((error: unknown) => {
       if (!isTaskdError(error, ErrorCode.DATA_LOSS) || error.retry !== Retry.SAME) throw error;
       return this.#loadOnce(app, { digest, size });
@@ -164,7 +166,10 @@ export class Transfers {
     return Object.assign(artifacts[0] as taskd.ArtifactInfo, { digest });
   }
 
-  /** Yields the bytes from `from` to `to`. After the last byte of a whole artifact, checks its digest. */
+  /**
+   * Yields the bytes from offset `from` up to but not including `to`. If that range is the whole artifact, checks the
+   * digest after yielding the last chunk, and throws DATA_LOSS on a mismatch.
+   */
   async *read(app: string, artifact: Sized, from = 0, to: number = artifact.size): AsyncGenerator<Uint8Array> {
     const { digest, size } = artifact;
     const hasher = from === 0 && to === size ? newHasher() : undefined;
@@ -203,8 +208,9 @@ export class Transfers {
   }
 
   /**
-   * Rejects with DATA_LOSS if the digests differ. Before rejecting, asks the broker to verify its copy. If the copy is
-   * damaged, the broker either repairs it or lets the next upload replace it.
+   * Rejects with DATA_LOSS if `found`, the digest of the downloaded bytes, differs from `wanted`. Before rejecting,
+   * asks the broker to verify its copy of the artifact. The broker repairs a damaged copy if it can. Otherwise it lets
+   * the next upload replace the copy. The error has `Retry.SAME` if the copy is now intact.
    */
   async #check(app: string, wanted: Uint8Array, found: Uint8Array): Promise<void> {
     if (Buffer.compare(wanted, found) === 0) return;
@@ -229,8 +235,9 @@ export class Transfers {
   }
 
   /**
-   * Uploads in parts, continuing after the parts that the broker already has. CONFLICT means that the stored bytes
-   * don't match the digest. Parts left by an earlier upload can cause that, so the upload is retried once.
+   * Uploads a large artifact in parts, and skips the parts that the broker already has. The broker answers CONFLICT if
+   * the assembled parts don't match the digest. The cause may be wrong parts that an earlier upload left behind, so the
+   * upload is retried once.
    */
   #putParts(app: string, source: Source, keepMs: number): Promise<number> {
     return this.#resume(app, source, keepMs).catch((error: unknown) => {
@@ -246,6 +253,7 @@ export class Transfers {
       const request = { app, keepMs, ranges: [{ digest, size, offset, length: bytes.length }] };
       return this.#call(putArtifacts, request, [bytes], ({ stored }) => stored ?? Number.POSITIVE_INFINITY);
     };
+    // Send an empty part to learn how many bytes the broker already has.
     let stored = await put(0, new Uint8Array(0));
     const missingBytes = Math.max(0, size - stored);
     while (stored !== Number.POSITIVE_INFINITY) {

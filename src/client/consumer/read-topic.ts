@@ -12,8 +12,8 @@ export interface ReadRange {
 
 /**
  * Reads a topic up to its current end, each partition in order, and awaits `visit` for each record. Resolves after the
- * last record, or once `visit` has returned false. Skips malformed batches. Rejects if records were lost for another
- * reason, unless an operator has accepted the loss.
+ * last record, or once `visit` has returned false. Skips malformed batches, and lost records whose loss an operator has
+ * accepted. Rejects if any other records are lost.
  */
 export async function readTopic(
   network: BrokerNetwork,

@@ -1,6 +1,7 @@
 /**
- * Sends *pieces* on a socket, in the order in which they were added. A piece is either a byte array or a region of a
- * file. All sockets share a `sendfile` budget for each turn of the event loop (see `RegionSender`).
+ * Sends *pieces* on a socket, in the order in which they were added. A piece is either a byte array or a *region*,
+ * which is a byte range of a file. In each turn of the event loop, `sendfile` sends only a limited number of bytes, and
+ * each socket gets a *share* of them (see `RegionSender`).
  *
  * ```
  * idle ── first piece is bytes ──► written to the socket; continue with the next piece
@@ -19,8 +20,8 @@
  * any state ── socket closed, file too short or read error ──► dead: all regions released
  * ```
  *
- * A region is released when its last byte was sent by `sendfile` or copied into memory. If the socket closes during a
- * read, the region is released after the read.
+ * `FileRegion.release` is called once the region's last byte has been sent by `sendfile` or copied into memory. If the
+ * socket closes while the region's file is being read, the region is released only after that read has ended.
  */
 import type * as net from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -55,8 +56,8 @@ export class SocketQueue implements RegionSource {
   #beingRead: FileRegion | undefined;
 
   /**
-   * `drained` is called after bytes were sent, in a separate turn of the event loop. `failed` is called when a file
-   * can't be sent. Its error is a `NetError` if the peer has disconnected.
+   * `drained` is called asynchronously, each time that some bytes have been sent. `failed` is called when a region
+   * can't be sent. The error passed to `failed` is a `NetError` if the peer has disconnected.
    */
   constructor(socket: net.Socket, sender: RegionSender, drained: () => void, failed: (error: Error) => void) {
     this.#socket = socket;
@@ -74,7 +75,7 @@ export class SocketQueue implements RegionSource {
     return this.#bytes;
   }
 
-  /** The part of `bytes` that is in files and takes no memory. */
+  /** How many of the queued bytes are in file regions. These bytes take no memory. */
   get regionBytes(): number {
     return this.#regionBytes;
   }
@@ -261,7 +262,10 @@ export class SocketQueue implements RegionSource {
     } else this.#copied(region, bytes, () => this.#sender.giveBack(buffer));
   }
 
-  /** Writes bytes that were read from the first region. The queue continues when the socket has sent them. */
+  /**
+   * Writes bytes that were read from the first region. When the socket has sent them, calls `left`, and continues with
+   * the queue.
+   */
   #copied(region: FileRegion, bytes: Uint8Array, left?: () => void): void {
     this.#sender.copiedBytes += bytes.length;
     this.#gone(region, bytes.length);

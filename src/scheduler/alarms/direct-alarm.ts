@@ -9,8 +9,8 @@ import type { AlarmMessage, AlarmOutlet, DirectAlarmKind } from './alarm-rules.j
 /** Consecutive bad checks needed to raise the alarm. */
 const checksMin = 6;
 /**
- * Consecutive good checks needed to clear the alarm. One isn't enough: a full disk may briefly accept records, for
- * example after a restart.
+ * Consecutive good checks needed to clear the alarm. A single good check isn't enough: a full disk may briefly accept
+ * records, for example after a restart.
  */
 const goodChecksMin = 3;
 const checkMs = 5_000;

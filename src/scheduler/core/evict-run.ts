@@ -25,9 +25,11 @@ export function freeArguments({ runs, arguments: cache, traces }: ShardState, ro
 }
 
 /**
- * Adds a run to `state.ended`, and evicts the oldest runs from memory if that buffer is over its limit. If this process
- * writes the history, a run that isn't in the history yet is evicted only when the buffer reaches twice its limit. With
- * `state.keepsAll`, such a run is never evicted.
+ * Adds a run to `state.ended`, the buffer of ended runs. If the buffer is over its limit, evicts the oldest runs from
+ * memory.
+ *
+ * If this process writes the history, it keeps runs that aren't in the history yet. It evicts them only when the buffer
+ * reaches twice its limit, or never if `state.keepsAll` is true.
  */
 export function rememberEnded(state: ShardState, row: number): void {
   const { runs, ended, keptAfter, evicted } = state;
@@ -37,8 +39,9 @@ export function rememberEnded(state: ShardState, row: number): void {
   for (let i = 0; i < 2 && ended.excess > 0; i++) {
     const { oldest } = ended;
     const cause = runs.cause.get(oldest);
-    // The history has been written up to a run that ended at offset `keptAfter`. The same record may have ended other
-    // runs that are not in the history yet, so compare with `>=`.
+    // `cause` is the offset of the record that ended the oldest run. `keptAfter` is the same offset for the last run
+    // that was written to the history. One record can end several runs, so a run with `cause === keptAfter` may not be
+    // in the history yet. Therefore compare with `>=`.
     if (cause >= keptAfter && (state.keepsAll || !ended.isDouble)) return;
     if (cause >= evicted.cause) {
       evicted.run = cause > evicted.cause ? runs.id.get(oldest) : Math.max(evicted.run, runs.id.get(oldest));

@@ -34,11 +34,11 @@ const argumentsBytesDefault = 16 * 1024 * 1024;
 /**
  * One shard of the scheduler, as a pure, synchronous state machine.
  *
- * Inputs are committed batches (`replay`), messages of workers (the methods from `attach` to `draining`), checks of the
- * log's end (`caughtUp`), and the time (`decide`). Outputs are effects and records to append. In each turn of the event
- * loop, the driver passes all inputs to the core and then calls `decide`. Both `report` and `decide` return records.
- * The driver writes them in a single append with batch class OWNER, reports first. Then it performs the effects
- * (`drain`).
+ * Inputs are committed batches (`replay`), messages from workers (the methods from `attach` to `draining`), notices
+ * that the log was read to its end (`caughtUp`), and the time (`decide`). Outputs are effects and records to append. In
+ * each turn of the event loop, the driver passes all inputs to the core and then calls `decide`. The driver appends the
+ * records from `report` and then those from `decide`, in a single append with batch class OWNER. Then it performs the
+ * effects (`drain`).
  *
  * This process owns the shard once the core emits the effect `active`. Ownership ends with the effect `deposed`, or
  * with a call of `release` or `abandon`. Without ownership, the core still replays the log and answers queries, but
@@ -59,7 +59,7 @@ export class ShardCore {
   readonly checkpoints: Checkpoints;
   readonly heartbeats: Pick<WorkerHeartbeats, 'appsOf'>;
   readonly #writer: HotWriter = new HotWriter();
-  /** The nonce of our Acquire record, until this record has been read back. */
+  /** The nonce of the Acquire record that this process is appending. Cleared when that record is read back. */
   #nonce: Uint8Array | undefined;
 
   constructor(wallMs: number, options: ShardCoreOptions) {
@@ -107,7 +107,7 @@ export class ShardCore {
     return this.#state.ownership.epoch;
   }
 
-  /** The replay rules in force. */
+  /** The version number of the replay rules in force. See replay-rules.ts. */
   get rules(): number {
     return this.#state.rules;
   }
@@ -144,12 +144,13 @@ export class ShardCore {
   }
 
   /**
-   * Applies a batch before it is on disk, so that one sync covers both its runs and their leases. Returns true if it
-   * was applied. Only the owner does this, and only for a batch of RunSubmit records. See `LogReader.preview`.
+   * Applies a batch of RunSubmit records before it is on disk, so that one sync covers both the runs and their leases.
+   * Returns false and does nothing if the batch has other record types, or if this process doesn't own the shard.
    *
-   * This is safe: the batch causes no effects, leases take effect only when read back, and queries hide uncommitted
-   * runs. A batch is not applied if one of its records has a request id (stored as the record's key). Otherwise a
-   * client's retry of that request could be acknowledged before the original is on disk.
+   * A crash can safely lose the batch: it causes no effects, leases take effect only when read back, and queries hide
+   * uncommitted runs. The exception is a batch with a request id (stored as a record's key), so such a batch is
+   * refused. Otherwise a client's retry of the request could be acknowledged before the original is on disk. See
+   * `LogReader.preview`.
    */
   preview(batch: CommittedBatch, monoMs: number): boolean {
     if (!this.#owner.isActive) return false;
@@ -206,8 +207,9 @@ export class ShardCore {
   }
 
   /**
-   * Completes a *log check*: every record committed before `beganMs` has been replayed (see `LogReader.caughtUp`). If
-   * this process still owns the shard, answers the pings and claims that arrived before `beganMs`.
+   * Call this at the end of a *log check*, in which the reader looks for new records (see `LogReader.caughtUp`). The
+   * check began at `beganMs`, and every record committed before then has been replayed. If this process still owns the
+   * shard, this method answers the pings and claims that arrived before `beganMs`.
    */
   caughtUp(nextOffset: number, beganMs: number, nowMonoMs: number): void {
     this.#owner.logRead(nowMonoMs);
@@ -234,8 +236,8 @@ export class ShardCore {
   }
 
   /**
-   * Call this when a session's connection has closed. The session's leases stay valid until they expire, or until a new
-   * session of the worker claims them.
+   * Call this when a session's connection has closed. Its leases stay valid, so that a new session of the worker can
+   * claim them before they expire.
    */
   detach(sessionId: number, isClosedByWorker = false): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -248,9 +250,9 @@ export class ShardCore {
    * Call this when a worker's event loop is blocked. The worker starts no more runs of this session, so the core ends
    * the leases whose attempts haven't started. Returns the run that blocks the event loop, or undefined if unknown.
    *
-   * `starts`: the number of starts that the worker has announced (see `started`). Some announcements may still be in
-   * flight, so the core ends the leases only when all have arrived. `unstarted`: tokens of attempts that were announced
-   * but not started. `blocking`: token of the attempt that blocks the event loop, or 0.
+   * `starts`: how many starts the worker has announced (see `started`). The core ends the leases only after it has
+   * received that many announcements. `unstarted`: lease tokens of attempts that the worker announced but then didn't
+   * start. `blocking`: lease token of the attempt that blocks the event loop, or 0.
    */
   stalled(sessionId: number, starts: number, unstarted: readonly number[], blocking: number): number | undefined {
     const session = this.#owner.sessions.find(sessionId);
@@ -259,7 +261,7 @@ export class ShardCore {
       : this.#owner.stalled(session, { starts, unstarted: new Set(unstarted) }, blocking);
   }
 
-  /** The worker announces the start of the dispatches with these numbers. Returns true if `decide` must be called. */
+  /** Marks runs as started. Each run is given by its dispatch's number. Returns true if `decide` must be called. */
   started(sessionId: number, numbers: readonly number[]): boolean {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined) return false;
@@ -282,9 +284,9 @@ export class ShardCore {
 
   /**
    * Queues a claim, the list of leases that a connecting worker still holds. The effect `claimed` follows once two
-   * conditions are met. First, the log has been replayed up to `claim.acknowledgedOffset`, the worker's last
-   * acknowledged report. Second, a log check that began after `arrivedMonoMs` has confirmed that this process still
-   * owns the shard.
+   * conditions are met. First, the log has been replayed up to `claim.acknowledgedOffset`, the offset of the worker's
+   * last acknowledged report. Second, a log check (see `caughtUp`) that began after `arrivedMonoMs` has confirmed that
+   * this process still owns the shard.
    */
   claim(sessionId: number, claim: Claim, arrivedMonoMs: number): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -292,8 +294,8 @@ export class ShardCore {
   }
 
   /**
-   * Queues a ping. The effect `pong` follows once a log check has confirmed that this process still owns the shard. The
-   * check must begin after `arrivedMonoMs`.
+   * Queues a ping. The effect `pong` follows once a log check that began after `arrivedMonoMs` has confirmed that this
+   * process still owns the shard. `isFull`: the worker serves several shards and has no free slot.
    */
   ping(sessionId: number, sentMs: number, arrivedMonoMs: number, isFull = false): void {
     const session = this.#owner.sessions.find(sessionId);
@@ -302,8 +304,8 @@ export class ShardCore {
   }
 
   /**
-   * Renews a worker's leases in this app while the worker is alive but can't open a session. Returns false if this
-   * process doesn't own the shard.
+   * Handles a heartbeat from the watchdog thread of a worker whose event loop is blocked, and which therefore can't
+   * open a session. Renews the worker's leases in the app `appId`. Returns false if this process doesn't own the shard.
    */
   workerAlive(appId: number, workerId: string, incarnation: number, monoMs: number): boolean {
     if (this.#owner.isActive) this.#owner.workerHeartbeats.heard(appId, workerId, incarnation, monoMs);
@@ -311,7 +313,7 @@ export class ShardCore {
   }
 
   /**
-   * The worker reports ended attempts. Frees the credit that they used, so that the worker can get further runs.
+   * Handles a worker's reports of ended attempts. Frees the attempts' credit, so that the worker can get more runs.
    * Returns the records to append. When these records are on disk, the effect `acknowledged` follows.
    */
   report(sessionId: number, reports: readonly Report[]): NewRecord[] {
@@ -326,7 +328,7 @@ export class ShardCore {
     return records;
   }
 
-  /** The worker returned unstarted dispatches. The next `decide` ends their leases without counting an attempt. */
+  /** Takes back runs that the worker hasn't started. The next `decide` ends their leases, and counts no attempt. */
   returned(sessionId: number, runs: readonly number[], tokens: readonly number[]): void {
     const session = this.#owner.sessions.find(sessionId);
     if (session === undefined || !this.#owner.isActive) return;
@@ -362,7 +364,7 @@ export class ShardCore {
     return this.#decider.nextWakeMs(wallMs, monoMs);
   }
 
-  /** Returns a lease's state, to check it before a delayed dispatch. `cancelling`: its attempt must be stopped. */
+  /** Returns a lease's state, for a check before a delayed dispatch. 'cancelling': its attempt must be stopped. */
   leaseOf(run: number, token: number): 'valid' | 'cancelling' | 'ended' {
     const { runs } = this.#state;
     const row = runs.find(run);
@@ -376,7 +378,7 @@ export class ShardCore {
     this.#effects.drain(perform);
   }
 
-  /** Adds the effect `ended` when this run ends, or immediately if the run has already ended or is unknown. */
+  /** Emits the effect `ended` when this run ends, or immediately if the run has already ended or is unknown. */
   watchRun(run: number): void {
     const { runs } = this.#state;
     const row = runs.find(run);
@@ -385,8 +387,8 @@ export class ShardCore {
   }
 
   /**
-   * When the proposal at `offset` is accepted or refused, the core will add the effect `decided`. If the proposal has
-   * already been decided or doesn't exist, adds the effect now. Call this only after `offset` has been replayed.
+   * Emits the effect `decided` when the proposal at `offset` is accepted or refused. Emits it immediately if the
+   * proposal has already been decided or doesn't exist. Call this only after `offset` has been replayed.
    */
   watchProposal(offset: number): void {
     if (this.#state.jobs.isProposed(offset)) this.#owner.watchProposal(offset);
@@ -396,8 +398,8 @@ export class ShardCore {
   // Queries. The answers are correct as of `nextOffset`.
 
   /**
-   * Returns whether the JobPut, JobPause, JobResume or JobDelete at `offset` was accepted. Returns undefined if it
-   * hasn't been decided yet, or if its verdict has been evicted.
+   * Returns whether the JobPut, JobPause, JobResume or JobDelete at `offset` was accepted. Returns undefined if the
+   * record hasn't been accepted or refused yet, or if the verdict is no longer in memory.
    */
   verdict(offset: number): Verdict | undefined {
     return this.#state.verdicts.get(offset);

@@ -9,7 +9,7 @@ import { nextShard, ownerLoad } from './shard-choice.js';
 import type { Splits } from './splits.js';
 
 const periodMs = 5_000;
-/** A process is near its limit if its event loop is busy for this share of the time. */
+/** A process counts as near its limit if its event loop is busy for at least this fraction of the time. */
 const busyShareMin = 0.8;
 /** An app gets another shard after this many hot periods in a row (30 s). `#checkHot` defines "hot". */
 const hotPeriods = 6;
@@ -18,8 +18,10 @@ const quietPeriods = 120;
 
 /**
  * Splits and merges apps automatically, based on the load measured in each period of `periodMs`. The counts of hot and
- * quiet periods are kept only in memory, so a restart resets them. Every scheduler counts quiet periods, so the count
- * continues if the app's home shard gets a new owner.
+ * quiet periods are kept only in memory, so a restart resets them.
+ *
+ * Only the owner of an app's home shard merges the app, but every scheduler counts the app's quiet periods. So a new
+ * owner of the home shard doesn't have to count from zero.
  */
 export class AutoSplit {
   readonly #runtime: Runtime;
@@ -54,8 +56,9 @@ export class AutoSplit {
   }
 
   /**
-   * Tries to add a shard to an app that has been hot for `hotPeriods`. An app is hot if this process is near its limit
-   * (`busyShareMin`), and the app has more than half of the attempts in the shards that this process owns.
+   * Tries to add a shard to an app that has been hot for `hotPeriods`. An app is *hot* if both conditions hold:
+   * - This process is near its limit (`busyShareMin`).
+   * - In the shards that this process owns, the app accounts for more than half of all attempts per second.
    */
   #checkHot(): void {
     const rates = new Map<number, number>();
@@ -78,18 +81,18 @@ export class AutoSplit {
 
   /**
    * Tries to give the app one more shard, and returns false if it can't. The new shard must belong to a scheduler that
-   * owns none of the app's shards yet. That scheduler's load must be less than half of `load`.
+   * owns none of the app's shards yet, and whose load is less than half of this process's load.
    *
-   * `load` is the number of attempts per second in the shards that this process owns. `appRate` is the app's part of
-   * it.
+   * `load` is this process's load: the attempts per second in the shards that it owns. `appRate` is how many of these
+   * attempts per second belong to the app.
    */
   #addShard(appId: number, appRate: number, load: number): boolean {
     const app = this.#apps.withId(appId);
     const { open = [], byHand = false, offset: replaces = 0 } = this.#apps.splits.of(appId) ?? {};
     if (app === undefined || byHand || open.length + 1 >= appShardsMax) return false;
     const taken = [app.shard, ...open];
-    // If this process owns none of the `taken` shards, the app's load here comes from a shard that is being merged.
-    // That shard takes no new runs anyway, so adding a shard wouldn't help.
+    // If this process owns none of the `taken` shards, the app's load in this process comes from a former extra shard
+    // that is still finishing its runs. That shard takes no new runs anyway, so adding a shard wouldn't help.
     if (!taken.some((shard) => this.#drivers[shard]!.state === 'active')) return false;
     if (this.#drivers[app.shard]!.state === 'active' && this.#splits.spreadProcessors(app).length === 0) return false;
     const candidates = this.#splits.candidates(appId);

@@ -14,14 +14,17 @@ export interface Split {
   /** The extra shards that take new runs. */
   readonly open: readonly number[];
   /**
-   * All extra shards that are or ever were in `open`. The list never shrinks, because a shard that leaves `open` keeps
-   * its ended runs and dead letters. Such a shard can even get new runs: from replayed dead letters, or from clients
-   * that still think it is open.
+   * All extra shards that are or ever were in `open`. The list never shrinks, because a shard that leaves `open` still
+   * holds the app's ended runs and dead letters. Such a shard can even get new runs: when a dead letter is replayed, or
+   * when a client doesn't know yet that the shard has left `open`.
    */
   readonly used: readonly number[];
   /** True if an operator chose the number of shards. Schedulers then don't change that number. */
   readonly byHand: boolean;
-  /** For an automatic split: the app's attempts per second, as measured in the scheduler that was at its limit. */
+  /**
+   * For an automatic split: the app's attempts per second in the overloaded scheduler, at the time of the split.
+   * Nothing is throttled to this rate. `AutoSplit` merges the app if the app's rate stays below half of this value.
+   */
   readonly limitPerSecond: number;
 }
 
