@@ -94,7 +94,8 @@ export class Groups {
   /** All groups whose names begin with `prefix`, sorted by name. */
   async list(prefix = ''): Promise<readonly GroupSummary[]> {
     const { topicId, partitions } = await this.#leaders.groups();
-    const found: GroupSummary[] = [];
+    // By name, because a broker is asked twice if it becomes the leader of another partition during this call.
+    const found = new Map<string, GroupSummary>();
     const asked = new Set<string>();
     for (let partition = 0; partition < partitions; partition++) {
       const address = this.#network.topics.leader(topicId, partition);
@@ -105,12 +106,12 @@ export class Groups {
       for (let after = ''; ; ) {
         const request = { prefix, after, limit: pageGroups };
         const { groups } = await this.#leaders.askLeader({ topicId, partition }, listGroups, request, deadlineMs);
-        for (const group of groups) found.push(summaryOf(group));
+        for (const summary of groups.map(summaryOf)) found.set(summary.name, summary);
         if (groups.length < pageGroups) break;
         after = groups.at(-1)!.group ?? '';
       }
     }
-    return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+    return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   /**

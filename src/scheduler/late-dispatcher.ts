@@ -43,7 +43,7 @@ export class LateDispatcher {
         const lease = core.leaseOf(effect.run, effect.token);
         if (sessions.find(session.id) !== session || lease === 'ended') return;
         if (found === undefined) {
-          this.#argumentsLost(session, effect, 'they are no longer in the log');
+          this.#fail(session, effect, 'the arguments of the run could not be read: they are no longer in the log');
           return;
         }
         session.dispatch({ ...effect, ...found, links });
@@ -55,19 +55,22 @@ export class LateDispatcher {
       (error: unknown) => {
         if (isTaskdError(error) && error.retry === Retry.AFTER) {
           this.#runtime.clock.timer(error.retryAfterMs, () => this.dispatch(session, effect));
-        } else if (sessions.find(session.id) === session) this.#argumentsLost(session, effect, String(error));
+        } else if (sessions.find(session.id) === session) {
+          const inputs = effect.links?.inputs?.length ? ', or the results of the jobs before it,' : '';
+          this.#fail(session, effect, `the arguments of the run${inputs} could not be read: ${String(error)}`);
+        }
       },
     );
   }
 
-  /** Fails a run whose arguments can't be read, without retrying it. The run would otherwise stay leased forever. */
-  #argumentsLost(session: SessionStream, effect: DispatchEffect, why: string): void {
+  /** Fails a run whose input can't be read, without retrying it. The run would otherwise stay leased forever. */
+  #fail(session: SessionStream, effect: DispatchEffect, error: string): void {
     const { shard, core } = this.#driver;
     const report = {
       run: effect.run,
       token: effect.token,
       outcome: taskd.Outcome.OUTCOME_FAILED,
-      error: `the arguments of the run could not be read: ${why}`,
+      error,
       nonRetryable: true,
     };
     this.#runtime.logger.error({ shard, run: effect.run }, report.error);

@@ -23,7 +23,7 @@ export const cronMacros: ReadonlyMap<string, string> = new Map([
  * Matches the start of a day-of-week or year field. Only these fields can be the sixth or a later word of an
  * expression. If such a word doesn't match, the user probably pasted a whole crontab line, including its command.
  */
-const fieldStart = /^(?:[\d*?,]|\/\d|(?:SUN|MON|TUE|WED|THU|FRI|SAT|L)(?:L?|[A-Z]{0,3}DAY)(?![A-Z]))/i;
+const fieldStart = /^(?:[\d*?,]|\/\d|(?:SUN|MON|TUE|WED|THU|FRI|SAT|L)(?:L?|S|RS?|[A-Z]{0,3}DAY)(?![A-Z]))/i;
 
 export function refuseCron(expression: string, why: string): never {
   throw new TaskdError(ErrorCode.INVALID, `cron "${expression.slice(0, expressionLengthMax)}": ${why}`);

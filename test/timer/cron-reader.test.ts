@@ -189,6 +189,7 @@ t.test('an error names the problem and the remedy', (t) => {
     ['cron', `${'1,'.repeat(300)}1 * * * *`, /it has 609 characters; write at most 256/],
     ['cron', '@every 5m', /macro @every is not known; use one of @yearly/],
     ['cron', '@reboot', /not tied to a machine.*write times, or submit a run/],
+    ['cron', '0 0 3 * * Tues', /day-of-week "Tues" is invalid; allowed values: .*SUN-SAT/],
     ['cron', '0 3 * * * /usr/bin/backup', /"\/usr\/bin\/backup" is no.*command of a crontab line, leave it out/],
     [
       'cron',

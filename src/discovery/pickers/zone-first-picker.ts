@@ -14,8 +14,8 @@ export interface CallerZones {
   counts?(): ReadonlyMap<string, number> | undefined;
 }
 
-/** Placeholder zone for all candidates when zones are ignored. The picker assumes that no real zone has this name. */
-const anyZone = '*';
+/** The zone of all candidates when zones are ignored. The name of a real zone can't contain a space. */
+const anyZone = 'any zone';
 
 interface Zone {
   readonly picker: Picker;

@@ -70,6 +70,27 @@ function shares(from: Picker, list: readonly Candidate[], count: number): number
   return by;
 }
 
+t.test('a zone named * is an ordinary zone', (t) => {
+  const list = [...inZones([4]), { id: 'z1-0', weight: 1, isSuspect: false, zone: '*' }];
+  t.ok(
+    near(
+      shares(
+        picker(
+          'z0',
+          new Map([
+            ['z0', 1],
+            ['*', 1],
+          ]),
+        ),
+        list,
+        100,
+      )[0]!,
+      1,
+    ),
+  );
+  t.end();
+});
+
 t.test('picks follow the split', (t) => {
   const callers = new Map([
     ['z0', 40],
