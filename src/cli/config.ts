@@ -47,7 +47,7 @@ export interface DaemonConfig {
   readonly isProtected: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
-  /** The cluster to join, from the connection string in `--join`. Used if its servers run on other machines. */
+  /** The cluster to join, from the connection string in `--join`. Needed if the other servers run on other machines. */
   readonly join?: ClusterEntry;
   /** Absolute path. */
   readonly dataFolder: string;
@@ -365,7 +365,8 @@ export function readConfig(
   }
   const { brokers } = values;
   if (brokers !== undefined) faults.push(...brokerListFaults(origin.get('brokers')!, brokers, roles));
-  // If this broker also runs a name server, assume by default that all brokers do.
+  // If this process also runs a name server, assume that every broker's process does. The list of brokers is then the
+  // default list of name servers.
   const withBrokers = roles.includes('nameserver') ? brokers : undefined;
   const nameServers = values.nameServers ?? withBrokers ?? values.join?.servers ?? [];
   const self = values.advertise ?? reachable(listen);
@@ -400,8 +401,8 @@ export function readConfig(
   }
   if (faults.length > 0) throw new ConfigError(faults);
   const data = values.data ?? 'taskd-data';
-  // A scheduler-only process can run without a data folder, and gets one only with --data. Without a folder, the
-  // discovery cache has no default location.
+  // A scheduler-only process uses a data folder only if --data or --log is given. Without a folder, the discovery cache
+  // has no default location.
   const hasFolder = values.data !== undefined || hasLog || roles.some((role) => role !== 'scheduler');
   const cache = values.discoveryCache ?? (hasFolder ? `${data}/discovery-cache` : undefined);
   return {

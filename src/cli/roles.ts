@@ -11,7 +11,8 @@
  * 4. Wait until the scheduler has started, and register with the name servers.
  *
  * To stop:
- * 1. Deregister from the name servers, and release the shards. A leading broker then hands over to another one.
+ * 1. Deregister from the name servers, and release the shards. If this process has the leader of the replicated
+ *    brokers, that broker then hands the leadership to another broker.
  * 2. Ask connected clients and servers to disconnect.
  * 3. Close the logs.
  */
@@ -76,10 +77,10 @@ export interface RolesOptions {
    * unless `isProtected` is false.
    */
   readonly protection?: Protection | undefined;
-  /** If false, the server accepts other hosts even without `protection`. */
+  /** If false, the server may listen on a non-loopback address even without `protection`. */
   readonly isProtected?: boolean;
   readonly dataFolder: string;
-  /** All name servers of the cluster. A name server may omit itself. */
+  /** All name servers of the cluster. If this process is one of them, its own address is optional. */
   readonly nameServers: readonly Address[];
   /** For a replicated broker: the addresses of all brokers, including this one. */
   readonly brokers?: readonly Address[] | undefined;
@@ -311,8 +312,9 @@ class RolesProcess implements RunningRoles {
     const { discoveryCacheFile } = this.#options;
     const registry = new Registry(runtime, this.#connections, this.nameServers, this.#self, discoveryCacheFile);
     this.#registry = registry;
-    // Without TLS, refuse to use a server that appears at another server's address and isn't registered. A process with
-    // a broker skips this check. Brokers verify each other themselves, and must connect before they register.
+    // Without TLS, an address could now belong to a server of another cluster. So if a different node id answers at a
+    // known address, use that server only if it is registered. A process with a broker skips this check: brokers verify
+    // each other directly, and must connect to each other before they register.
     if (!this.#has('broker')) this.#connections.refuseStrangers((nodeId) => registry.lacksServer(nodeId));
     metrics.gauge('registered', '1 while this server reaches a name server', () => Number(registry.isConnected));
     const membership = new Membership(runtime, registry, this.#rivals);
@@ -408,8 +410,8 @@ class RolesProcess implements RunningRoles {
       return connection !== undefined;
     };
     // A scheduler probes its own advertised address, and gives up its shards if that address stops answering. Skip this
-    // probe if the broker is in this process. The broker would be unreachable too, because it has the same address, so
-    // handing the shards to another scheduler wouldn't help.
+    // probe if the broker is in this process, because the broker has the same address. If that address stops answering,
+    // other schedulers can't reach the broker either, so they couldn't take over the shards.
     const isIndirect = !this.#has('broker') && formatAddress(this.address) !== formatAddress(this.#listen);
     this.#assignment = new ProbedAssignment(this.#runtime, create, {
       answers,

@@ -1,7 +1,8 @@
 /**
  * Limits the memory of a producer. A *call* is one request to send records. The buffer admits calls while there is
- * room, and queues the rest. For `flush`, the buffer also reports when all calls made so far are finished. It does no
- * I/O and has no clock: the caller passes in the time.
+ * room, and queues the rest. A call is *over* once all its records are stored or have failed. `whenOver` reports when
+ * all calls made so far are over, which the producer needs for its `flush`. The buffer does no I/O and has no clock:
+ * the caller passes in the time.
  *
  * ```
  *  arrive ──room, and no call waits──▶ admitted ──leave──▶ over

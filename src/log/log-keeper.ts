@@ -106,9 +106,10 @@ export class LogKeeper {
   }
 
   /**
-   * Discards the snapshot if it covers offsets above `end`. A Raft follower can have such a snapshot, received from its
-   * leader. Call this before the log is used outside its former cluster, because different records will then be written
-   * at those offsets. The change is durable after the next flush of the journal.
+   * Discards the snapshot if it covers offsets above `end`. A Raft follower can have such a snapshot, because it can
+   * receive the leader's snapshot before it has all the records. Call this before a former follower's log is used by a
+   * single broker or in a new cluster. That broker or cluster will write different records above `end`, so the snapshot
+   * would be wrong. The change is durable after the next flush of the journal.
    */
   forgetSnapshotAbove(end: number): void {
     const state = this.#state;
@@ -157,8 +158,9 @@ export class LogKeeper {
    * The last segment is never removed. `isLastOld` is true if all earlier segments have expired and the last one is
    * older than `retentionMs`. The caller can then begin a new segment, which makes the old one removable.
    *
-   * Two rules protect against timestamps from a wrong clock. A segment whose last timestamp is in the future expires
-   * when a later segment does. And a segment is never treated as older than the segments before it.
+   * Two rules protect against timestamps from a wrong clock. First, if a segment's last timestamp is in the future, its
+   * age is unknown, and it expires together with the next segment that expires. Second, a segment is never treated as
+   * older than the segments before it.
    */
   async expired(): Promise<{ readonly start: number; readonly isLastOld: boolean }> {
     const { retentionMs, retentionBytes } = this.#retention;

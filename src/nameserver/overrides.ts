@@ -7,9 +7,10 @@
  * the latest value wins. If two values were set at the same time, the one from the higher node id wins. All copies
  * therefore converge, regardless of the order in which the entries arrive.
  *
- * An override is *in force* until its mode is `enabled` and its weight is 0, which means "use the registered weight".
- * Then it has *ended*. Its entry is still kept, because otherwise an old copy from another name server would restore
- * the override. If there are too many entries, those with the oldest changes are dropped.
+ * An override is *in force* if its mode is not `enabled`, or its weight is not 0. (Weight 0 means "use the registered
+ * weight".) Otherwise it has *ended*. The entry of an ended override is kept. Without that entry, another name server
+ * with an outdated copy would bring the override back. If there are too many entries, those with the oldest changes are
+ * dropped.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { murmur2 } from '../base/murmur2.js';
@@ -68,7 +69,7 @@ export class Overrides {
     return this.#inForce;
   }
 
-  /** Copies with equal hashes have the same entries. */
+  /** A hash of all entries. If two name servers have the same hash, they have the same entries. */
   get hash(): OverridesHash {
     return [this.#low, this.#high];
   }

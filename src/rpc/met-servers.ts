@@ -39,9 +39,10 @@ export class MetServers {
   }
 
   /**
-   * Returns the error to report for a failed connection attempt. A certificate verification error is made retriable if
-   * any earlier connection has succeeded, to any address. That success shows that our TLS settings are correct, so the
-   * failing address probably belongs to a stranger now. Other errors are returned unchanged.
+   * Returns the error to report for a failed connection attempt. If a server's certificate could not be verified, and
+   * any earlier connection to any address has succeeded, the error is marked as retriable. The earlier success shows
+   * that our TLS settings are correct, so the failing address probably belongs to a stranger now. Other errors are
+   * returned unchanged.
    */
   dialError(error: Error): Error {
     if (this.#ids.size === 0 || !isUnverifiedServer(error)) return error;

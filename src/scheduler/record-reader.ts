@@ -11,7 +11,7 @@ export const requestsMax = 100_000;
  * ends, and a new pass starts at that record.
  */
 const gapMax = 4_096;
-/** Like `gapMax`, in bytes. The size of a gap is estimated from the most recently read batch. */
+/** Like `gapMax`, in bytes. The size of the records to skip is estimated from the most recently read batch. */
 const gapBytesMax = 1024 * 1024;
 /** Maximum number of records in one result of `copies`. */
 const copiesMax = 16_384;
@@ -27,7 +27,9 @@ interface Waiting {
  * Records that are requested during a pass are read in the next pass. So a backlog of runs is read sequentially, with
  * only one batch at a time in memory.
  *
- * A record that the cleaner has trimmed is read from its copy in a Carry record (see cleaner.ts).
+ * Before the cleaner deletes the start of a log, it copies the records that are still needed into Carry records (see
+ * cleaner.ts). Callers still ask for a copied record by its original offset. A record's *place* is the offset at which
+ * it is stored now: its original offset, or the offset of its Carry.
  */
 export class RecordReader {
   readonly #log: TaskLog;
@@ -63,7 +65,10 @@ export class RecordReader {
     return record === undefined && this.#hasMoved(offset, place) ? this.at(offset) : this.#within(record, offset);
   }
 
-  /** Like `at`, but rejects with DATA_LOSS if the record is damaged, so that damage isn't mistaken for "no result". */
+  /**
+   * Like `at`, but rejects with DATA_LOSS if the record is damaged. `at` resolves with undefined in that case, which a
+   * caller could mistake for a run without a result.
+   */
   async undamagedAt(offset: number): Promise<StoredRecord | undefined> {
     const record = await this.at(offset);
     if (record !== undefined) return record;
@@ -105,9 +110,9 @@ export class RecordReader {
   }
 
   /**
-   * Reads the records at these sorted offsets. It can stop early, and always stops after about `bytesMax` bytes. The
-   * result has an entry for at least the first offset. Rejects if the log is damaged or was replaced, whereas `all`
-   * would report the records as missing.
+   * Reads the records at these sorted offsets, and resolves with one entry per offset. It stops after about `bytesMax`
+   * bytes, and can stop earlier. The result can therefore be shorter than `offsets`, but it has at least one entry.
+   * Rejects if the log is damaged or was replaced, whereas `all` would report the records as missing.
    */
   async copies(offsets: Float64Array, bytesMax: number): Promise<(StoredRecord | undefined)[]> {
     const space = this.#space;
@@ -217,7 +222,10 @@ export class RecordReader {
   }
 }
 
-/** True if reading through `gap` unwanted records is cheaper than starting a new pass. */
+/**
+ * True if reading through `gap` unwanted records is cheaper than starting a new pass. `last` holds the records of the
+ * most recently read batch, from which the size of the unwanted records is estimated.
+ */
 function isNear(gap: number, last: readonly StoredRecord[]): boolean {
   let bytes = 0;
   for (const { value } of last) bytes += value?.length ?? 0;

@@ -104,7 +104,8 @@ class PageReader {
   #caughtUp(): void {
     const { endMs, hasEnded } = this.#request;
     if (endMs !== undefined) this.#end({ complete: true });
-    // If the run ended during this read, leave `atEnd` false so that the caller fetches the final lines.
+    // `atEnd` tells the caller that there are no more lines for now. Don't set it if the run ended during this read,
+    // because the caller must then ask again to get the final lines.
     else if (this.#parts.length > 0 || this.#hasWaited || hasEnded()) this.#end({ atEnd: !hasEnded() });
   }
 

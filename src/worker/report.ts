@@ -37,7 +37,10 @@ export function resultReport(value: unknown, codec?: PayloadCodec): Report {
   }
 }
 
-/** An error from a processor in another thread or process. It carries the report that was created there. */
+/**
+ * An error that carries the finished report of a failed attempt. For example, if a processor throws in another thread
+ * or process, the report is created there, and this error passes it on.
+ */
 export class ReportedFailure extends Error {
   // Private, so that logs don't show it.
   readonly #report: Report;

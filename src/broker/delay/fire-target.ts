@@ -3,6 +3,7 @@ import type { StoredRecord } from '../../batch/record.js';
 /** A delayed record in the last delay level. This level delivers each record to its target partition when it is due. */
 export interface Pending {
   readonly offset: number;
+  /** A number that identifies the record in all delay levels, whereas `offset` is its position in this level. */
   readonly origin: number;
   readonly dueMs: number;
   readonly target: FireTarget;
@@ -23,7 +24,7 @@ export interface OpenFire {
   readonly offset: number;
   /** In the order of their due times. */
   readonly records: Pending[];
-  /** The log must be kept from this offset on until the Fire is done. */
+  /** Until the Fire is done, the last level's log must keep all records from this offset on. */
   readonly low: number;
   readonly target: FireTarget;
   /** True once the Fire's records are committed in the target partition. */

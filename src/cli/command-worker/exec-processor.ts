@@ -48,7 +48,10 @@ const schema = z.strictObject({
 });
 type Arguments = z.output<typeof schema>;
 
-/** Limit for each of stdout and stderr. Both streams and the notes must fit into a run's result. */
+/**
+ * Maximum size of stdout, and of stderr, in a run's result. Together with the result's field `notes`, the two must fit
+ * into `runArgumentsBytesMax`.
+ */
 const streamBytesMax = runArgumentsBytesMax / 2 - 1_024;
 const logSources = {
   stdout: taskd.LogSource.LOG_SOURCE_STDOUT,

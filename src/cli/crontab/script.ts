@@ -47,8 +47,8 @@ export function scriptFor({ command, input }: Entry, user: string, given: Readon
 }
 
 /**
- * Returns script lines that run `start` and wait for its background processes. Unlike cron, the worker would kill
- * processes that outlive the script.
+ * Returns script lines that run `start` and wait for its background processes. The script must wait because the worker
+ * kills any process that outlives the script. Cron would let such a process continue.
  */
 function waitingFor(start: string): string[] {
   return [

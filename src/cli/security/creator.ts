@@ -1,7 +1,7 @@
 /**
  * Handles `--join` on a server that already has the cluster's private keys: the server that created the cluster (the
  * *creator*), or a replicated broker that has received the keys. Such a server doesn't need to join, so it skips that
- * step. It can still have the setting, for example if an administrator has set `TASKD_JOIN` for all servers.
+ * step. It might be started with `--join` anyway, for example if an administrator has set `TASKD_JOIN` for all servers.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { ClusterEntry } from '../../discovery/connection-string.js';

@@ -79,8 +79,8 @@ export class RetryTopics {
       return { topic, failure, dueMs: delayMs === undefined ? undefined : nowMs + delayMs };
     }
     // The copy was rejected: with `failureHeader` added, it is too large or has too many headers. Store a dead letter
-    // instead, so that the record doesn't block its partition. If the whole record doesn't fit there either, leave out
-    // its value and its original headers.
+    // instead, so that the record doesn't block its partition. If the dead-letter topic rejects the complete copy too,
+    // store a dead letter that has only the key and `failureHeader`.
     const dead = deadTopicName(this.#group, record.topic);
     const partition = record.partition % (await this.partitionsOf(dead, record.topic));
     const { delayMs: _, ...letter } = { ...whole, partition };
@@ -111,7 +111,7 @@ export class RetryTopics {
     // On first use, drop the cached metadata, because the topic may have been deleted since it was cached.
     if (!this.#used.has(name)) topics.forgetNamed(name);
     this.#used.add(name);
-    // Later calls can trust the cache: a topic is evicted as soon as any request finds that it was deleted.
+    // After that, the cache can be trusted: any request that finds a topic deleted also removes it from the cache.
     if (!topics.knowsName(name)) {
       // Look up the source topic without creating it. It may have been deleted while the record waited for its retry.
       const [source] = (await topics.ask(describeTopics, { names: [origin], verb: 'consume' })).topics;

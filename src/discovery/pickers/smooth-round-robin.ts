@@ -44,9 +44,9 @@ export class SmoothRoundRobin {
   readonly #headCurrents: Float64Array;
 
   /**
-   * Weights must be above 0. `lags` says how many picks each member starts behind its share, up to `lagMax`. Pass the
-   * result of `lags()` from the previous `SmoothRoundRobin`, so that the members continue where they were. If omitted,
-   * all members begin equal.
+   * Weights must be above 0. A member's *lag* is the number of picks by which it is behind its fair share. `lags` gives
+   * each member's initial lag, which is limited by `lagMax`. Pass the result of `lags()` from the previous
+   * `SmoothRoundRobin`, so that the members continue where they were. If `lags` is omitted, all lags are 0.
    */
   constructor(weights: readonly number[], lags?: readonly number[]) {
     let total = 0;
@@ -115,8 +115,8 @@ export class SmoothRoundRobin {
   }
 
   /**
-   * Builds a class's queue, highest `current` first. The queue only works if all values are within `#total` of the
-   * highest, so lower values are clamped to that bound.
+   * Builds a class's queue, highest `current` first. A picked member belongs at the back of the queue only if no value
+   * is more than `#total` below the highest. So any lower value is raised to the highest value minus `#total`.
    */
   #queue(members: readonly number[]): Int32Array {
     const currents = this.#currents;

@@ -74,7 +74,7 @@ export class LogTable {
    * True if this node's copy of the owner's log has reached the given position. Also true in two cases where the
    * missing changes no longer matter:
    * - The owner is considered down, and its instances are hidden from clients (rule `goneCover`).
-   * - The position belongs to an incarnation that ended at least 15 s ago.
+   * - The position belongs to an earlier incarnation of the owner, which ended at least 15 s ago.
    */
   covers({ owner, incarnation, sequence }: OwnerPosition, liveMs: number): boolean {
     const log = this.#logs.get(owner);
@@ -130,8 +130,8 @@ export class LogTable {
 
   /**
    * Empties a log because its owner has a new incarnation. The old claims become *ghosts*, which stay visible to
-   * clients for a grace period (rule `incGrace`). If the log is hidden from clients, its claims don't become ghosts
-   * (rule `ghostHigh`).
+   * clients for a grace period (rule `incGrace`). If the owner was considered down and its instances were already
+   * hidden from clients, the claims don't become ghosts (rule `ghostHigh`).
    */
   restart(log: OwnerLog, incarnation: number, liveMs: number): void {
     this.#tombstones.keep(log);

@@ -35,8 +35,8 @@ export class RunCreator {
   }
 
   /**
-   * RunSubmit: creates a run, unless the record repeats an earlier one. If the run is invalid, it waits until the owner
-   * refuses it with RunRefused.
+   * RunSubmit: creates a run, unless an earlier run has the same idempotency key. An invalid run is created too, but
+   * never starts: the owner later refuses it with RunRefused.
    */
   submitted(record: StoredRecord, appendMs: number): boolean {
     const { runs, queues, specs, hasPolicies } = this.#state;
@@ -112,7 +112,7 @@ export class RunCreator {
     return true;
   }
 
-  /** RunReplay: creates a new run from a dead letter. The old run then can't be replayed again. */
+  /** RunReplay: creates the new run `id` from the dead letter `run`. Each dead letter can be replayed only once. */
   replayed(id: number, run: number, appendMs: number): boolean {
     const { runs, queues, jobs, relations } = this.#state;
     const dead = runs.find(run);
@@ -186,7 +186,7 @@ export class RunCreator {
     return true;
   }
 
-  /** Returns the row of a parent that has not been joined, or 0. */
+  /** Returns the row of `run` if it is a parent whose RunJoined has not been applied yet. Otherwise returns 0. */
   #parentRow(run: number): number {
     const row = this.#state.runs.find(run);
     return row !== 0 && this.#state.runs.hasTrait(row, Trait.PARENT) ? row : 0;
@@ -218,6 +218,10 @@ export class RunCreator {
     return problem;
   }
 
+  /**
+   * Applies a RunSubmit that names a parent: the record adds one item to a map, and the new run is a part of that map.
+   * Returns false, and creates no run, if the item is invalid or the map can't accept it.
+   */
   #itemSubmitted(record: StoredRecord, isArtifact: boolean, appendMs: number): boolean {
     const { runs, queues, relations } = this.#state;
     const fields = this.#submit;
@@ -351,7 +355,10 @@ export class RunCreator {
     runs.started.set(row, appendMs);
   }
 
-  /** Transfers a dead parent's `PartGroup` to the new run that replays the parent. The failed parts will run again. */
+  /**
+   * Called when a parent run is replayed. Transfers the old run's `PartGroup` to the new run in `row`. The parts that
+   * have ended without success will run again.
+   */
   #resume(group: PartGroup, row: number, appendMs: number): void {
     const { runs } = this.#state;
     this.#adopt(group, row, appendMs);
