@@ -3,9 +3,9 @@
  * appended to it. Once the snapshot is on disk and read back, the log is trimmed: the records before the snapshot are
  * deleted.
  *
- * The snapshot is one record, so a crash leaves either all of it or nothing. It contains the offset of the last record
- * that it covers. If another record is appended between that record and the snapshot, replay refuses the snapshot, and
- * nothing is deleted.
+ * The snapshot is one record, so a crash leaves either all of it or nothing. The snapshot contains the offset of the
+ * last record that it covers, and must directly follow that record. If another record was appended in between, the
+ * snapshot lacks that change. Replay then refuses the snapshot, and nothing is deleted.
  */
 import type { Logger } from '../base/logger.js';
 import { BatchClass } from '../batch/header.js';

@@ -16,7 +16,7 @@ export function isInternalName(name: string): boolean {
 /**
  * True for topics that can still be created when the cluster has reached its normal limit on topics or partitions.
  * These are taskd's own topics, and the topics for records that consumers could not process (`retry.` and `dlq.`, see
- * `client/consumer/retry-ladder.ts`). They get this reserve because their records have nowhere else to go.
+ * `client/consumer/retry-ladder.ts`). These topics may exceed the limit because their records have nowhere else to go.
  */
 export function hasReserve(name: string): boolean {
   return isInternalName(name) || name.startsWith('retry.') || name.startsWith('dlq.');

@@ -36,8 +36,9 @@ class SettingsFileError extends Error {
 }
 
 /**
- * Calls `read`, which reads a settings file. If it throws INVALID, throws a `SettingsFileError` instead, because
- * `explainStart` would give INVALID the exit code for a problem with the data folder.
+ * Calls `read`, which reads a settings file. If `read` throws INVALID, this function throws a `SettingsFileError`
+ * instead. Otherwise `explainStart` would treat the error as a problem with the data folder, and choose the wrong exit
+ * code.
  */
 export function readSettingsFile<T>(read: () => T): T {
   try {

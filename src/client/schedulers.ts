@@ -12,12 +12,15 @@ import { checkName } from './job-definition.js';
 import type { LogMark } from './log-mark.js';
 import type { Stored } from './shard-log.js';
 
-/** Where an app is stored. Its id and its home shard never change. */
+/** Where an app is stored. The app's id and its home shard never change. */
 export interface App {
   readonly name: string;
   readonly appId: number;
   readonly shard: number;
-  /** The id of the topic `taskd.jobs`. Each data folder has a different one, so it also identifies the folder. */
+  /**
+   * The id of the topic `taskd.jobs`. A new data folder gives this topic a new id, so the id also identifies the
+   * broker's data folder.
+   */
   readonly jobsTopicId: number;
   /**
    * Identifies the record that created the app. It is used to detect that the log of apps was restored from an older
@@ -95,13 +98,14 @@ export class Schedulers {
     let timer: Timer | undefined;
     await new Promise<void>((resolve) => {
       timer = clock.timer(limitMs, resolve);
-      // Check the count at the end of the event loop turn. It is also 0 briefly between two steps of one command.
+      // Check the count only at the end of the event loop turn, because it also drops to 0 briefly between two steps of
+      // one command.
       this.#stepEnded.push(() => clock.defer(() => this.#commands === 0 && resolve()));
     });
     timer?.cancel();
   }
 
-  /** Counts `step` as a command in progress. */
+  /** Counts a command as in progress until the promise `step` settles, so that `commandsEnded` waits for it. */
   async command<T>(step: Promise<T>): Promise<T> {
     this.#commands++;
     try {
@@ -234,9 +238,9 @@ export class Schedulers {
   }
 
   /**
-   * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Retries if there is no answer
-   * within `tryMs`, because the scheduler may have stalled and lost the shard. Rejects with the last error once the
-   * deadline has passed.
+   * Sends a request to the owner of `shard`, or to any scheduler if `shard` is undefined. Sends the request again if
+   * there is no answer within `tryMs`, because the scheduler may have stalled, and another one may own the shard by
+   * now. Rejects with the last error once the deadline has passed.
    */
   async ask<Q, A, QIn, AIn>(
     shard: number | undefined,
@@ -304,8 +308,9 @@ export class Schedulers {
    * Like `ask`, but fetches the result of a command that is already stored. If no scheduler answers, rejects with
    * OUTCOME_UNKNOWN, because other codes would tell the caller to repeat the command. `what` names the command.
    *
-   * Rejects with DATA_REPLACED if the broker has meanwhile been restored from a copy that lacks the record `stored`.
-   * The scheduler's answer would then describe a different record at the same offset.
+   * `stored` is the position of the command's record. Rejects with DATA_REPLACED if the broker's data has meanwhile
+   * been restored from a backup that lacks this record. The scheduler's answer would then describe a different record
+   * at the same offset.
    */
   async confirm<Q, A, QIn, AIn>(
     what: string,

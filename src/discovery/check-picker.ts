@@ -10,8 +10,8 @@ import type { WorkerCandidate, WorkerPickerFactory } from './plugin.js';
 /** Describes a picker to `checkPicker`. The traits select which tests run, besides those that all pickers must pass. */
 export interface PickerTraits {
   /**
-   * Over many picks with many keys, every usable candidate gets some picks, and none gets far more than the others.
-   * Default true.
+   * Over many picks with many keys, each of several equal candidates gets some picks, and none gets far more than the
+   * others. Default true.
    */
   readonly spreads?: boolean;
   /** Candidates with more weight get more picks. Default: the value of `spreads`. */
@@ -158,9 +158,11 @@ type Rule = (make: PickerFactory, traits: PickerTraits) => void;
  * Candidates are `InstanceCandidate`s without metadata, unless the trait `forWorkers` is set.
  *
  * Each test creates a new picker by calling `make`, with a seeded `random` and a fake clock. This clock moves only when
- * the test advances it. A picker fails if it takes random numbers or the time from elsewhere.
+ * the test advances it. A picker must use this `random` and this clock. If its picks depend on another source, such as
+ * `Math.random` or `Date.now`, it fails the check.
  *
- * This function can't test one rule: a picker must discard its state for candidates that are no longer listed.
+ * There is one rule that this function can't test: a picker must discard its state for candidates that are no longer
+ * listed.
  */
 export function checkPicker(make: PickerFactory, traits?: PickerTraits): void;
 export function checkPicker(make: WorkerPickerFactory, traits: PickerTraits & { readonly forWorkers: true }): void;
@@ -182,8 +184,8 @@ const checkFewAndNone: Rule = (make, traits) => {
 };
 
 /**
- * Stresses the picker with lists that change between picks. Also misuses `done` with late, duplicate and missing calls,
- * and with ids that were never picked.
+ * Stresses the picker with lists that change between picks. Also calls `done` late, twice, not at all, or with ids that
+ * were never picked.
  */
 const checkChanges: Rule = (make, traits) => {
   for (let seed = 1; seed <= 40; seed++) {

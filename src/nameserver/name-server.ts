@@ -1,5 +1,6 @@
 /**
- * The name server of one node. It connects the registry core to clients and to the other name servers.
+ * The name server of one node. It connects the registry core to clients and to the other name servers, its *peers*.
+ * (The type `Peer` is more general: it is the remote end of any accepted connection, including a client's.)
  *
  * Calls, frames and timers are inputs for the core. After each input:
  *
@@ -138,8 +139,8 @@ export class NameServer {
    * Locks the folder and registers handlers for the registry's methods. Rejects if `NodeFolder.open` fails.
    *
    * Without peers, the name server is ready when this resolves. With peers, it becomes ready later, when it has caught
-   * up with them. The peers send the data for that over connections that they open themselves. So the process must
-   * accept connections even before the name server is ready.
+   * up with them. To send it their data, the peers open connections to this process. So the process must accept
+   * connections even before the name server is ready.
    */
   static async start(
     runtime: Runtime,
@@ -418,11 +419,12 @@ export class NameServer {
   }
 
   /**
-   * Stores an incarnation and then lets the core use it. If a write fails, tries again. Resolves when the core uses the
-   * incarnation, or when this server is stopped.
+   * Writes a new incarnation number to disk, and then lets the core use it. If a write fails, tries again. Resolves
+   * when the core uses the incarnation, or when this server is stopped.
    *
-   * If the disk is full, the core uses the incarnation before it is stored. This is safe: at the next start, the name
-   * server chooses an incarnation that is also higher than the wall clock and than any that its peers know.
+   * If the disk is full, the core uses the incarnation before it is stored. This is safe even if the number is never
+   * stored, because the next start doesn't depend only on the stored number. The next incarnation is also higher than
+   * the wall-clock time, and higher than any incarnation of this node that the peers know.
    */
   #store(incarnation: number): Promise<void> {
     return new Promise((resolve) => {

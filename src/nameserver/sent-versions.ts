@@ -7,9 +7,11 @@ type ServiceName = Pick<InstanceKey, 'namespace' | 'group' | 'service'>;
  * The highest version of each instance that this name server has sent to watchers. Versions are kept only for watched
  * services, and only until the instance is removed.
  *
- * The versions prevent false removals. A *tombstone* records that a version of an instance has ended. While this name
- * server's view is incomplete, it might have only an old tombstone for an instance that has registered again. During
- * that time, it reports a removal only if the tombstone's version is at least the version sent to watchers.
+ * The versions prevent false removals. A *tombstone* records that a version of an instance has ended. This name
+ * server's view is *incomplete* while it might not know all live instances. Suppose that watchers got version 5 of an
+ * instance, which then disappears from an incomplete view. A tombstone for version 3 doesn't show that version 5 has
+ * ended. So while the view is incomplete, a removal is reported only if the tombstone's version is at least the version
+ * sent to watchers.
  */
 export class SentVersions {
   readonly #services = new Map<string, ServiceName & { readonly versions: Map<string, InstanceVersion> }>();

@@ -27,8 +27,9 @@ const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
  * Each method has a `role` that says who may call it (see `wire/methods.ts`). This table lists the verbs that grant
  * each role. A verb is the part of a right before the colon, such as `submit` in `submit:mail`.
  *
- * A token needs one of the listed verbs. Error messages suggest the first one. `undefined` allows every token. An empty
- * list allows only administrators and servers of the cluster.
+ * A token needs one of the verbs that are listed for the role. If the token has none of them, the error message
+ * suggests the first verb. `undefined` allows every token. An empty list allows only administrators and servers of the
+ * cluster.
  */
 const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   none: undefined,
@@ -43,7 +44,10 @@ const verbsOf: Readonly<Record<AuthRole, readonly Verb[] | undefined>> = {
   admin: [],
 };
 
-/** In an error message, these stand for an app, topic or service whose name is unknown. The docs use the same words. */
+/**
+ * Placeholders for error messages, used if the name of the app, topic or service is unknown: `submit:APP`, for example.
+ * The docs use the same placeholders.
+ */
 const sampleNames: Readonly<Record<Verb, string>> = {
   manage: 'APP',
   submit: 'APP',

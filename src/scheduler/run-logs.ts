@@ -2,8 +2,8 @@
  * Stores the log lines of runs in the topic taskd.run-logs, and finds the lines of one run there.
  *
  * All lines of a run are in one of the topic's partitions, in order. A read scans that partition by time, from a minute
- * before the run's start to a minute after its end. The cost of a read therefore depends on the partition's total log
- * volume in that period.
+ * before the run's start to a minute after its end. The cost of a read therefore depends on how much all runs logged to
+ * that partition in that period.
  */
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import {
@@ -156,8 +156,9 @@ export class RunLogs {
     request: taskd.ReadRunLogsRequest,
     call: ServerCall<unknown>,
   ): Promise<taskd.ReadRunLogsResponse.$Properties> {
-    // Check for completeness first, and then wait for the appends in flight. In the opposite order, the last lines
-    // could arrive in between, and the answer would be marked complete without them.
+    // First check whether all of the run's lines have arrived, and then wait for the appends in flight. In the opposite
+    // order, the last lines could arrive between the two steps. The answer would then be marked complete, although
+    // those lines weren't in the log yet.
     const isComplete = this.#isComplete(driver, run.run);
     const { topicId, partitions } = await this.#needTopic();
     const partition = partitionOf(run.run, partitions);

@@ -2,14 +2,15 @@ import type { Clock, Timer } from '../runtime/clock.js';
 
 /**
  * How long the state counts as fresh, measured from the start of the last *check* (a read that reaches the end of the
- * log). Another scheduler needs at least this long to take over from an unresponsive owner.
+ * log). Another scheduler needs at least this long to take over from an unresponsive owner, so no other scheduler can
+ * have newer state within this time.
  */
 const freshMs = 750;
 /** How long queries wait for a check of the log. */
 const waitMs = 1_000;
 /**
- * Replaces `waitMs` for queries that name a record by its offset. It gives the shard's log reader enough time to
- * reconnect to a restarted broker.
+ * Replaces `waitMs` for queries that name a record by its offset. The longer wait lets the shard's log reader reconnect
+ * to a restarted broker.
  */
 const recordWaitMs = 2_000;
 /** Threshold for `isSilent`. A reachable log is checked at least once a second. */
@@ -24,8 +25,9 @@ const silentMs = 2_000;
  * without waiting. This continues until the log is reachable again, or until `Scheduler.setCutOff` makes all queries
  * fail.
  *
- * A query that names a record by its offset still waits for a check, for up to `recordWaitMs`. The broker may have just
- * restarted with an older copy of the log, in which that offset refers to a different record.
+ * Even while the broker seems down, a query that names a record by its offset waits for a check, for up to
+ * `recordWaitMs`. The broker may have just restarted with an older copy of the log, in which that offset refers to a
+ * different record.
  */
 export class StaleGuard {
   readonly #clock: Clock;

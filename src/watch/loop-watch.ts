@@ -22,8 +22,8 @@ const checkMs = 250;
 const answerMsMax = 2_000;
 
 /**
- * The session of a worker. Only the scheduler that issued `key` can find the session by it. If the shard gets a new
- * owner, that owner recognises the worker by `appId`, `workerId` and `incarnation`.
+ * The session of a worker. `key` identifies the session, but only to the scheduler that issued the key. If the shard
+ * gets a new owner, that owner recognises the worker by `appId`, `workerId` and `incarnation`.
  */
 export interface WorkerSession {
   readonly shard: number;
@@ -38,8 +38,8 @@ export interface WatchedLoop {
   /** The shared memory through which the event loop and the watchdog communicate. See `LoopSignals`. */
   readonly memory: SharedArrayBuffer;
   /**
-   * An event loop counts as blocked if it hasn't run for this long. While it is blocked, the server gets a heartbeat at
-   * this interval.
+   * An event loop counts as blocked if it hasn't run for this long. While the loop is blocked, the watchdog sends the
+   * server a heartbeat at this interval.
    */
   readonly stallMs: number;
   readonly self: ClientIdentity;
@@ -65,6 +65,7 @@ class Watched {
   connection: RpcConnection | undefined;
   isDialling = false;
   isLooking = false;
+  /** True once the watchdog has stopped the worker's session from starting runs (see `LoopSignals.shut`). */
   isShut = false;
   dueMs = 0;
   /** The current server, followed by the fallbacks. */

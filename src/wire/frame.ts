@@ -33,7 +33,7 @@ export const kindMax: number = Kind.GOAWAY;
 export const Flag = {
   /** The frame ends with a CRC-32. */
   CRC: 1,
-  /** A receiver that doesn't know the frame's kind skips it. Without this flag, an unknown kind ends the connection. */
+  /** A receiver that doesn't know the frame's kind skips the frame if this flag is set, and disconnects otherwise. */
   IGNORABLE: 2,
 } as const;
 

@@ -50,7 +50,10 @@ export class ArtifactFiles {
   readonly #folder: string;
   readonly #root: string;
   #nextNumber = 1;
-  /** Numbers of the new files for which `settle` has not been called yet, in ascending order. */
+  /**
+   * Numbers of the *unsettled* files, in ascending order. A new file is unsettled until the caller has either added it
+   * to an `ArtifactTable` or abandoned it, and has called `settle`.
+   */
   readonly #unsettled = new Set<number>();
   /** Numbers of the subfolders that existed when `open` was called. */
   #oldFolders: number[] = [];
@@ -78,8 +81,9 @@ export class ArtifactFiles {
     await syncParents(this.#files, this.#root);
     const names = (await this.#files.list(this.#root)).map(({ name }) => name);
     this.#oldFolders = names.filter((name) => folderPattern.test(name)).map(Number);
-    // Ignore the folders of later terms. If this leader has already been replaced, those folders can hold files copied
-    // from the new leader. This leader must not take file numbers from the new leader's range.
+    // Numbering continues after the highest existing folder, but ignores the folders of later terms. Those can exist if
+    // this broker has already lost the leadership and has copied files from the new leader. This broker must not take
+    // file numbers from the new leader's range.
     const end = term === undefined ? Number.POSITIVE_INFINITY : folderNumber((term + 1) * termNumbers);
     const least = folderNumber(Math.max(numberMax, (term ?? 0) * termNumbers));
     const last = this.#oldFolders.reduce((most, each) => (each < end ? Math.max(most, each) : most), least);

@@ -1,7 +1,8 @@
 /**
  * The history of ended runs on disk. Schedulers write ended runs to the topic taskd.history. The broker copies each run
- * from there into a block. A full block becomes a file, which never changes. At startup, the store reads only each
- * file's metadata (`BlockHead`), plus any runs in the topic that are not in a file yet.
+ * from there into a *block*, which holds the runs from one range of the topic's offsets. A full block becomes a file,
+ * which never changes. At startup, the store reads only each file's metadata (`BlockHead`), plus any runs in the topic
+ * that are not in a file yet.
  *
  * ```
  * taskd.history ──▶ open block ──full──▶ full blocks ──written──▶ files ──expired──▶ removed
@@ -69,10 +70,14 @@ export class HistoryStore {
   #pendingTimer: Timer | undefined;
   #full: FullBlock[] = [];
   #open = new BlockBuilder(0);
-  /** A written block whose memory the next block can reuse. */
+  /** A block that has been written to its file. The next block can reuse its memory. */
   #spare: BlockBuilder | undefined;
   /** Blocks that were passed to a search. Their memory must not be reused, because the search could still read it. */
   readonly #searched = new WeakSet<BlockBuilder>();
+  /**
+   * By shard: the latest run in the history. `cause` is the offset of the record that ended the run, in the shard's
+   * log. Runs are ordered by `cause`, and then by their id, `run`.
+   */
   readonly #ends = new Map<number, { cause: number; run: number }>();
   readonly #entry = new Entry();
   #subscription: LogSubscription | undefined;
@@ -129,8 +134,8 @@ export class HistoryStore {
   }
 
   /**
-   * Adds the pending batches to the open block. This work is not done when a batch arrives, because a scheduler in this
-   * process is usually busy at that moment. It is deferred until the scheduler is idle or a query needs the runs.
+   * Adds the pending batches to the open block. A batch is not added as soon as it arrives, because a scheduler in this
+   * process is usually busy at that moment. The batch waits until the scheduler is idle or a query needs the runs.
    * `pendingMax` and `pendingMsMax` limit the delay.
    */
   indexPending(): void {
@@ -304,8 +309,8 @@ export class HistoryStore {
     this.indexPending();
     const isTrimmed = error.code === ErrorCode.OFFSET_OUT_OF_RANGE && logStart > this.#open.end;
     if (isTrimmed && this.#mirror !== undefined) return void this.#skipTo(logStart, this.#mirror);
-    // Runs are missing, unless the store is new and the topic was merely trimmed. A new store simply starts at the
-    // topic's first offset.
+    // Log that runs are missing. The exception is a new store whose topic was trimmed before the first read: that store
+    // simply starts at the topic's first offset.
     if (!isTrimmed || this.#open.end > 0) {
       this.#runtime.logger.error({ reason: error.message }, 'some ended runs are missing from the history');
     }
@@ -410,8 +415,8 @@ export class HistoryStore {
     this.indexPending();
     try {
       await this.#inTurn(async () => {
-        // Skip retention while blocks are missing. It could merge files across a gap, and the merged file would then
-        // supersede the missing blocks on all brokers.
+        // Skip retention while blocks are missing. Retention could merge the files on both sides of a gap. The merged
+        // file's offset range would include the gap, so all brokers would use that file instead of the missing blocks.
         if (this.#gaps.length > 0) return;
         await this.#retention.apply([...this.#files], (old, fresh) => {
           for (const file of old) this.#indexes.forget(file);

@@ -3,8 +3,8 @@
  * frames.
  *
  * Another broker can refuse this broker's connection. If the reason is that this broker's data folder is outdated, this
- * process exits. Other refusals are logged. They end the process only during startup, and only if this broker is still
- * joining or no member of the cluster has accepted it (see replicated-broker.ts).
+ * process exits. Other refusals are logged. They end the process only during startup, and only in two cases: this
+ * broker is still joining the cluster, or no member of the cluster has accepted this broker (see replicated-broker.ts).
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -177,8 +177,9 @@ export class Peers implements LinkHost {
       throw new TaskdError(ErrorCode.DATA_REPLACED, `${text}: ${emptyFolder}`);
     }
     stamps.saw(link.id, sender.stamp);
-    // If this is the sender's first contact as a member, save its stamp before accepting any vote from it. If the
-    // sender later loses its disk, the saved stamp shows that it might have voted. See joining.ts.
+    // A broker's *stamp* is a counter that grows as its data changes (see brokers-file.ts). If this is the sender's
+    // first contact as a member, save its stamp before accepting any vote from it. If the sender later loses its disk,
+    // the saved stamp shows that the sender was a member before, and so might have voted. See joining.ts.
     if (!seen[link.id - 1]) await stamps.save(0);
     // Ignore a late `meet` from an abandoned connection. A newer connection has a higher `peer.id`.
     if (peer.id <= (link.peerId ?? 0)) return;

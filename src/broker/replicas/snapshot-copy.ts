@@ -37,8 +37,8 @@ export class SnapshotCopy {
    * Resolves with the messages that carry the snapshot to a follower. Resolves with none if this snapshot was sent to
    * the follower within `resendMs`, or was replaced while it was being read.
    *
-   * Calls `damaged` if the snapshot can't be read. If that callback returns true, another replica can take over as
-   * leader, and there are no messages either.
+   * Calls `damaged` if the snapshot can't be read. That callback returns true if another replica can take over as
+   * leader. In that case, this method also resolves with no messages.
    */
   async partsFor(follower: number, damaged: (error: TaskdError) => boolean): Promise<Outgoing[]> {
     const { end } = this;

@@ -41,8 +41,9 @@ export class RandomPicker implements Picker {
     const small: number[] = [];
     const large: number[] = [];
     for (let i = 0; i < count; i++) (shares[i]! < 1 ? small : large).push(i);
-    // A column is full if its share is 1. Fill each column below 1 from a column that has a surplus, and make that
-    // column's candidate the alias.
+    // Shares are scaled so that their average is 1, and a column is full if its share is 1. Fill up each column below 1
+    // by taking the difference from a column with a surplus. The candidate of the column that gives becomes the alias
+    // of the column that receives.
     while (small.length > 0 && large.length > 0) {
       const poor = small.pop()!;
       const rich = large.at(-1)!;

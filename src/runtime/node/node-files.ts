@@ -77,7 +77,8 @@ function withoutFirst(chunks: readonly Uint8Array[], skip: number): Uint8Array[]
 }
 
 /**
- * Runs `work`, and reports it to `backgroundReads` as a sync. Background reads are slowed down to avoid delaying it.
+ * Runs `work`, and reports it to `backgroundReads` as a sync. Background reads are then slowed down, so that they don't
+ * delay the sync.
  */
 async function asSync(work: () => Promise<void>): Promise<void> {
   const beganMs = backgroundReads.syncBegan();

@@ -63,7 +63,8 @@ export class PlanReview {
         break;
       }
       this.#unchecked.delete(job);
-      // Also review jobs without a next fire. A clock that was ahead may have made their schedule look finished.
+      // Also review jobs without a next fire. While the clock was ahead, their last fire may have seemed to be in the
+      // past.
       const { nextFireMs: plannedMs = Number.POSITIVE_INFINITY } = job;
       if (!job.isInForce || job.paused || plannedMs <= wallMs + soonMs) continue;
       checked++;
