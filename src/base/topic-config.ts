@@ -5,12 +5,14 @@ import { shown } from './options.js';
 export interface TopicConfig {
   /** Delete a segment when its newest record is older than this. 0: keep records forever. Default: 7 days. */
   readonly retentionMs?: number;
-  /** While a partition is larger than this, delete its oldest segments. 0, the default: no limit. */
+  /**
+   * Delete a partition's oldest segment if the later segments hold at least this many bytes. 0, the default: no limit.
+   */
   readonly retentionBytes?: number;
   /**
    * How long the broker may delay syncing records to disk. With 0, the default, the broker answers a produce request
    * once the records are on disk. Above 0, it answers without waiting for the sync, so a power loss can lose the newest
-   * records. Replicated brokers ignore this setting and always use 0.
+   * records. Replicated brokers always use 0, and refuse requests to set a higher value.
    */
   readonly flushIntervalMs?: number;
   /**

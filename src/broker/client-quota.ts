@@ -1,9 +1,9 @@
 /**
  * Limits the bytes per second of each client, modelled on Kafka's client quotas (KIP-13). If a client exceeds its
- * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. Delays don't slow down
- * a client that sends without waiting for answers. Therefore, once a client would need a delay longer than
- * `throttleMsMax`, its requests are refused with BUSY. The size of a fetch is known only when it is answered, so
- * fetches have extra rules: see `fetch-quota.ts`.
+ * limit, its requests are still served, but the answers are delayed, by at most `throttleMsMax`. Delayed answers don't
+ * slow down a client that sends without waiting for them, so that client gets further and further over its limit. Once
+ * it would need longer than `throttleMsMax` to get back within the limit, its requests are refused with BUSY. The size
+ * of a fetch is known only when it is answered, so fetches have extra rules: see `fetch-quota.ts`.
  *
  * A client is identified by the id in its hello, the first message on a connection. So all connections of a client
  * share one quota. A client may use one second's worth of bytes in a single burst. Callers pass in the current time.

@@ -191,7 +191,7 @@ export class TopicService {
 
   /**
    * Throws if the topic asks for more replicas than there are brokers, or for a flush interval in a replicated cluster.
-   * A lower `replicas` is accepted but ignored: every broker gets a replica.
+   * A topic may ask for fewer replicas than there are brokers, but every broker gets a replica anyway.
    */
   #checkReplicas({ name, replicas, config }: Pick<NewTopic, 'name' | 'replicas' | 'config'>): void {
     const brokers = this.#partitions.replicas;

@@ -150,8 +150,8 @@ export class ClusterNetwork implements ClientNetwork {
   }
 
   callerTo(address: Address): ReturnType<Connections['to']> {
-    // `address` is a scheduler's, but that scheduler might run in the process of a replicated broker. If that process
-    // hangs, the watch resets the connection, so that the call can be retried.
+    // The scheduler at `address` might share its process with a replicated broker. `LeadingBroker.watch` detects if
+    // such a process hangs, and resets the connection, so that the call can be retried.
     this.#leading.watch();
     return this.#connections.to(address);
   }

@@ -162,7 +162,8 @@ export class TopicProducer {
    */
   room(): Promise<void> {
     // Records that wait for a lookup aren't in the buffer yet, so `#producer.room()` doesn't count them. Wait if they
-    // take up half of `pendingBytesMax`, so that one more record of the maximum size always fits.
+    // would fill the buffer, or take up half of `pendingBytesMax`. The other half leaves room for one more record of
+    // the maximum size.
     if (this.#pendingBytes >= Math.min(this.#settings.bufferBytesMax, pendingBytesMax / 2)) {
       const waiting = [...this.#targets.values(), ...this.#levels.values()].filter(
         ({ pending }) => pending !== undefined,
@@ -184,8 +185,8 @@ export class TopicProducer {
     await this.#producer.flush();
     if (this.#delayed.size === 0) return;
     await Promise.allSettled(this.#delayed);
-    // The promises that `send` returned settle a few microtasks after those in `#delayed`. Wait for that, so that their
-    // callbacks run before `flush` resolves.
+    // The promises that `send` returned settle a few microtasks after those in `#delayed`. Wait until the end of the
+    // event loop turn, so that callbacks on the promises from `send` run before `flush` resolves.
     await new Promise<void>((resolve) => this.#network.runtime.clock.defer(resolve));
   }
 
@@ -285,7 +286,7 @@ export class TopicProducer {
   /**
    * Stores a record in a delay level. The level is chosen from our estimate of the broker's time. If a clock has
    * jumped, the estimate is wrong, and the broker may reject the record with INVALID. This method then refreshes the
-   * estimate, and retries once if it has changed by at least `clockChangeMs`.
+   * estimate, and retries once if the estimate has changed by at least `clockChangeMs`.
    */
   async #delay(
     target: { readonly topicId: number; readonly partition: number },

@@ -13,8 +13,9 @@ export interface CommittedBatch {
 /** Callbacks of a reader. They are called in log order, and never from within a call of `read` or `poke`. */
 export interface LogReader {
   /**
-   * True if the `batch` callback can take long. A log in the same process then calls it in a later turn of the event
-   * loop, so that it doesn't delay the log's next write. Small numbers of new records are still delivered immediately.
+   * True if the `batch` callback can take long. A log in the same process then delivers new records in a later turn of
+   * the event loop, so that the callback doesn't delay the log's next write. If there are only a few new records, they
+   * are still delivered immediately.
    */
   readonly isSlow?: boolean;
   batch(batch: CommittedBatch): void;
@@ -24,7 +25,7 @@ export interface LogReader {
    * not called for it.
    *
    * An accepted batch is known to be committed once a later batch is delivered, or `caughtUp` reports a higher offset.
-   * If a crash loses the batch, it also loses everything that was appended later.
+   * If the batch is lost in a crash, everything that was appended after it is lost too.
    */
   preview?(batch: CommittedBatch): boolean;
   /**
@@ -64,9 +65,9 @@ export interface TaskLog {
    * Retries reuse the same sequence numbers, so no record is appended twice. Rejects with OUTCOME_UNKNOWN if the
    * outcome is still unknown at the delivery timeout. Any other `TaskdError` means that no record was appended.
    *
-   * `sources` are the logs from which the records were derived, by default this log. The append rejects with
-   * DATA_REPLACED if a source was replaced by an older copy that lacks records which were already read. If a source has
-   * several open readers, only the records read by the reader that was opened first count.
+   * `sources` are the logs that the caller read to decide on these records. The default is this log. The append rejects
+   * with DATA_REPLACED if a source has been restored from an older copy, and now lacks records that the caller has
+   * read. If a source has several open readers, this check uses only the reader that was opened first.
    */
   append(
     records: readonly NewRecord[],
@@ -84,8 +85,9 @@ export interface TaskLog {
    */
   offsetAt(timeMs: number): Promise<number>;
   /**
-   * Deletes the records below `offset`, which must be the start of a batch. A reader of this object must already have
-   * reached that batch. Durable when it resolves. Does nothing if the records are already deleted.
+   * Deletes the records below `offset`, which must be the start of a batch. A reader opened with this object's `read`
+   * must already have reached that batch. The deletion is durable when the promise resolves. Does nothing if the
+   * records are already deleted.
    */
   trimBefore(offset: number): Promise<void>;
 }

@@ -1,7 +1,8 @@
 /**
- * Reads one partition and passes its batches to the callbacks of a `LogReader`. It fetches without waiting until it
- * reaches the end of the log. After that, it joins the long poll that all readers share per broker (see fetches.ts). In
- * parallel, it asks Kafka for the end offset (see offsets.ts), so that it can report `caughtUp`.
+ * Reads one partition and passes its batches to the callbacks of a `LogReader`. Until it reaches the end of the log, it
+ * sends its own fetches, which Kafka answers immediately. After that, it uses a long poll: there is one per Kafka
+ * broker, shared by all readers (see fetches.ts). In parallel, it asks Kafka for the end offset (see offsets.ts), so
+ * that it can report `caughtUp`.
  *
  * After a failure or a leader change, it first verifies that Kafka still has the last batch that was read.
  */
@@ -11,7 +12,7 @@ import type { KafkaPartition } from './brokers.js';
 import type { Fetched } from './fetches.js';
 import type { KafkaClient } from './kafka-client.js';
 
-/** Minimum time between two checks of the end offset. Without it, a busy shard would check continuously. */
+/** Minimum time between two requests for the end offset. Without this pause, a busy shard would check continuously. */
 const checkGapMs = 10;
 
 export class KafkaLogReader implements LogSubscription {

@@ -2,7 +2,10 @@ import { FileError, type Files } from '../runtime/files.js';
 import type { Random } from '../runtime/random.js';
 
 const stepBytes = 1024 * 1024;
-/** `grow` writes a different number into each block of this size. ZFS could otherwise deduplicate the blocks. */
+/**
+ * `grow` writes a different number into each block of this size. Otherwise the same random bytes would repeat
+ * throughout the file, and ZFS could deduplicate them.
+ */
 const blockBytes = 4 * 1024;
 /** Number of leading bytes that `find` reads to detect a zero-filled file. */
 const sampleBytes = 64;

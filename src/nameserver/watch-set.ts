@@ -10,10 +10,10 @@
  * changes.
  *
  * This node's *view* is what it knows about the registry. The view can lack live instances, for example just after
- * startup or during a network partition. It is then *incomplete*, and each event says so. A client doesn't
- * remove an instance just because an incomplete list lacks it. If an instance disappears from an incomplete view, its
- * removal is sent only if a tombstone shows that it has ended. Once the view is complete, the whole list is sent again
- * to each watcher that got an incomplete list, or from which a removal was withheld.
+ * startup or during a network partition. It is then *incomplete*, and each event says so. A client doesn't remove an
+ * instance just because an incomplete list lacks it. If an instance disappears from an incomplete view, its removal is
+ * sent only if there is a *tombstone*: a record that the instance has ended. Once the view is complete, a watcher gets
+ * the whole list again if its last list was incomplete, or if a removal was withheld from it for lack of a tombstone.
  */
 import type { taskd } from '../wire/generated/messages.js';
 import type { Catalog, ServedInstance } from './catalog.js';
@@ -31,8 +31,8 @@ export { type PushEvent, Watcher, type WatchTarget } from './watcher.js';
 const eventBytesAim = 256 * 1_024;
 const eventInstancesMax = 2_000;
 /**
- * Maximum number of instances that are read in one flush, so that long lists don't block the event loop. The remaining
- * events wait for the next flush.
+ * Maximum number of instances that are read in one *flush* (a call of `flush`, which sends the pending events), so that
+ * long lists don't block the event loop. The remaining events wait for the next flush.
  */
 const flushInstancesMax = 10_000;
 
@@ -44,6 +44,7 @@ export interface WatchedView {
   isProtected(namespace: string, group: string, service: string): boolean;
 }
 
+/** The state of one instance, as read during a flush. `instance` is undefined if the view lacks the instance. */
 interface Read {
   readonly instance: ServedInstance | undefined;
   readonly message: taskd.Instance.$Properties | undefined;
@@ -64,6 +65,7 @@ interface Chunk {
   readonly from: number;
   readonly to: number;
   readonly event: taskd.WatchEvent.$Properties;
+  /** The instances in the event. `isShown` is true if an instance was added or changed, and false if it was removed. */
   readonly entries: readonly (readonly [name: string, isShown: boolean])[];
   /** True if a removal was left out of the event, because the instance might still be alive. */
   readonly needsCompleteList: boolean;
@@ -81,8 +83,9 @@ export class WatchSet {
   /** Watchers that have pending events and aren't blocked. A watcher is blocked while its client can't take events. */
   readonly #dirty = new Set<Watcher>();
   /**
-   * Watchers whose clients are ahead of this node. Such a client has seen log positions that this node hasn't reached
-   * yet, for example at another name server.
+   * Watchers whose clients are ahead of this node. Such a client has seen changes that this node hasn't received yet,
+   * for example through a watch at another name server. The client reports how far it has seen each name server's
+   * change log: these are its *log positions*.
    */
   readonly #uncovered = new Set<Watcher>();
   /**
@@ -315,8 +318,8 @@ export class WatchSet {
     watcher.isListStarted = true;
     const readCount = listing.length - rest;
     listing.length = rest;
-    // The whole list counts as incomplete if, while any part is sent, the view is incomplete or this node hasn't
-    // reached the client's log positions.
+    // If the view is incomplete, or this node hasn't reached the client's log positions, this part might lack
+    // instances. One such part makes the whole list incomplete.
     if (!this.#state.isComplete || watcher.isBehind) watcher.needsCompleteList = true;
     if (rest === 0) watcher.listing = undefined;
     return readCount;
@@ -427,7 +430,10 @@ export class WatchSet {
   }
 }
 
-/** Returns the message with the state of the view. From it, the client learns how reliable an answer is. */
+/**
+ * Returns the message with the state of the view. It tells the client how reliable an answer is, for example whether
+ * instances might be missing.
+ */
 export function stateMessage(
   state: RegistryViewState,
   isBehind: boolean,

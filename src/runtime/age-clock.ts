@@ -14,7 +14,8 @@ export const heldAfterStartMs: number = hourMs;
 /**
  * Decides whether data is old enough to delete. A wall clock that is set too far ahead makes all data look old.
  * Deletion is therefore suspended after startup and after each forward jump, giving an operator or NTP time to correct
- * the clock. For data whose retention period is shorter than the suspension, deletion resumes after that period.
+ * the clock. The suspension never lasts longer than the data's retention period. For example, data that is kept for 10
+ * minutes can be deleted again 10 minutes after a jump.
  */
 export class AgeClock {
   readonly #clock: Clock;

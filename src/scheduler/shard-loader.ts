@@ -67,8 +67,9 @@ export async function loadCheckpoint(
   try {
     for (let to = await log.offsetAt(Number.MAX_SAFE_INTEGER); to > start; to -= searchOffsets) {
       for (const checkpoint of await checkpointsIn(read, Math.max(start, to - searchOffsets), to)) {
-        // Skip a checkpoint if records that must be replayed after it (from `asOf` on) have been trimmed. Such a
-        // checkpoint can exist if a previous owner's write reached the log late.
+        // A checkpoint holds the state up to the offset `asOf`, and the records from there on must be replayed. Skip
+        // the checkpoint if some of those records have been trimmed. This can happen if a previous owner's checkpoint
+        // reached the log late.
         const bytes = checkpoint.asOf < start ? undefined : await joinedPieces(read, checkpoint);
         if (bytes !== undefined) return load(core, bytes, clock);
       }

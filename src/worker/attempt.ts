@@ -36,7 +36,7 @@ function relatedOf(
 
 /**
  * One attempt in this worker: its lease, its processor and its arguments. Its `signal` is created on first use, because
- * creating an AbortController costs as much time as all of the worker's other work for a run.
+ * creating an AbortController takes as long as all the other work that the worker does for a run.
  */
 export class Attempt extends HeldLease {
   readonly attempt: number;
@@ -75,7 +75,7 @@ export class Attempt extends HeldLease {
   /**
    * Copies `dispatch.arguments`, which may point into a reused receive buffer. If `sink` is omitted, log lines are
    * dropped. `codec` decodes the results of upstream jobs (`after`). If the processor runs in its own thread or
-   * process, the results are decoded there instead.
+   * process, that thread or process decodes these results instead.
    */
   constructor(
     dispatch: taskd.Dispatch,

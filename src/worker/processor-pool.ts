@@ -79,8 +79,8 @@ interface Host {
   /** Why the thread or process was killed, or undefined if it wasn't. */
   killedFor: StopCause | undefined;
   /**
-   * True if SIGTERM or SIGINT ended the process before it could install its handlers. The process never received the
-   * run, so the pool passes the run to another process.
+   * True if SIGTERM or SIGINT ended the process during its startup, before it had installed its signal handlers. The
+   * process never received the run, so the pool passes the run to another process.
    */
   wasInterrupted: boolean;
 }
@@ -97,8 +97,9 @@ function hostScript(): URL {
 export class ProcessorPool implements BytesProcessor<Uint8Array> {
   readonly bytes = true;
   /**
-   * One slot for each thread or process that the pool may start. A run that waits for one of these slots doesn't occupy
-   * one of the worker's slots.
+   * One slot for each thread or process that the pool may start. These slots are separate from the worker's own slots,
+   * which limit its runs across all processors. While a run waits for a slot of the pool, it occupies no slot of the
+   * worker.
    */
   readonly slots: Slots;
   readonly #clock: Clock;
@@ -161,7 +162,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
         };
         host.script.post({ kind: 'run', arguments: args, context: info, deadline, span } satisfies HostMessage);
       });
-      // Kill the process of a stopped run, so that the programs that it has started end too.
+      // If the run was stopped, kill its process. This also ends any child processes that the processor has started.
       if (signal.aborted && this.#runIn === 'process') host.script.kill();
       else if (this.#hosts.has(host)) this.#idle.add(host);
       if (!(report.result instanceof Uint8Array)) throw new ReportedFailure(report, thrown);

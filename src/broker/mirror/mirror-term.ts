@@ -1,7 +1,8 @@
 /**
  * Keeps artifacts and history files in sync across the brokers while this broker is the leader. There is one `Repair`
  * for each broker and kind of file. A repair runs *passes*: each pass compares the broker's files with the expected
- * set, and fixes any differences. Each repair has its own loop, so a slow broker delays no other.
+ * set, and fixes any differences. Each repair has its own loop, so a slow broker doesn't delay the repairs of other
+ * brokers.
  */
 import type { Runtime } from '../../runtime/runtime.js';
 import { copyMirrorFiles, mirrorStatus } from '../../wire/methods.js';
@@ -97,6 +98,7 @@ export interface MirrorParts {
   readonly downloads: Downloads;
 }
 
+/** Owns the repairs that this broker runs during one term as the leader. */
 export class MirrorTerm implements MirrorParts {
   readonly runtime: Runtime;
   readonly selfId: number;
@@ -118,7 +120,10 @@ export class MirrorTerm implements MirrorParts {
     this.lifetime = new Lifetime(runtime.clock);
   }
 
-  /** The number of missing files. For each kind of file, only the broker that lacks the most is counted. */
+  /**
+   * The number of missing files: the most artifacts that any one broker lacks, plus the most history files that any one
+   * broker lacks.
+   */
   get missing(): number {
     return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(({ missing }) => missing)), 0);
   }
@@ -135,7 +140,10 @@ export class MirrorTerm implements MirrorParts {
     return repairs;
   }
 
-  /** Makes a broker download files in the background. Returns how many of them it could not get. */
+  /**
+   * Makes a broker download files in the background. If `peer` is undefined, this broker downloads them. Returns the
+   * number of files that could not be downloaded.
+   */
   async copyTo(peer: MirrorPeer | undefined, names: string[]): Promise<number> {
     if (peer === undefined) return (await this.downloads.copy(this.lifetime, names, { isBackground: true })).length;
     return (await this.lifetime.wait(peer.caller.call(copyMirrorFiles, { term: this.term, names }))).message.lacking;

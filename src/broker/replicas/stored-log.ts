@@ -19,8 +19,9 @@ export async function batchStart(log: PartitionLog, offset: number): Promise<num
 }
 
 /**
- * Reads the start and the entries of a log for Raft. Below the recovery point, it reads only a few batches per term, so
- * one entry can cover several batches of the same term. Rejects with DATA_LOSS if a batch that it reads is damaged.
+ * Reads the start and the entries of a log for Raft. Normally, one entry is one batch. But below the recovery point,
+ * this function reads only a few batches per term, and one entry can stand for several batches of the same term.
+ * Rejects with DATA_LOSS if a batch that it reads is damaged.
  */
 export async function readStored(
   members: Members,

@@ -38,8 +38,9 @@ export interface HttpFailure {
  * The server's proxy for an *HTTP worker*, which is an external program that takes runs over HTTP. The proxy runs a
  * `WorkerDriver` on that program's behalf. The driver's processors just wait for the HTTP worker's reports.
  *
- * The driver starts runs only while the HTTP worker is polling, which means that a call of `take` is pending. Until a
- * run starts, it has not used an attempt. So it can still be reassigned, even if it allows only one attempt.
+ * The driver starts runs only while the HTTP worker is polling, which means that a call of `take` is pending. A run
+ * that hasn't started has not used an attempt. So if the HTTP worker stops polling, the run can still go to another
+ * worker, even if the run allows only one attempt.
  *
  * The states of a run:
  *
@@ -77,9 +78,9 @@ export class HttpWorker {
    * Resolves with new runs as soon as any are available. Resolves with an empty list if `waitMs` elapses, the client
    * disconnects (the signal `gone`), or a newer poll replaces this one.
    *
-   * `running` lists the lease tokens of the runs that the worker is still executing. Each run that an earlier poll
-   * returned must be in this list, or have been reported. Otherwise the run counts as lost: the worker never received
-   * the run, or has forgotten it.
+   * `running` lists the lease tokens of the runs that the worker is still executing. If an earlier poll returned a run
+   * that is neither in this list nor reported, that run counts as lost: the worker never received the run, or has
+   * forgotten it.
    */
   async take(running: ReadonlySet<number>, waitMs: number, gone: AbortSignal): Promise<readonly HttpRun[]> {
     for (const [token, run] of this.#runs) {

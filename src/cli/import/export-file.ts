@@ -7,8 +7,8 @@ import { readXml, type XmlElement } from './xml.js';
 
 export const dumpBytesMax: number = 256 * 1024 * 1024;
 /**
- * Maximum size of a JSON or XML export. It is lower than the limit for SQL dumps, because these exports contain no
- * execution logs, and need much more memory to parse.
+ * Maximum size of a JSON or XML export. It is lower than the limit for SQL dumps. A dump can be large because it
+ * includes execution logs, which JSON and XML exports don't. Parsing JSON or XML also needs much more memory.
  */
 export const documentBytesMax: number = 16 * 1024 * 1024;
 

@@ -55,7 +55,7 @@ const stopGraceMs = 10_000;
  * by that delay.
  */
 const blockedMs = 100;
-/** How often one handler call can get extra time because the event loop was blocked. */
+/** Maximum number of times that a handler call's timeout is extended because the event loop was blocked. */
 const extensionsMax = 10;
 /** A handler that runs longer than this is reported once. */
 const slowMs = 60_000;
@@ -153,8 +153,8 @@ export class HandlerRunner {
   }
 
   /**
-   * Cancels the handler timeout until `begin` is called. Used with `for await`, so that the timeout doesn't run until
-   * the program's loop takes the record.
+   * Cancels the handler timeout. `begin` starts it again. Used when the program reads records with `for await`: the
+   * time until its loop takes a record must not count towards the timeout.
    */
   hold(handling: Handling): void {
     handling.startedMs = Number.POSITIVE_INFINITY;
@@ -167,7 +167,9 @@ export class HandlerRunner {
     this.#limit(handling, this.#handlerTimeoutMs);
   }
 
-  /** Handles the partition's next record in isolation. `CrashGuard` uses this to find a record that causes crashes. */
+  /**
+   * Starts a handler for only the partition's next record. `CrashGuard` uses this to find a record that causes crashes.
+   */
   startOne(work: PartitionWork<ConsumerRecord>): void {
     const tasks = this.#queue.nextOf(work);
     if (tasks.length > 0) this.#start(tasks, this.#runtime.clock.monotonicMs());
@@ -263,6 +265,10 @@ export class HandlerRunner {
     return true;
   }
 
+  /**
+   * Deals with the failed records of a handler call. Each entry of `moves` has a record and its `Ruling`: retry it, or
+   * make it a dead letter. Without `storeFailed`, stops handling the partition and reports the first failure instead.
+   */
   #move(handling: Handling, moves: readonly [ConsumerRecord, Ruling][], thrown: unknown): void {
     this.failedTotal += moves.length;
     if (this.#inPlace !== undefined) this.#queue.block(handling.tasks[0]!);
@@ -319,7 +325,8 @@ export class HandlerRunner {
   #park(handling: Handling, inPlace: InPlaceRetries, next: NextAttempt): void {
     const task = handling.tasks[0]!;
     if (task.work.isStopped) {
-      // The partition is being released, so don't wait for the retry. Its next consumer will read this record again.
+      // The partition is being released, so don't wait for the retry. The partition's next consumer will read this
+      // record again.
       this.#queue.drop(task.work);
       this.#finish(handling, false);
       return;

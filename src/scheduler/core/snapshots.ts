@@ -1,5 +1,6 @@
 import type { taskd } from '../../wire/generated/messages.js';
 
+/** A read-only copy of a run's state, used to answer queries. */
 export interface RunSnapshot {
   readonly run: number;
   readonly appId: number;
@@ -7,12 +8,13 @@ export interface RunSnapshot {
   readonly job: string;
   readonly processor: string;
   readonly state: taskd.RunState;
-  /** Number of the current or last try, from 1. 0 before the first try. */
+  /** Number of the current or last attempt. The first attempt is 1. Before that attempt, the value is 0. */
   readonly attempt: number;
   readonly attemptsMax: number;
   /** Empty if the run has the default delays. */
   readonly delaysMs: readonly number[];
   readonly timeoutMs: number;
+  /** Number of leases that the run has lost. */
   readonly lost: number;
   readonly dueMs: number;
   readonly createdMs: number;
@@ -46,7 +48,7 @@ export interface JobSnapshot {
   readonly name: string;
   /** Offset of the JobPut that created the job. */
   readonly generation: number;
-  /** Offset of the JobPut in force. */
+  /** Offset of the JobPut that has the job's current definition. */
   readonly version: number;
   readonly processor: string;
   readonly arguments: Uint8Array;
