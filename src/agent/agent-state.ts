@@ -16,8 +16,9 @@ import { readFile, replaceFile, syncParents } from '../runtime/whole-file.js';
 
 const format = 1;
 /**
- * `outbox` may list this many sources, plus twice the number that a save changes. If it lists more, that save rewrites
- * `sources`, which makes `outbox` short again.
+ * Limits the size of `outbox`, which lists every source that has changed since `sources` was written. If that list is
+ * longer than this number plus twice the number of changes in the current save, the save rewrites `sources`. The list
+ * then starts empty again.
  */
 const idleChangesMax = 200;
 
@@ -73,8 +74,8 @@ export class AgentState {
 
   /**
    * Saves the changed sources, and replaces the previously saved batches. `changes` is keyed by source number, and
-   * `undefined` removes a source. Its objects are not copied, so don't modify them afterwards. If the call rejects,
-   * repeat it.
+   * `undefined` removes a source. The objects in `changes` are not copied, so don't modify them afterwards. If the call
+   * rejects, repeat it.
    */
   async save(
     beginning: Beginning,
@@ -82,8 +83,8 @@ export class AgentState {
     batches: readonly OutgoingBatch[],
   ): Promise<void> {
     // Once `sources` is rewritten, a restart ignores the old `outbox` and its batches. That is safe only if the broker
-    // has stored those batches. The agent saves changes only after the broker has stored them, so rewrite `sources`
-    // only in a save that has changes.
+    // has stored those batches. The agent passes new changes only after the broker has stored the previous batches. So
+    // if `changes` is not empty, it is safe to rewrite `sources`.
     const isOutdated = changes.size > 0 && this.#changed.size > idleChangesMax + 2 * changes.size;
     if (this.#generation === 0 || isOutdated) {
       await this.#write('sources', {

@@ -8,9 +8,9 @@ const viewBytesMin = 32 * 1024;
  * responses reference the slabs without copying. If a client stops reading, its unsent responses keep those slabs in
  * memory, even after the log has dropped them. Above the limit, fetches are served from files instead.
  *
- * Connections don't report when bytes have been sent, so the count of bytes lent to a peer can be too high. When the
- * limit seems to be reached, `lend` lowers each peer's count to at most the size of that peer's send queue, and then
- * checks the limit again.
+ * Bytes that are queued for a peer count as *lent* to that peer. Connections don't report when bytes have been sent, so
+ * this count can be too high. When the limit seems to be reached, `lend` lowers each peer's count to at most the size
+ * of that peer's send queue, and then checks the limit again.
  */
 export class LentBytes {
   readonly #bytesMax: number;

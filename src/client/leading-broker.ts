@@ -7,8 +7,8 @@
  *
  * A search begins when a call fails, or when a broker is *silent*: it has pending calls but sends nothing. If that
  * broker stays silent and another broker is the leader, the connections to the silent broker are reset. All calls on
- * these connections then fail, and their callers retry. That also applies to calls to a scheduler that runs in the
- * silent broker's process.
+ * these connections then fail, and their callers retry. If a scheduler runs in the silent broker's process, calls to
+ * that scheduler fail in the same way.
  */
 import { ErrorCode, isTaskdError, mayRepeat, Retry, TaskdError } from '../base/errors.js';
 import { type Instance, listedBrokers } from '../discovery/instance.js';
@@ -22,8 +22,8 @@ const roundMs = 20;
 /** Maximum pause between rounds of probes. */
 const roundMsMax = 500;
 /**
- * The pause between rounds is the duration of the search so far, divided by this number. A long search probably means
- * that most brokers are down, and then frequent probes don't help.
+ * The pause between rounds is the duration of the search so far, divided by this number. For example, after 5 s the
+ * pause is 200 ms. A long search probably means that most brokers are down, and then frequent probes don't help.
  */
 const searchMsPerRoundMs = 25;
 /** Interval between checks for silent brokers. */
@@ -47,7 +47,10 @@ interface Member {
   probe: Promise<void> | undefined;
   /** The error of the last probe in the current search. */
   problem: TaskdError | undefined;
-  /** How often data had arrived from this broker at the last check. Undefined if no call was pending then. */
+  /**
+   * The total number of socket reads from this broker, as of the last check. If the next check finds the same number,
+   * the broker was silent. Undefined if no call was pending at the last check.
+   */
   reads: number | undefined;
   /** Number of consecutive `watchMs` intervals in which calls were pending and the broker sent nothing. */
   silent: number;
@@ -194,13 +197,14 @@ export class LeadingBroker {
     member.problem = error;
     // A leader that is only busy or slow stays in use.
     if (member === this.#leader && !isTaskdError(error, ErrorCode.BUSY, ErrorCode.DEADLINE)) this.#leader = undefined;
-    // A permanent error ends the search only if most brokers return one, because then this client is misconfigured. If
-    // only one broker returns it, the fault might be that broker's, for example a wrong certificate.
+    // End the search if most brokers have returned a permanent error, because then this client is misconfigured. A
+    // permanent error from a single broker isn't enough: that broker might be at fault, for example with a wrong
+    // certificate.
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
     const hinted = this.#members.find(({ address }) => formatAddress(address) === error.hint);
-    // A NOT_LEADER error names the leader in its hint. If it names none, or not the leader that we know, our leader
-    // might be hung, so start a search.
+    // A NOT_LEADER error names the leader in its hint. If the hint is empty or names a broker other than `#leader`,
+    // then `#leader` might be hung, so start a search.
     if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))
       this.check();
     if (isFirst && this.#round !== undefined && hinted !== undefined && hinted !== member) this.#probe(hinted);

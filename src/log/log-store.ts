@@ -44,8 +44,8 @@ export interface LogStoreOptions {
   /** If set, the store watches the free disk space and keeps a reserve. */
   readonly space?: SpaceOptions;
   /**
-   * Memory limit for recently appended batches. It applies separately to all users' topics (default 128 MiB) and to all
-   * internal topics (default 24 MiB).
+   * Memory limit for recently appended batches. All users' topics share one cache (default 128 MiB), and all internal
+   * topics share another (default 24 MiB). If set, this value is the limit of each cache.
    */
   readonly tailCacheBytesMax?: number;
 }
@@ -153,8 +153,8 @@ export class LogStore {
   }
 
   /**
-   * Opens a data folder, or creates it if it is missing. Checks or writes the file `meta`. Then reads the state journal
-   * (see state-journal.ts), and writes and syncs a new generation of it.
+   * Opens a data folder, or creates it if it is missing. Checks or writes the file `meta`. Then reads the state
+   * journal, and rewrites and syncs it as a new generation (see state-journal.ts).
    *
    * If any step fails, an existing folder is unchanged, and the promise rejects with a `TaskdError` that says what is
    * wrong and what to do:
@@ -346,8 +346,8 @@ export class LogStore {
     const state = { ...(await this.#newState(topicId, partition, random.u32(), logStart)), ...fields };
     const path = `${this.#folder}/${replicaFolder(state)}`;
     if (!(await files.exists(`${this.#folder}/meta`))) {
-      // Fail instead of recreating the folder. Records written to a new folder would be missing once taskd is restarted
-      // on the original folder.
+      // The data folder is gone. Don't create a new one at the same path: when taskd is restarted on the original
+      // folder, it would not find the records that went to the new one.
       throw storageFailed(`${this.#folder} was moved or deleted`, 'put it back, and restart taskd');
     }
     try {

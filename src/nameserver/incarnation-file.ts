@@ -84,7 +84,7 @@ export class IncarnationFile {
     } finally {
       await handle.close();
     }
-    // Also sync the folder while no incarnation is stored yet, even if the file already existed. An earlier, failed
+    // When storing the first incarnation, sync the folder too, even if the file already existed. An earlier, failed
     // write might have created the file without syncing its directory entry.
     if (this.#newest === 0) await this.#files.syncFolder(this.#folder);
     this.#slot = slot;

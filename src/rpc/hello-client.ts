@@ -115,7 +115,7 @@ export class HelloClient extends Handler {
   #refuse(error: Error): void {
     if (this.#state !== 'waiting') return;
     this.#state = 'refused';
-    // Don't wait for the server's FIN. A server that refuses a hello waits for ours before it sends its own.
+    // Close our side first. After refusing a hello, a server sends its FIN only once it has received ours.
     this.channel.close('end', error.message);
     this.#events.refused(error);
   }

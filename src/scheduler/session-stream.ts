@@ -7,8 +7,9 @@ type Push = taskd.SessionPush.$Properties;
 type Stream = ServerStream<Push>;
 
 /**
- * Limit on the total size of the dispatches in one push, including their runs' arguments. A push is one frame of the
- * stream, and is encoded in the frame's meta section. This limit is well below the size limit of that section.
+ * A *push* is one frame of the stream, and a *dispatch* hands one run to the worker. This is the limit on the total
+ * size of the dispatches in one push, including their runs' arguments. It is well below the size limit of a frame's
+ * meta (its Protobuf message), where the dispatches are encoded.
  */
 const pushBytesMax = 256 * 1_024;
 const pushCountMax = 4_096;
@@ -198,7 +199,7 @@ export class SessionStream {
     this.#stream.end();
   }
 
-  /** Call this when the session's stream has closed, even if its connection is still open. Ends the session. */
+  /** Ends the session. Call this when the stream has closed, whether or not the underlying connection is still open. */
   closed(): void {
     this.#isOver = true;
     this.#failCalls(new TaskdError(ErrorCode.CANCELLED, 'the session has ended'));

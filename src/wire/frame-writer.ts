@@ -1,7 +1,8 @@
 /**
- * Encodes frames into a large buffer, the slab. Its bytes are then sent without another copy. A frame consists of a
- * header, a Protobuf message (the *meta*) and a payload. The meta is encoded directly into the slab, and the header is
- * filled in afterwards. Small payloads are copied into the slab. Large payloads are sent from their own buffers.
+ * Encodes frames into a large buffer, the slab. The slab's bytes are then sent without another copy. A frame consists
+ * of a header, a Protobuf message (the *meta*) and a payload. The meta is encoded directly into the slab, and the
+ * header is filled in afterwards. Small payloads are copied into the slab. Large payloads are sent from their own
+ * buffers.
  *
  * Bytes that `take` has returned are never overwritten. The next frames are written after them. When the slab is nearly
  * full, the writer allocates a new one.
@@ -21,8 +22,8 @@ const slabBytesMin = 512;
 /** Maximum size of a new slab. */
 const slabBytesMax = 64 * 1024;
 /**
- * Within those limits, a new slab is this many times as large as the data written to the slab in the last event-loop
- * turn. So an idle connection needs little memory, and a busy connection rarely allocates.
+ * The size of a new slab is this factor times the bytes written to the slab in the last event-loop turn, clamped to
+ * `slabBytesMin`..`slabBytesMax`. So an idle connection needs little memory, and a busy connection rarely allocates.
  */
 const slabTurns = 16;
 /** Payloads up to this size are copied, which is cheaper than sending a separate chunk. */
@@ -46,7 +47,10 @@ export class OutboundFrame {
   codec: Codec<unknown> | undefined;
   /** The message for `codec` to encode, or an `Encoded` object with bytes that are already encoded. */
   message: unknown;
-  /** With `Flag.CRC`, must not contain file regions. The writer doesn't read files, so it couldn't checksum them. */
+  /**
+   * The bytes that follow the meta. If `Flag.CRC` is set, the payload must not contain file regions. The writer doesn't
+   * read files, so it couldn't checksum them.
+   */
   payload: readonly Piece[] | undefined;
   /** Appended to the meta as the field `credit`, unless it is 0. */
   credit = 0;

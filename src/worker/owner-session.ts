@@ -63,12 +63,15 @@ export interface SessionEvents {
   pushed(push: taskd.SessionPush, location: AppLocation): void;
   /**
    * The owner has answered the claim, so the session can get runs. `gone` lists the running attempts whose leases this
-   * worker has lost.
+   * worker has lost. `takesArtifacts` is true if the owner accepts reports whose result is stored as an artifact.
    */
   claimed(gone: readonly Attempt[], takesArtifacts: boolean): void;
   /** The broker was restored from an older copy of its data, and the leases of `attempts` no longer exist. */
   replaced(attempts: readonly Attempt[]): void;
-  /** The worker may now be able to start runs or send messages. */
+  /**
+   * Called when a session has opened or a ping was answered. The worker should check whether it can now start runs or
+   * send messages.
+   */
   changed(): void;
   /** Called for each ping reply, with the extra shards in which the app has runs. */
   extraShards(shards: readonly number[]): void;
@@ -172,8 +175,9 @@ export class OwnerSession {
   }
 
   /**
-   * If `isResting` is true, closes this shard's session, and doesn't reconnect until `rest(false)` is called. Call
-   * this before `tick`.
+   * If `isResting` is true, closes this shard's session, and doesn't reconnect until `rest(false)` is called. The
+   * worker uses this to leave an extra shard of a split app once that shard has no more runs for it. Call this before
+   * `tick`.
    */
   rest(isResting: boolean): void {
     this.#isResting = isResting;
@@ -232,8 +236,8 @@ export class OwnerSession {
 
   #connectLater(error: unknown): void {
     if (this.#isClosed || this.#isResting || this.#retry !== undefined) return;
-    // If the worker has never had a session, authentication errors are fatal. A server whose identity can't be verified
-    // causes such an error too. In that case, the connection string is probably wrong.
+    // If the worker has never had a session, authentication errors are fatal. That includes a failure to verify the
+    // server's identity, which on a first connection probably means that the connection string is wrong.
     const failsStart = isTaskdError(error, ErrorCode.FORBIDDEN, ErrorCode.UNAUTHENTICATED);
     if (failsStart && !this.#hasHadSession && this.#events.refused !== undefined) {
       this.#events.refused(error);

@@ -87,7 +87,10 @@ export class ArtifactStore {
     this.uploads = new Uploads(runtime, folder);
   }
 
-  /** Opens the store. Returns a function that says whether a file number was in use when the store was opened. */
+  /**
+   * Opens the store. Each artifact's file has a unique number (`ArtifactFile.number`). The returned function tests
+   * whether any artifact had the given file number when the store was opened.
+   */
   async open(mirrorTerm?: MirrorTerm): Promise<(number: number) => boolean> {
     await this.log.load();
     const numbers = new Float64Array(this.count);
@@ -121,8 +124,8 @@ export class ArtifactStore {
   }
 
   /**
-   * Returns the indexes of the digests for which the app has no artifact. Renews the leases of the artifacts that it
-   * has.
+   * `digests` is a list of digests, concatenated. Returns the indexes of those for which the app has no artifact.
+   * Renews the leases of all the others.
    */
   async findMissing(app: string, digests: Uint8Array, keepMs: number): Promise<number[]> {
     const missing = this.#renewAll(app, digests, keepMs);
@@ -182,7 +185,8 @@ export class ArtifactStore {
       // If replication is slow, answer that all bytes are stored but that the artifact is not complete yet. The client
       // then polls by sending an empty last part.
       if (!(await this.mirror.awaitBriefly(adding))) return size;
-      // Renew the lease, because another client may have completed the upload with a shorter lease.
+      // Renew the lease, because another client may have completed the upload and asked for a shorter lease. If the
+      // artifact is already gone again, answer that no bytes are stored.
       if (this.#renewAll(app, digest, keepMs).length > 0) return 0;
     }
     await this.log.written();

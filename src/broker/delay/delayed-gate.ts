@@ -24,7 +24,10 @@ export interface GateHost {
   hasRoom(partition: number): boolean;
 }
 
-/** The last level keeps its records in memory. So clients may send it only records that are due within this time. */
+/**
+ * Clients can write a record directly to the last level only if the record is due within this time. The limit is short
+ * because that level keeps its records in memory.
+ */
 const lastLevelMsMax: number = 2_000 + clockSlackMs;
 
 /**
@@ -51,8 +54,9 @@ export function admitDelayed(
     const { type, origin, deliverAtMs, targetTopicId, targetPartition, timestampDelta, headers } = record;
     if (type !== 0 || origin !== 0) throw invalid('a delayed record must have no type and no origin');
     if (deliverAtMs === 0) throw invalid('a record for a delay level must have a due time');
-    // Each move to another level encodes the record again, with a new base timestamp and with its header names as valid
-    // UTF-8, which can be longer. Refuse a record whose timestamp or size would then be too large to read back.
+    // Each move to another level encodes the record again. The record then gets a new base timestamp. Invalid UTF-8 in
+    // its header names is replaced, which can make the names longer. Refuse the record if its timestamp or its size
+    // would be too large to read back after such a move.
     if (!Number.isSafeInteger(baseTimestamp + timestampDelta))
       throw invalid('the timestamp of a record is above 2^53 ms');
     if (headers.length > 0 && recordLength(record) > recordBytesMax) throw tooLarge();

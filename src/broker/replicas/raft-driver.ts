@@ -3,11 +3,11 @@
  * decides when to tick, campaign or hand over leadership.
  *
  * After each input to the core, `pump` is called, at the latest at the end of the event-loop turn. It does two things:
- * 1. Sends the messages that don't depend on the disk. This lets the followers sync while the leader does.
+ * 1. Sends the messages that don't depend on the disk. The followers can then sync in parallel with the leader.
  * 2. Queues *steps* in replica-log.ts: the writes, the new committed end, and the replies that wait for the writes.
  *
- * A leader's new batches bypass that queue. `propose` appends a batch to the log before passing it to Raft, because the
- * log can refuse the batch, for example if the disk is full.
+ * A leader's new batches bypass the queue of steps. `propose` appends a batch to the log before passing it to Raft,
+ * because the log can refuse the batch, for example if the disk is full.
  */
 import { readU32 } from '../../base/bytes.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -55,9 +55,9 @@ export class RaftDriver {
   readonly #events: DriverEvents;
   readonly #boot: number;
   /**
-   * Maps each follower to its latest *boot* id, and to a counter that grows whenever that id changes. A boot id is
-   * random, and identifies one start of the follower's replica. Messages carry the id, but the Raft core needs a number
-   * that grows with each start.
+   * Translates each follower's *boot* id into a number for the Raft core. A boot id is random, and identifies one start
+   * of the follower's replica. Messages carry this `id`, but the core needs a value that grows with each start. So
+   * `number` is incremented whenever the follower's id changes.
    */
   readonly #boots = new Map<number, { readonly id: number; readonly number: number }>();
   readonly #controlBatches = new WeakMap<BatchEntry, Uint8Array>();

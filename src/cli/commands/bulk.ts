@@ -36,7 +36,7 @@ export interface BulkAction {
 
 /**
  * Adds the filters --job, --processor and --key. `flag` is the option that makes the command act on many runs, such as
- * `--all`. The help texts say that the filters require it.
+ * `--all`. It appears in each filter's help text, as in "with --all: only runs of this job".
  */
 export function addRunFilter(command: Command, flag: string): Command {
   return command

@@ -82,8 +82,8 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
     draft.differs("a run can't change the arguments of later runs", 'keep that state in your own database');
   }
   if (row.flag('requests_recovery')) {
-    // `requests_recovery` makes Quartz repeat a job after a crash. taskd repeats a run whose worker was lost only if
-    // the run has more than one attempt.
+    // `requests_recovery` makes Quartz repeat a job after a crash. The equivalent in taskd is a second attempt: if a
+    // run is allowed only one attempt, it is not repeated after its worker is lost.
     draft.setAttempts(2);
     draft.differs(
       'it gets 2 attempts so that it can recover from a lost worker; failures are then retried too',

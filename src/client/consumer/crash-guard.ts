@@ -13,10 +13,12 @@
  * Before each record, the note "alone N" is committed; N counts the attempts with this record. After `aloneMax`
  * crashes, the record becomes a dead letter.
  *
- * If an examined record fails and is to be retried in place, the examination ends, because it could get stuck. The
- * committed offset can't pass a record that waits for a retry, and each crash resets that record's attempt count. So if
- * a later record causes the crashes, the examination would never reach it. To prevent this, the partition's later
- * records wait until the failed record is done and committed.
+ * Special case: an examined record A fails, and is to be retried in place (`retry.inPlace`). The examination then ends,
+ * but the partition's later records wait until A is done and committed.
+ *
+ * Without that wait, a later record B that crashes the process would never be found. The committed offset can't pass A
+ * while A waits for its retry. So after each crash, the next consumer would start at A again, with A's attempt count
+ * reset, and its examination would again stop before B.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Clock } from '../../runtime/clock.js';

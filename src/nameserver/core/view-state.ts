@@ -26,6 +26,7 @@ export interface OwnerPosition {
 
 /** Describes how reliable this node's answers are now. */
 export interface RegistryViewState {
+  /** How far this node has got in each owner's log. */
   readonly revision: readonly OwnerPosition[];
   /** If this node is cut off from all its peers, the time since it last heard from any of them. Otherwise 0. */
   readonly staleMs: number;
@@ -35,6 +36,7 @@ export interface RegistryViewState {
   readonly isComplete: boolean;
   /** True if this node can't reach a majority of the cluster. Clients should move to a node that can. */
   readonly isFrozen: boolean;
+  /** True if this node answers clients. */
   readonly isReady: boolean;
 }
 

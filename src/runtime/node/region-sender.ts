@@ -24,11 +24,14 @@ const spareMax = 8;
 export interface RegionSource {
   /** Sends at most `bytesMax` bytes with `sendfile`. Returns the number of bytes sent. */
   send(bytesMax: number): number;
-  /** Called when the source may read from its file. The source must call `readDone` when the read has ended. */
+  /**
+   * Called when it is this source's turn to read from its file. The source must call `readDone` when the read has
+   * ended.
+   */
   read(): void;
   /**
-   * Called in the event-loop turn after `noteDrained`. The source then reports that queued bytes were sent, by calling
-   * its `drained` callback.
+   * Called one event-loop turn after the source was passed to `RegionSender.noteDrained`. The source then calls its own
+   * `drained` callback, to report that queued bytes were sent.
    */
   tellDrained(): void;
 }

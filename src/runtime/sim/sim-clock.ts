@@ -36,7 +36,8 @@ export class SimClock implements Clock {
   }
 
   timer(delayMs: number, callback: () => void): Timer {
-    // Behave like the real clock: round the due time up to a whole millisecond, and never fire in the current one.
+    // Behave like the real clock: round the due time up to a whole millisecond, and never fire within the current
+    // millisecond.
     const { nowMs } = this.#loop;
     const dueMs = Math.max(Math.ceil(nowMs + delayMs), Math.floor(nowMs) + 1);
     return this.#loop.at(dueMs - nowMs, this.#owner, callback);

@@ -93,8 +93,9 @@ export class AlarmTable implements Shard<void> {
 
   /**
    * Returns the changes at the front of the outbox that may be sent now. An alarm's beginning and end wait in different
-   * outboxes, but must be sent in order. So a change is held back, along with everything after it, while the other
-   * outbox has an older change of the same alarm. A merged entry doesn't list its alarms, so it counts as a change of
+   * outboxes, but must be sent in order. For example, an alarm's end must wait while its beginning is still in the
+   * other outbox. In general, a change is held back while the other outbox has an older change of the same alarm. All
+   * changes behind it in its own outbox wait too. A merged entry doesn't list its alarms, so it counts as a change of
    * every alarm.
    */
   sendable(outbox: Outbox): WaitingChange[] {
@@ -219,8 +220,8 @@ export class AlarmTable implements Shard<void> {
  * Merges two entries of an outbox. If the outbox holds alarm beginnings, the result keeps the older entry's change. If
  * it holds alarm ends, the result keeps the newer entry's change.
  *
- * `sendable` orders a merged entry by the offset of the kept change. So merging never delays an alarm's
- * beginning, and never moves its end earlier. An end is thus never sent before its beginning.
+ * `sendable` orders a merged entry by the offset of the kept change. In that order, a merged beginning keeps its place
+ * or moves earlier, and a merged end keeps its place or moves later. So an end is never sent before its beginning.
  */
 function merged(older: WaitingChange, newer: WaitingChange, isOver: boolean): WaitingChange {
   const { change, offset, changeOffset = offset } = isOver ? newer : older;

@@ -73,8 +73,9 @@ export class JobTurns {
   }
 
   /**
-   * Updates `Job.occupancy` after a lease was returned unstarted. The run stays counted only if it is again waiting for
-   * its first attempt: it has no earlier attempt and no lost lease. A waiting backfill is never counted.
+   * Call this when a worker has returned a lease without starting the run. Updates `Job.occupancy`, which counts the
+   * job's leased runs and those that wait for their first attempt. So the run stays counted only if it has no earlier
+   * attempt and no lost lease. A waiting backfill is never counted.
    */
   returned(row: number): void {
     const { runs } = this.#state;

@@ -1,5 +1,7 @@
 /**
- * Prevents a job with several upstream jobs (its *inputs*) from combining results of different rounds.
+ * Prevents a job with several upstream jobs (its *inputs*) from combining results of different rounds. For example, B
+ * and C run after A, and D runs after B and C. D must not combine B's result from today's run of A with C's result from
+ * yesterday's. Here B and C are the inputs, and A is a source.
  * - A *source* is a job on which two or more inputs depend, directly or indirectly. An input counts as depending on
  *   itself.
  * - A *round* is one success of a source, with the downstream runs that it triggers.
@@ -37,13 +39,13 @@ export function inputsBehind(inputs: readonly Job[], edgesOf: EdgesOf): Set<Job>
     if (known.has(job)) return known.get(job)!;
     // Guard against infinite recursion. Concurrent changes by two clients can create a dependency cycle.
     known.set(job, false);
-    // Rounds begin at a source if every path from an input to the source's upstream jobs passes through the source. The
-    // latest success of such a source defines the latest round, so that source is never behind.
+    // Stop at a source that no input bypasses (see `isBypassed`). The inputs depend on its upstream jobs only through
+    // this source, so its latest success defines the latest round. Such a source is never behind.
     if (sources.has(job) && !isBypassed(job)) return false;
     const edges = edgesOf(job);
     // The job is behind if it is expected to fire, or if its newest run hasn't succeeded. Expect a fire only if every
-    // upstream job has an unconsumed success or is itself behind. Any other upstream job may be on an unrelated
-    // schedule, and might not run in this round.
+    // upstream job has an unconsumed success or is itself behind. An upstream job that meets neither condition could be
+    // on an unrelated schedule, and might not run in this round.
     const willFire = edges.length > 0 && edges.every((edge) => edge && (edge.isUnused || isBehind(edge.job)));
     known.set(job, willFire || job.newestRun > (job.success?.run ?? -1));
     return known.get(job)!;
