@@ -42,7 +42,7 @@ export function isMoverId(producerId: number): boolean {
 
 export interface MoverState {
   readonly lastSequence: number;
-  /** One past the last record of the batch that ended with `lastSequence`. */
+  /** The offset in this partition just after the mover's latest batch, which is the batch with `lastSequence`. */
   readonly endOffset: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The state that a partition keeps in addition to its records: its producers, and the offset to which its log is to be
- * trimmed. This state can be computed from the committed log. It is also saved regularly in a snapshot, so that opening
- * the partition reads only the log after the last snapshot.
+ * The state that a partition keeps in addition to its records: the table of its producers (for detecting duplicate
+ * batches), and the offset below which records are to be deleted. This state can be computed from the committed log. It
+ * is also saved regularly in a snapshot, so that opening the partition reads only the log after the last snapshot.
  *
  * The content of a snapshot and its end offset are captured in the same event-loop turn, so the content is exactly the
  * committed state at that offset. If a snapshot is invalid, the log is read from its start instead. State can't be
@@ -23,8 +23,8 @@ export const ControlRecord = { NO_OP: 1, TRIM: 2, VOTERS: 3 } as const;
 export interface StateHost {
   readonly logger: Logger;
   /**
-   * A partition saves a snapshot after this many newly committed bytes, or after four times the size of its last
-   * snapshot, whichever is larger.
+   * Minimum growth of a partition's log between two snapshots. The log must also have grown by at least four times the
+   * size of the last snapshot.
    */
   readonly snapshotBytes: number;
 }

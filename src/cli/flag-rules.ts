@@ -3,7 +3,7 @@ import type { Command, Option } from 'commander';
 
 type Gather = (text: string, before: never) => unknown;
 const gatherers = new WeakSet<object>();
-/** Matches the placeholders of flags that take a comma-separated list. */
+/** Recognises a flag that takes a comma-separated list by the placeholder for its value, such as `<list>`. */
 const listFlag: RegExp = /<(?:list|rates|roles|terms|.*,.*)>/;
 
 /**

@@ -15,11 +15,11 @@ export interface RunQuery {
 }
 
 /**
- * Returns up to `limit` runs, newest first. If `before` is set, the list begins after that run.
+ * Returns up to `limit` runs, newest first. If `before` is set, returns only runs that are older than that run.
  *
  * Offsets of different shards can't be compared, so the runs of a split app are ordered by creation time, then by
- * shard, then by offset. `find` loads the run `before`, whose creation time says where the list begins in the other
- * shards.
+ * shard, then by offset. In the shard that holds the run `before`, the list starts below that run's offset. In the
+ * other shards, it starts at that run's creation time, which is looked up with `find`.
  */
 export async function runList(
   schedulers: Schedulers,

@@ -62,7 +62,10 @@ export interface RunFilter {
 const filterNames: OptionNames<RunFilter> = { states: true, job: true, limit: true, before: true };
 const filterRemedies = { state: "write states: ['DEAD']" };
 
-/** Options of `runs.map`. They apply to each item and to the summary, but `arguments` goes only to the summary. */
+/**
+ * Options of `runs.map`. They apply to the run of each item, and to the final run of the `summary` processor. The
+ * exception is `arguments`, which only the `summary` processor gets.
+ */
 export interface MapOptions<T extends TaskMap<T> = AnyTasks, P extends ProcessorName<T> = ProcessorName<T>>
   extends Omit<Submission, 'processor' | 'parts' | 'broadcast' | 'runAtMs' | 'delayMs' | 'summary'> {
   readonly processor: P;
@@ -177,7 +180,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     }
   }
 
-  /** Returns the run that has this idempotency key now, or undefined. */
+  /** Returns the run that currently holds this idempotency key, or undefined if no run does. */
   async withKey(appName: string, idempotencyKey: string): Promise<Run | undefined> {
     checkedText(idempotencyKey, 'the idempotency key');
     try {
@@ -244,14 +247,18 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * Call this when a request for a run in `range` has failed. Resolves with true if the caller should look up the run's
    * range again and retry.
    *
-   * That happens only if the broker has left the data folder of `range`, and returned to a folder that this client used
-   * before it. The folder of `range` is then assumed to be gone for good. Both folders can have a run with this id. If
-   * this client might have submitted `id` in the folder of `range`, this method rejects with DATA_REPLACED.
+   * This method handles one case: the client used data folder A, then folder B, and the broker has now returned to A.
+   * `range` belongs to B, which is assumed to be gone for good. Both folders can have a run with this id:
+   * - If this client might have submitted `id` in B, the method rejects with DATA_REPLACED.
+   * - Otherwise `id` is taken to mean the run in A, and the method resolves with true.
+   *
+   * In all other cases, it resolves with false.
    */
   async #hasOtherRange(id: string, range: RunRange | undefined, cause: unknown): Promise<boolean> {
     if (range === undefined || !isTaskdError(cause, ErrorCode.DATA_REPLACED)) return false;
     for (const earlier of this.#folders.before(range)) {
-      // Test whether the broker uses the folder of `earlier`. If it doesn't, `#isReplaced` rejects.
+      // Call `#isReplaced` only to see whether it rejects. It rejects if the broker isn't using the folder of
+      // `earlier`.
       if ((await this.#isReplaced(earlier.shard, earlier.range).catch(() => undefined)) === undefined) continue;
       range.isLeft = true;
       const { shard, run } = parseRunId(id);
@@ -291,9 +298,9 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Cancels a run. A waiting run ends immediately. If the run is active, its processor's signal is aborted, but the run
-   * may still succeed. Resolves once the scheduler has handled the request. Rejects with NOT_FOUND, or with CONFLICT if
-   * the run had already ended.
+   * Cancels a run. A waiting run ends immediately. If the run is executing, its processor's signal is aborted, but the
+   * run may still succeed. Resolves once the scheduler has handled the request. Rejects with NOT_FOUND, or with
+   * CONFLICT if the run had already ended.
    */
   async cancel(id: string): Promise<Run> {
     const { shard, run } = parseRunId(id);
@@ -393,8 +400,8 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
 }
 
 /**
- * True if the run was created later than the last run in `range`. The range contains this run's id, so the run should
- * be no newer than that last run. If it is newer, either the id was reused or the broker's clock was set back.
+ * True if the run was created later than the last run in `range`. That is unexpected, because the run's id lies within
+ * the range. It means that either the id was reused or the broker's clock was set back.
  */
 function isNewer({ createdMs }: Run, range: RunRange | undefined): range is RunRange {
   return range?.startId !== undefined && createdMs > range.toMs;

@@ -20,14 +20,14 @@ const panicBelowDefault = 0.5;
 const slowStartSteps = 32;
 /**
  * During a panic (see `panicBelow`), about one in `picksPerTrial` picks is a *trial*: it goes to an unhealthy candidate
- * that hasn't answered yet. This constant also limits how many candidates are on trial at once: one for every
- * `picksPerTrial` candidates that are healthy or have answered. For example, 50 such candidates allow 5 trials.
+ * that hasn't answered yet. The same ratio limits how many candidates are on trial at once. For example, if 50
+ * candidates are healthy or have answered, 5 can be on trial.
  */
 const picksPerTrial = 10;
 /**
  * During a panic, the result of a call can change which candidates the picker may choose. Rebuilding the picker's list
- * after every call would be expensive, so the rebuild is delayed by up to this time per candidate. With 1,000
- * candidates, that is 100 ms.
+ * after every call would be expensive, so the rebuild is delayed. The maximum delay is this time multiplied by the
+ * number of candidates. With 1,000 candidates, that is 100 ms.
  */
 const answerDelayMs = 0.1;
 /** After this time, an unhealthy candidate that didn't answer is tried again. */
@@ -44,6 +44,7 @@ interface CandidateEntry {
   isUnhealthy: boolean;
   /** True if the candidate was called during the panic, and the latest of these calls succeeded. */
   hasAnswered: boolean;
+  /** When the candidate was last picked for a trial. */
   triedMs: number;
   /** True if the candidate has been enabled for a trial but not picked yet. */
   isOnTrial: boolean;
@@ -65,9 +66,9 @@ interface PickerCandidate extends Candidate {
  * - *healthy*: not disabled, suspect or ejected. If there are healthy candidates, only these are chosen, except in a
  *   panic.
  * - *panic*: fewer than half of the enabled candidates are healthy. The healthy ones might not cope with the whole
- *   load, and the unhealthy ones might work fine and only be cut off from the name servers. So about every tenth pick
- *   tries an unhealthy candidate. A candidate that answers is chosen like a healthy one until a call fails. One that
- *   doesn't answer is tried again after 30 s.
+ *   load. The unhealthy ones might work fine: perhaps they are merely cut off from the name servers. So about every
+ *   tenth pick tries an unhealthy candidate. A candidate that answers is chosen like a healthy one until a call fails.
+ *   One that doesn't answer is tried again after 30 s.
  * - *slow start*: a candidate that appears or restarts begins with a tenth of its weight, which grows to the full
  *   weight within 30 s. The candidates in the first list that the balancer gets have their full weight immediately,
  *   because no other candidates could take the load.
@@ -96,7 +97,10 @@ export class Balancer implements Picker {
   #picksToTrial = picksPerTrial;
   /** Number of candidates that are enabled for a trial but not picked yet. */
   #trials = 0;
-  /** While the picker's list is being built: the limit for `#trials`. Afterwards: the value that `#trials` reached. */
+  /**
+   * Has two meanings. During a rebuild of the picker's list, it is the maximum number of candidates to put on trial.
+   * After the rebuild, it is the number that were actually put on trial.
+   */
   #trialsMax = 1;
   /** When the next ejection or slow-start step ends. At that time, the picker needs a new list. */
   #dueMs = Number.POSITIVE_INFINITY;

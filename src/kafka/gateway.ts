@@ -33,8 +33,9 @@ import type { KafkaTopic } from './kafka-cluster.js';
  */
 const clientConnections = 4;
 /**
- * The number of Kafka producer ids that fit into a client's producer id. A client's id has three parts: bit 47 is
- * always set, bits 35 to 46 identify the cluster, and bits 0 to 34 are Kafka's producer id.
+ * Kafka's producer ids must be below this number, because the gateway embeds them in the producer ids that it gives to
+ * clients. A client's id has three parts: bit 47 is always set, bits 35 to 46 identify the cluster, and bits 0 to 34
+ * are Kafka's producer id.
  */
 const kafkaIds = 2 ** 35;
 
@@ -139,7 +140,8 @@ export class Gateway {
 
   /**
    * Emulates a taskd broker's start id: a number that changes whenever records may have been lost. Kafka can lose
-   * records only when a leader changes, so this is a sum of the leader epochs.
+   * records only when a partition's leader changes, and each such change raises the partition's leader epoch. So the
+   * sum of all leader epochs serves as the start id.
    */
   get #startId(): number {
     const { apps, jobs } = this.#parts;

@@ -18,7 +18,7 @@
  *    - Otherwise it is *torn*. It belongs to the last write group, and a crash may leave any part of that group on
  *      disk. A torn batch was never acknowledged, so remove it and everything after it.
  * 4. Recovered batches above the recovery point might be only in the page cache. Write the same bytes again to the same
- *    place and sync them, before the log serves them.
+ *    place, and sync them. Only then does the log serve them.
  *
  * Recovery doesn't look for bit rot below the recovery point. Reads and the scrub (`broker/scrub.ts`) find it.
  *
@@ -192,8 +192,9 @@ class Recovery {
     // The scan needs at least one batch, to learn the last term and timestamp. A segment that starts exactly at the
     // recovery point might be empty, so begin in an earlier one.
     //
-    // But never begin in a segment that lies wholly below the log's start. After a power loss, one such deleted segment
-    // can reappear while the next one stays deleted. The scan would report the missing segment as lost data.
+    // But never begin in a segment that lies wholly below the log's start. Such segments were deleted by a trim, but a
+    // power loss can undo a deletion. If one segment reappears and the next one doesn't, the scan would report the hole
+    // between them as lost data.
     let at = segments.length - 1;
     while (at > 0 && segments[at]!.base >= Math.max(recoveryPoint, logStart + 1)) at--;
     this.#point = await this.#startIn(segments[at]!);

@@ -39,8 +39,8 @@ export interface SchedulerDeps {
    */
   produce(request: ShardBatches, call: ProduceCall): void;
   /**
-   * Checks whether the logs still contain the records that the request's marks identify. The broker that hosts the
-   * topic taskd.jobs does the check.
+   * Checks whether the logs still contain certain records. The request identifies each record by a *mark*: its offset
+   * and append time. The broker that hosts the topic taskd.jobs does the check.
    */
   checkMarks(request: taskd.CheckMarksRequest, jobsTopicId: number): Promise<taskd.ICheckMarksResponse>;
 }

@@ -19,6 +19,7 @@ interface Field {
   readonly within: string;
   /** Names of the values, such as JAN. The first name stands for the value `min`. */
   readonly names: readonly string[];
+  /** Describes the valid syntax of the field. Used in error messages. */
   readonly allows: string;
 }
 
@@ -100,8 +101,8 @@ export function readCron(expression: string, dialect: 'cron' | 'quartz'): CronRu
 
   const isDayOfMonth = dayOfMonthTest(expression, days);
   const isDayOfWeek = dayOfWeekTest(expression, dialect === 'quartz' ? quartzDayOfWeek : cronDayOfWeek, weekdays);
-  // If day-of-month or day-of-week begins with `*`, a date must match both fields, as in crontab(5). A leading `/` or
-  // `?` counts as `*`. Otherwise matching one of the two fields is enough.
+  // As in crontab(5), a date normally has to match only one of the fields day-of-month and day-of-week. But if either
+  // field begins with `*`, the date must match both. A leading `/` or `?` counts as `*`.
   const isEither = !/^[*/?]/.test(days) && !/^[*/?]/.test(weekdays);
   const rules: CronRules = {
     seconds: valuesOf(expression, second, seconds),

@@ -6,7 +6,8 @@
  * peer can't make the decoder allocate memory just by announcing a long frame. A frame that is too long is refused
  * before any byte after its header is kept. The decoders of a server share a memory budget for these buffers.
  *
- * The payload of an answer need not be gathered. It can be passed on in parts, as they arrive: see `OpenPayload`.
+ * The decoder can also pass on the payload of an answer in parts as they arrive, instead of gathering it: see
+ * `OpenPayload`.
  */
 import { readU16, readU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
@@ -17,7 +18,7 @@ import { GatherBuffer, gatherBlockBytes } from './gather-buffer.js';
 
 /** The maximum lengths of frames. They depend on the connection's state: they are lower until the handshake is done. */
 export interface FrameLimits {
-  /** A frame whose header field `length` is at most this value is allowed for every method. */
+  /** Frames up to this length (the header field `length`) are allowed, whatever their method. */
   readonly anyMethodMax: number;
   /** The maximum `length` of this method's frames. Only needed for frames above `anyMethodMax`. */
   ofMethod(method: number): number;
@@ -94,8 +95,8 @@ export class FrameDecoder {
   }
 
   /**
-   * Call this while a frame is being handled. `feed` then returns after this frame, even if the chunk contains more
-   * bytes.
+   * Makes `feed` return after the current frame, even if the chunk contains more bytes. Call this from within the
+   * `take` callback.
    */
   halt(): void {
     this.#isHalted = true;

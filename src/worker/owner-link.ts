@@ -48,8 +48,8 @@ export interface OwnerLink {
   append(location: AppLocation, records: readonly NewRecord[], mark?: LogMark): Promise<number>;
   /**
    * Asks a watchdog thread to keep the session alive whenever this thread's event loop is blocked. If the shard changes
-   * owner while the loop is blocked, the watchdog tells the new owner that the worker is alive. Returns a function that
-   * stops watching.
+   * owner while the loop is blocked, the watchdog tells the new owner that the worker is alive. `memory` is the buffer
+   * of the session's `LoopSignals`. Returns a function that stops watching.
    */
   watch(
     location: AppLocation,

@@ -133,7 +133,8 @@ export class ArtifactTable {
       rows = rows.sort((a, b) => numbers[b]! - numbers[a]!).slice(0, max);
       if (rows.length === max) least = numbers[rows.at(-1)!]!;
     };
-    // Scan backwards. Later rows tend to have higher file numbers, so fewer sorts are needed.
+    // Scan backwards. Later rows tend to have higher file numbers, so `least` rises early. Most remaining rows are then
+    // skipped, and `cut` has to sort less often.
     for (let row = this.end - 1; row > 0; row--) {
       if (numbers[row]! > least && numbers[row]! < before && rows.push(row) >= 2 * max) cut();
     }

@@ -10,8 +10,8 @@ import { type CalendarFile, icsDays } from './ics-days.js';
 const bytesMax = 16 * 1024 * 1024;
 
 /**
- * Reads a file, or standard input if `path` is `-`. Recurrence rules with no end date are expanded up to `yearsAhead`
- * years (see ics-days.ts) after the year of `nowMs`.
+ * Reads a file, or standard input if `path` is `-`. A recurrence rule without an end date is expanded through the year
+ * of `nowMs` plus `yearsAhead` (see ics-days.ts).
  */
 export function readCalendarFile(path: string, nowMs: number): CalendarFile {
   return parseCalendarFile(readFileBytes(path, bytesMax), path === '-' ? 'standard input' : path, nowMs);

@@ -50,7 +50,7 @@ export async function commandWorker(argv: readonly string[]): Promise<number> {
 async function work(flags: WorkerFlags): Promise<void> {
   const { app, slots, workerId = hostname(), callbackListen, adminPort } = flags;
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
-  // Hide the command line: it is visible to all users, and may contain a token or a variable's value.
+  // Hide the command line, which all users can see. It can contain a token or the value of an environment variable.
   process.title = `taskd --role=worker --app ${app}`;
   const runtime = nodeRuntime(logger);
   const exec = execProcessorOf(flags, logger);

@@ -94,8 +94,8 @@ export class SqlScanner {
   }
 
   /**
-   * Skips past the semicolon that ends the statement. It creates no tokens, for speed: most of a dump is usually
-   * skipped, because it consists of log tables.
+   * Skips past the semicolon that ends the statement. For speed, this method creates no tokens. Speed matters here
+   * because most of a typical dump consists of log tables, which the import skips.
    */
   skipStatement(): void {
     for (;;) {

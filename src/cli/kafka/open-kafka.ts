@@ -7,8 +7,8 @@ import { type KafkaUrl, kafkaSettings } from './kafka-url.js';
 const library = '@platformatic/kafka';
 
 /**
- * Returns a `KafkaCluster` that is not connected yet. While Kafka is unavailable, that object retries each step of
- * `connect` and `open` for up to `waitMs`.
+ * Returns a `KafkaCluster` that is not connected yet. If Kafka is unavailable, the cluster's methods `connect` and
+ * `open` retry each of their steps for up to `waitMs`.
  */
 export async function kafkaCluster(runtime: Runtime, url: KafkaUrl, waitMs: number): Promise<KafkaCluster> {
   const settings = kafkaSettings(url, process.env);

@@ -12,8 +12,8 @@ const authorityDays = 3_650;
  * The time from which the CA certificate is valid. The certificate expires ten years after its creation, or ten years
  * after this time if that is later.
  *
- * The time is fixed so that a wrong clock at creation can't make the certificate invalid. That matters because the CA
- * can't be replaced.
+ * The start time is a constant, so that the certificate is valid even if the clock was wrong when the CA was created.
+ * That matters because the CA can't be replaced.
  */
 const authorityFromMs = Date.UTC(2026, 0, 1);
 const serverDays = 90;

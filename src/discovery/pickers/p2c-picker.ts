@@ -13,8 +13,8 @@ const failureMs = 1_000;
 /** The latency assumed for a candidate that has calls in flight but hasn't completed any call yet. */
 const unknownMs = 60_000;
 /**
- * Lower latencies are raised to this value. Very fast candidates then have equal latencies, and only their calls in
- * flight and their weights decide.
+ * Minimum for latency estimates. Candidates that are faster than this count as equally fast, so the choice between them
+ * depends only on their calls in flight and their weights.
  */
 const latencyMsMin = 0.05;
 const noAnswerYet = -1;

@@ -47,7 +47,8 @@ export class AppUsage {
 
   /**
    * Returns 1 + the highest id of any run in memory that was created before `timeMs`, or 0 if there is no such run. A
-   * run's id is its offset in the log. This covers the runs of all apps.
+   * run's id is its offset in the log. Unlike the methods that take an `appId`, this one considers the runs of all
+   * apps.
    */
   offsetAt(timeMs: number): number {
     const { runs } = this.#state;

@@ -2,7 +2,8 @@ import type { RunTable } from './run-table.js';
 
 /**
  * Maximum number of dead letters in a shard. Never change it. With a different limit, rereading an existing log would
- * evict different dead letters, and could change the outcome of its RunReplay records.
+ * evict different dead letters, so a RunReplay record in that log could have a different outcome than it had
+ * originally.
  */
 export const deadLettersMax = 100_000;
 

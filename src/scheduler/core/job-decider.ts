@@ -17,7 +17,9 @@ const catchUpMs = 1_000;
 
 /** The interface through which `JobDecider` hands its decision records to `Decider`. */
 export interface JobDecisions {
+  /** How many more decision records can be added now. */
   readonly room: number;
+  /** Like `room`, but for the fires of scheduled jobs, which have a higher limit. */
   readonly fireRoom: number;
   addRecord(type: number, value: Uint8Array): void;
 }
@@ -75,7 +77,8 @@ export class JobDecider {
   }
 
   /**
-   * Forgets which jobs are due. Call this with `Owner.drop`, which sets new timers for these jobs, so no fire is lost.
+   * Forgets which jobs are due. Call this whenever `Owner.drop` is called. No fire is lost, because `Owner.drop` sets
+   * new timers for these jobs.
    */
   drop(): void {
     this.#dueJobs.clear();
@@ -223,8 +226,8 @@ export class JobDecider {
   }
 
   /**
-   * Returns the result of `plan`, or undefined if this process can't compute when the job fires next. The job then
-   * waits for a new owner that can evaluate the schedule.
+   * Returns the result of `plan`, or undefined if this process can't compute when the job fires next. In that case, the
+   * job doesn't fire until the shard gets a new owner that can evaluate the schedule.
    */
   #planned<T>(job: Job, plan: () => T): T | undefined {
     try {

@@ -18,11 +18,13 @@ export const replayRulesBegun = 3;
  * only the first one takes effect.
  */
 export const replayRulesRequests = 4;
-/** Adds arguments and results that are artifacts. */
+/** Allows a run's arguments and result to be stored as artifacts. */
 export const replayRulesArtifacts = 5;
 /** Adds job and run policies, idempotency keys, parts, calendars, app limits and app deletion. */
 export const replayRulesPolicies = 6;
-/** Adds the records with which the log is cleaned. See ../cleaner.ts. */
+/**
+ * Adds checkpoints and carries, the records that allow the old part of a shard's log to be deleted. See ../cleaner.ts.
+ */
 export const replayRulesCheckpoints = 7;
 /** Adds reports that detach a lease from its worker. See detached-leases.ts. */
 export const replayRulesDetached = 8;

@@ -20,10 +20,13 @@ const checkedMax = 100_000;
 
 const isDead = (state: taskd.RunState): boolean => state === RunState.DEAD || state === RunState.TIMED_OUT;
 
-/** An app's workers, and a summary of its runs that have left their ready queue but have not started yet. */
+/**
+ * An app's workers, and a summary of its *unstarted* runs: those that have left their ready queue but have not started
+ * yet.
+ */
 interface Activity {
   readonly workers: WorkerSnapshot[];
-  /** Number of leased runs that wait for a free slot at their worker. */
+  /** Number of unstarted runs that are leased, and wait for a free slot at their worker. */
   waiting: number;
   /** The earliest due time of all the unstarted runs, whether leased or not. */
   dueMs: number;
@@ -120,7 +123,7 @@ export class Views {
     return new Float64Array(offsets.filter((offset) => offset < this.#state.uncommittedFrom)).sort();
   }
 
-  /** Returns an app's settings, or undefined if the app has nothing in this shard yet. */
+  /** Returns an app's settings, or undefined if this shard doesn't know the app yet. */
   app(appId: number): Pick<App, 'limits' | 'calendars' | 'isDeleted'> | undefined {
     return this.#state.queues.apps.get(appId);
   }
@@ -153,8 +156,8 @@ export class Views {
   }
 
   /**
-   * If the record at `offset` is a recent duplicate, returns the id of the run that the original record created.
-   * Otherwise returns `offset`.
+   * If the record at `offset` was recently ignored as a duplicate of an earlier record, returns the id of the run that
+   * the earlier record created. Otherwise returns `offset`.
    */
   original(offset: number): number {
     return this.#state.duplicates.find(offset) ?? offset;

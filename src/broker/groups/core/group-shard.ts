@@ -54,8 +54,8 @@ export class GroupShard implements Shard<GroupVerdict> {
   #last: number | undefined;
   /**
    * The snapshot whose pieces are being read. `first` is the offset of its first piece, and `next` the index of the
-   * next expected piece. `isRestoring` is true if the log begins with this snapshot. Only then are the groups restored
-   * from its pieces.
+   * next expected piece. `isRestoring` is true if replay began at this snapshot, so that the groups must be restored
+   * from its pieces. Otherwise the earlier records have already built the same state.
    */
   #series: { readonly first: number; next: number; bytes: number; readonly isRestoring: boolean } | undefined;
 
@@ -134,7 +134,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     }
   }
 
-  /** Reads one piece of a snapshot. Restores groups only if the log begins with this snapshot. */
+  /** Reads one piece of a snapshot. Restores groups only if replay began at this snapshot. */
   #piece(piece: taskd.GroupPiece, offset: number, bytes: number): GroupVerdict {
     if (piece.index === 0) this.#series = { first: offset, next: 0, bytes: 0, isRestoring: this.#last === undefined };
     const series = this.#series;
