@@ -1,6 +1,7 @@
 /**
  * The records in a batch's body. Each is a Protobuf message of the type `Record` (proto/batch-record.proto), preceded
- * by its length as a varint. The code doesn't use a Protobuf library, because this is the hottest codec.
+ * by its length as a varint. This codec is called more often than any other, so for speed it doesn't use a Protobuf
+ * library.
  */
 import { headersMax, keyBytesMax, recordBytesMax } from '../base/limits.js';
 

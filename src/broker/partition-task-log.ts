@@ -32,8 +32,9 @@ const readBytes: number = 1024 * 1024;
 const turnBytes: number = 4 * 1024 * 1024;
 
 /**
- * A reader with `isSlow` gets new records immediately only if there are at most this many. It gets larger amounts in a
- * later event-loop turn, so that processing them doesn't delay the log's next write.
+ * Applies to readers that set `LogReader.isSlow`. If at most this many new records are committed, such a reader gets
+ * them immediately. If there are more, it gets them in a later event-loop turn, so that processing them doesn't delay
+ * the log's next write.
  */
 const fewRecords = 16;
 
@@ -298,8 +299,8 @@ class TaskLogReader implements LogSubscription {
   }
 
   /**
-   * Passes the batches of `chunk` to the reader. Returns false if this subscription is closed. The reader's own
-   * callback may close it during this call.
+   * Passes the batches of `chunk` to the reader. Returns false if this subscription is closed, for example because the
+   * reader closed it from within its `batch` callback.
    */
   #deliver(chunk: Uint8Array): boolean {
     for (let at = 0; at < chunk.length; ) {

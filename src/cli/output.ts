@@ -12,7 +12,8 @@ export interface Sink {
 }
 
 /**
- * A column of a table. `cell` returns the text of a cell. A `prose` column is shortened if the terminal is too narrow.
+ * A column of a table. `cell` returns the text of a cell. If `kind` is `prose`, the column holds free text, which is
+ * truncated if the terminal is too narrow.
  */
 export type Column<T> = readonly [title: string, cell: (item: T) => string | number, kind?: 'prose'];
 
@@ -122,7 +123,7 @@ export class Output {
 
 /**
  * Renders a table. If the table is wider than `widthMax`, a prose column is shortened. If that is not enough, each item
- * becomes a block of lines.
+ * is printed as a block instead, with one line per column.
  */
 export function renderTable<T>(
   items: readonly T[],

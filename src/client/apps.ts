@@ -14,7 +14,8 @@ export interface AppPlacement {
   /** The app's home shard. */
   readonly shard: number;
   /**
-   * The shards that the app uses. Set only if it has extra shards, or if `apps.split(name, 1)` keeps it in one shard.
+   * The shards that the app uses. Set only if the app has extra shards, or if `apps.split(name, 1)` has pinned it to
+   * one shard.
    */
   readonly split?: AppSplit;
 }
@@ -132,9 +133,9 @@ export class Apps {
 
   /**
    * Spreads the app's new runs over several shards, so that several schedulers share its work. `groups` is the number
-   * of shards. It stays fixed until the next `split` or `merge`, so passing 1 prevents automatic splits. Resolves with
-   * the shards, home shard first. Rejects with CONFLICT if `groups` is above 1 and the app has limits (see
-   * `setLimits`).
+   * of shards. That number stays fixed until the next `split` or `merge`, so passing 1 prevents automatic splits.
+   * Resolves with the shards, home shard first. Rejects with CONFLICT if `groups` is above 1 and the app has limits
+   * (see `setLimits`).
    */
   async split(appName: string, groups: number): Promise<readonly number[]> {
     checkInteger(groups ?? null, 'groups', 1, appShardsMax);

@@ -9,8 +9,8 @@ export interface InstanceCandidate extends Candidate {
 const known = new WeakMap<readonly Instance[], readonly InstanceCandidate[]>();
 
 /**
- * Returns the instances of one service as candidates for a picker. The result is cached per list, because pickers
- * rebuild their state whenever they get a different array.
+ * Returns the instances of one service as candidates for a picker. The same `instances` array always gives the same
+ * result array, because pickers rebuild their state whenever they get a different array.
  */
 export function candidatesOf(instances: readonly Instance[]): readonly InstanceCandidate[] {
   let candidates = known.get(instances);

@@ -14,8 +14,8 @@ const nuls = Buffer.alloc(4_096);
 const byteOrderMark = Buffer.from('\ufeff');
 
 /**
- * - `found`: a file has the content.
- * - `truncated`, `missing`: its file was truncated or has disappeared, and a copy is being looked for.
+ * - `found`: a known file holds the source's content.
+ * - `truncated`, `missing`: the source's file was truncated or has disappeared. The follower is looking for a copy.
  * - `gone`: there is no copy. The source is remembered for a while, in case its file returns.
  */
 export type SourceState = 'found' | 'truncated' | 'missing' | 'gone';
@@ -24,6 +24,7 @@ export type SourceState = 'found' | 'truncated' | 'missing' | 'gone';
 export interface SavedSource {
   /** Sources of one group are read in the order of their numbers. */
   number: number;
+  /** A *group* is a live log file together with its rotated files. It is named by the path of the live file. */
   group: string;
   /** See `Found.name`. */
   name: string;
@@ -35,7 +36,7 @@ export interface SavedSource {
   /** The file's current path. This field and the next four are copied from `FileInfo`. */
   path: string;
   device: string;
-  /** Empty if the file now holds different content. */
+  /** The file's inode number. Empty if that file has been overwritten with other content. */
   inode: string;
   bornMs: number;
   modifiedMs: number;
@@ -165,8 +166,9 @@ export class Source {
   }
 
   /**
-   * Emits the next chunk of records. `flush` applies only if the chunk reaches the end of the content. Returns false,
-   * and emits nothing, if the file no longer holds this source.
+   * Emits the next chunk of records. `flush` says whether to emit an unfinished last record (see `Flush`). It applies
+   * only if the chunk reaches the end of the content. Returns false, and emits nothing, if the file no longer holds
+   * this source.
    */
   async read(file: LogFile, recordStart: RegExp | undefined, flush: Flush, emit: Emit): Promise<boolean> {
     const { saved, size } = this;
@@ -183,8 +185,8 @@ export class Source {
     }
     const from = offset === 0 && byteOrderMark.equals(bytes.subarray(0, 3)) ? 3 : before;
     // Detect preallocated space: NULs up to the end of the file. Normally, check only the last byte of the chunk and
-    // the last byte of the file. When `flush` is `all`, check the bytes in between too, once per change of the file. A
-    // crash can leave a long run of NULs with more lines after it.
+    // the last byte of the file. That shortcut can be wrong, because a crash can leave a long run of NULs with more
+    // lines after it. So when `flush` is `all`, also check the bytes in between, once per change of the file.
     const isThorough = flush === 'all' && (this.isStale || this.flushed !== 'all');
     const hasUnused =
       wanted > 0 && bytes.at(-1) === 0 && (await areNuls(file, isThorough ? offset + wanted : size - 1, size));

@@ -19,8 +19,8 @@ export interface ReplicaState {
   /** Set on a clean shutdown. When the log is reopened, this field is cleared on disk before any append. */
   clean: CleanEnd | undefined;
   /**
-   * Position of the last batch below the recovery point. If undefined, recovery reads that batch's segment from the
-   * start.
+   * File position of the last batch below the recovery point, where recovery begins its scan. If undefined, recovery
+   * scans that batch's segment from the start.
    */
   point: SegmentPosition | undefined;
   /** The offset at which the partition's current snapshot was taken. Set only once the snapshot file is on disk. */
@@ -44,7 +44,7 @@ export interface RaftState {
   readonly isDamaged: boolean;
   /**
    * Bit mask of the brokers that are allowed to vote. Bit N stands for broker N. All other brokers are learners. The
-   * mask includes at least all membership changes below the recovery point.
+   * mask reflects every membership change below the recovery point, and possibly later ones.
    */
   readonly voters: number;
   /** Base offset of the batch that contains `logStart`. */

@@ -77,7 +77,7 @@ export interface OwnConnection extends Caller {
    * immediately.
    */
   onClose(callback: (error: Error | undefined) => void): void;
-  /** Calls back once when the server sends GOAWAY. */
+  /** Calls back once when the server sends GOAWAY, which announces that the server is shutting down. */
   onDrain(callback: () => void): void;
   /** Sends all queued frames now. Without this call, they are sent at the end of the event-loop turn. */
   flush(): void;

@@ -15,8 +15,8 @@ import type { AssignedScheduler, ShardAssignment } from './shard-assignment.js';
 
 const pauseMs = 500;
 /**
- * How long a client's request is held while the brokers elect a leader. Keep this below 2 s, because after 2 s the
- * client tries another scheduler.
+ * Maximum time that a client's request waits while the brokers elect a leader. Keep this below 2 s, because after 2 s
+ * the client tries another scheduler.
  */
 const electionMs = 1_500;
 

@@ -33,8 +33,9 @@ export interface LeaseId {
 }
 
 /**
- * Reports the end of detached attempts, which continue outside any worker until a callback. Appends the reports
- * directly to the shard's log, so it needs no session. Keeps no state about the attempts.
+ * Reports the end of detached attempts. A detached attempt continues outside any worker, for example in an HTTP
+ * service, until that service calls back with the outcome. This class appends the reports directly to the shard's log,
+ * so it needs no session. It keeps no state about the attempts.
  */
 export class DetachedReports {
   readonly #app: string;

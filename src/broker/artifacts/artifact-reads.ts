@@ -67,9 +67,9 @@ export class ArtifactReads {
   }
 
   /**
-   * Checks that stored files still match their digests. Checks the artifact `only` if it is given. Otherwise checks one
-   * page of artifacts, newest first; `before` is the file number that the previous page returned as `next`. A damaged
-   * artifact is restored from another broker if possible, and deleted otherwise.
+   * Checks that stored files still match their digests. If a digest is passed as `only`, checks just that artifact.
+   * Otherwise checks one page of artifacts, newest first; `before` is the file number that the previous page returned
+   * as `next`. A damaged artifact is restored from another broker if possible, and deleted otherwise.
    */
   async verify(app: string, only: Uint8Array | undefined, before: number): Promise<taskd.IVerifyArtifactsResponse> {
     const one = only === undefined ? undefined : this.#store.need(app, only)[1];

@@ -6,18 +6,18 @@
  * replica on the leading broker campaigns immediately. If that replica's log is behind, another replica wins the
  * election, sends the missing records, and hands over leadership.
  *
- * A replica *sleeps* while the leading broker leads its partition and has nothing to send. A sleeping replica gets no
- * ticks. Its partition has no heartbeats of its own, and relies on those of `__cluster`. An awake replica follows
- * Raft's usual timeouts. Safety never depends on ticks.
+ * A replica *sleeps* while its partition is idle: the partition's leader is on the leading broker, and has nothing to
+ * send. A sleeping replica gets no ticks. An idle partition sends no heartbeats of its own, and relies on those of
+ * `__cluster`. An awake replica follows Raft's usual timeouts. Safety never depends on ticks.
  *
  * ```
- *  whole ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ whole
+ *  intact ──a batch can't be read──▶ damaged ──another broker leads──▶ emptied ──caught up──▶ intact
  *    └────a write or sync fails──▶ failed, until the next start
  * ```
  *
  * A *damaged* replica doesn't campaign, but it still votes. An *emptied* replica has replaced its damaged log by an
- * empty one. It neither campaigns nor votes until it has caught up. Raft calls this emptied state
- * `HardState.isDamaged`.
+ * empty one. It neither campaigns nor votes until it has caught up. Note that the Raft flag `HardState.isDamaged` is
+ * set for an emptied replica, not for a damaged one.
  */
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -55,7 +55,10 @@ export interface ReplicaHost extends DriverHost {
   /** The other brokers from which heartbeats arrive. */
   readonly peersUp: readonly number[];
   send(to: number, message: Outgoing): void;
-  /** Calls the replica's `pump` in this turn of the event loop. Then calls `tick` regularly, until it returns false. */
+  /**
+   * Calls the replica's `pump` in this turn of the event loop. Then calls its `tick` regularly, until `tick` returns
+   * false.
+   */
   wake(replica: Replica): void;
   /** Called just before this replica stops leading a partition that the broker is serving. */
   lost(): void;
@@ -156,8 +159,9 @@ export class Replica {
     const { raft } = driver;
     driver.receive(from, fields, payload);
     if (raft.role === 'leader') {
-      // `boot` is a random id that changes when the follower restarts or is repaired. Stay awake if it has changed,
-      // because an emptied follower votes again only after it gets an append with its new `boot`.
+      // `boot` is a random id that changes when the follower restarts or is repaired. An emptied follower is allowed to
+      // vote again only after it gets an append that carries its new `boot`. So if `boot` has changed, stay awake to
+      // send that append.
       const hasRestarted = this.#followers.get(from)?.boot !== fields.boot;
       this.#followers.set(from, fields);
       if (kind !== Kind.REPLICA_ACCEPTED || hasRestarted) this.#ticksLeft = leaderTicks;
@@ -170,14 +174,18 @@ export class Replica {
     else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;
       const isRefused = kind === Kind.REPLICA_VOTE && (raft.term !== term || raft.vote !== from);
-      // If this replica has refused to vote for the leading broker, it campaigns itself. It begins with a pre-vote,
-      // because the refused request may be old, and the leading broker may have won without this replica's vote.
+      // If this replica has refused to vote for the leading broker, that broker's log may be behind. So campaign here,
+      // in order to send it the missing records and then hand over. Begin with a pre-vote, which doesn't disturb an
+      // existing leader: the refused request might be old, or the leading broker might have won without this vote.
       if (isRefused && from === this.#host.leader && !this.#isControl && driver.mayCampaign) raft.challenge();
     }
     this.#host.wake(this);
   }
 
-  /** Advances the replica's timers by one tick. Returns false if the replica can sleep, and so needs no more ticks. */
+  /**
+   * Advances the replica's timers by one tick. `isLate` means that this process was paused (see `Raft.tick`). Returns
+   * false if the replica can sleep, and so needs no more ticks.
+   */
   tick(isLate: boolean): boolean {
     const { leader, peersUp, members } = this.#host;
     if (this.#isStopped || this.#failure !== undefined) return false;
@@ -304,10 +312,11 @@ export class Replica {
   }
 
   /**
-   * Marks the replica as damaged, and returns true. The exception is a replica that is the only voter: it continues
-   * with its readable records, and this method returns false. The exception doesn't apply if the log couldn't be
-   * loaded, because the stored voter list may then be outdated. Such a replica is marked as damaged, and waits for
-   * another leader.
+   * Marks the replica as damaged, and returns true.
+   *
+   * If the replica is the only voter, there is no other copy to repair it from. It then continues with its readable
+   * records, and this method returns false. But if the log couldn't be loaded, the stored list of voters might be
+   * outdated. In that case, even a replica listed as the only voter is marked as damaged, and waits for another leader.
    */
   #damaged(reason: string): boolean {
     const isOnlyVoter = this.log.keeper.state.raft!.voters === maskOf([this.#host.members.self]);
@@ -325,7 +334,10 @@ export class Replica {
     return true;
   }
 
-  /** Replaces the damaged log by an empty one. This is safe, because the leader has all committed records. */
+  /**
+   * Replaces the damaged log by an empty one. This is safe: it is called only after a message from another broker that
+   * leads the partition, and a leader has all committed records.
+   */
   async #repair(): Promise<void> {
     if (this.#isStopped || this.#failure !== undefined) return;
     if (this.#leading !== undefined) {

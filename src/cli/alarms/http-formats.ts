@@ -1,5 +1,5 @@
 /**
- * Builds the HTTP requests that deliver alarms. Each format has its own size limit and its own way to keep
+ * Builds the HTTP requests that deliver alarms. Each type of receiver has its own size limit and its own way to keep
  * user-supplied text from being interpreted as markup.
  */
 import { createHmac } from 'node:crypto';

@@ -44,7 +44,7 @@ async function printLines(
   topic: string,
   { follow, since = follow && followSinceMs, host = ['*'], file = ['*'], raw }: LogsFlags,
 ): Promise<undefined> {
-  // Check that the topic exists, because consuming from a mistyped name could create it.
+  // Check that the topic exists, because consuming from a mistyped name could create a topic with that name.
   await client.topics.describe(topic).catch((error: unknown) => {
     if (isTaskdError(error, ErrorCode.FORBIDDEN)) return;
     if (!isTaskdError(error, ErrorCode.NOT_FOUND)) throw error;

@@ -150,8 +150,8 @@ export function registeredJson(said: ReadonlyMap<string, InstanceOverride>): (in
 }
 
 /**
- * Changes an override. The instance must be registered, or have an override already. Otherwise the user has probably
- * mistyped the instance's name, and the call rejects with NOT_FOUND.
+ * Changes an override. Rejects with NOT_FOUND if the instance is not registered and has no override yet, because the
+ * user has then probably mistyped its name.
  */
 export async function overrideInstance(names: NameServers, word: OverrideChange): Promise<InstanceOverride> {
   const { namespace, group, service, instanceId } = word;

@@ -43,8 +43,9 @@ export async function storeKeyCopy(
     throw new TaskdError(ErrorCode.INVALID, `${text}: ${remedy}`);
   }
   await (await TokenFile.open(folder)).save(tokens);
-  // Write the cluster's name, followed by the private key. This format is valid for both a member and a keeper. A member
-  // reads the name, and derives the public key from the private key. A keeper's PEM parser skips the name.
+  // Write the cluster's name, followed by the private key. If the server crashes before the next write, it restarts as
+  // a member, so both a member and a keeper must be able to read this file. A member reads the name, and derives the
+  // public key from the private key. A keeper's PEM parser skips the name.
   await folder.write('token-key.pem', textOfTokenKey(admission.cluster, keys.tokenKey));
   await folder.write('authority.pem', keys.authority);
   await folder.remove('revoked');

@@ -22,8 +22,8 @@ export function digestOf(tokens: readonly IssuedToken[]): Buffer {
 }
 
 /**
- * Returns the entries of `tokens` that would change `known` in a merge: tokens that `known` lacks, that have an earlier
- * revocation time, or that have `isRevoked` set only in `tokens`.
+ * Returns the entries of `tokens` that would change `known` in a merge: those that are missing from `known`, have an
+ * earlier revocation time than in `known`, or have `isRevoked` set although `known` doesn't.
  */
 export function newerTokens(tokens: readonly IssuedToken[], known: readonly IssuedToken[]): IssuedToken[] {
   const byId = new Map(known.map((each) => [each.id, each]));

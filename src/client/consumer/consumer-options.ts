@@ -87,8 +87,8 @@ export interface ConsumerOptions {
   readonly handlerTimeoutMs?: number;
   /**
    * What happens when a handler throws:
-   * - By default, the record is retried once for each delay in the topic's `retryDelaysMs`. If the last attempt
-   *   fails too, the record becomes a dead letter.
+   * - By default, the topic's `retryDelaysMs` sets the retries: for example, three delays give three retries. If the
+   *   last attempt fails too, the record becomes a dead letter.
    * - `{ delaysMs }` uses these delays instead of the topic's.
    * - `{ inPlace: true }` keeps the record in memory between its attempts. Later records with the same key wait until
    *   the failed record has succeeded or become a dead letter. Needs `order: 'key'`. The count of attempts starts again
@@ -104,8 +104,9 @@ export interface ConsumerOptions {
   /** How long `close` waits for running handlers. After 80 % of this time their signals are aborted. Default 30 s. */
   readonly closeTimeoutMs?: number;
   /**
-   * Called with partitions that were assigned to this consumer. Their records are handled once the returned promise has
-   * resolved. If that takes longer than `releaseTimeoutMs`, `onTrouble` is called and handling starts anyway.
+   * Called with partitions that were assigned to this consumer. If the callback returns a promise, the consumer waits
+   * for it before handling their records. If that takes longer than `releaseTimeoutMs`, `onTrouble` is called and
+   * handling starts anyway.
    */
   readonly onAssigned?: (partitions: readonly TopicPartition[]) => unknown;
   /**
@@ -116,8 +117,8 @@ export interface ConsumerOptions {
   readonly onRevoked?: (partitions: readonly TopicPartition[]) => unknown;
   /**
    * Called with partitions that this consumer has lost without a handover, for example after a session timeout. Another
-   * member might already be processing them, beginning at the last committed offset. Without a group, partitions are
-   * lost only when their topic is deleted.
+   * member might already be processing them, beginning at the last committed offset. A consumer without a group loses
+   * partitions only when their topic is deleted.
    */
   readonly onLost?: (partitions: readonly TopicPartition[]) => unknown;
   /**

@@ -11,7 +11,7 @@ const virtualTimeMax = 2 ** 30;
  *
  * Ties are common under light load. Tied candidates take turns in proportion to their weights, by the algorithm of
  * `LeastDispatched`. Each candidate has a *key*: the time of its next turn on a virtual clock. The tied candidate with
- * the lowest key is picked, and the clock advances to that key unless it is already past it. The candidate's new key is
+ * the lowest key is picked, and if that key is ahead of the clock, the clock advances to it. The candidate's new key is
  * the clock's time plus 1 / weight.
  *
  * `pick` and `done` cost O(log n). A new list of candidates costs O(n log n).

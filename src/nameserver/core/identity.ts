@@ -44,8 +44,10 @@ export class Identity {
 
   /**
    * Chooses this process's first incarnation. Call this method repeatedly. It asks the peers for this node's earlier
-   * incarnations, and picks a higher one once they have answered or `askMs` has passed. Later calls do nothing. Pass 0
-   * as `wallMs` if the wall-clock time isn't available. Such a call can ask the peers, but never picks the incarnation.
+   * incarnations, and picks a higher one once they have answered or `askMs` has passed. After that, calls do nothing.
+   *
+   * Pass 0 as `wallMs` if the wall-clock time isn't available. Such a call can ask the peers, but never picks the
+   * incarnation.
    */
   start(wallMs: number): void {
     if (!this.#incarnation.isAsking) return;
@@ -70,7 +72,8 @@ export class Identity {
 
   /**
    * Handles a peer's report of how far it has replicated this node's log. If the peer is ahead of this node, the extra
-   * changes came from a previous process with the same id. This node then picks a higher incarnation (rule `hearsay`).
+   * changes came from a previous process with the same id. This node then picks a higher incarnation (the rule
+   * `hearsay` in ../README.md).
    */
   learn(from: string, incarnation: number, sequence: number, wallMs: number): void {
     if (incarnation > hearsayMax) return;

@@ -31,8 +31,8 @@ class NodeTimer implements Timer, Due {
 }
 
 /**
- * The real clock. It doesn't use one `setTimeout` per timer, because Node.js can fire timeouts slightly early, and
- * timeouts with different delays in the wrong order. Instead, it stores the due times, rounded up to whole
+ * The real clock. It doesn't use one `setTimeout` per timer, because Node.js can fire a timeout slightly early, and can
+ * fire timeouts with different delays in the wrong order. Instead, it stores the due times, rounded up to whole
  * milliseconds, and sets a single `setTimeout` for the earliest one. If that `setTimeout` fires early, it is set again.
  */
 export class NodeClock implements Clock {

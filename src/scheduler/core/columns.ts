@@ -53,7 +53,10 @@ export class DoubleColumn {
   }
 }
 
-/** Maps rows to numbers, using a fifth of the memory of a `Map`. Grows automatically. Can't store -1. */
+/**
+ * Maps rows to numbers, using a fifth of the memory of a `Map`. Grows automatically. Can't store -1, which marks a row
+ * without a value.
+ */
 export class OptionalColumn {
   readonly #values = new DoubleColumn(minusOnes);
   #rows = 0;

@@ -3,9 +3,10 @@
  * out *permits*. A READY run needs a permit to enter its ready queue. Runs without a permit wait at the gate in FIFO
  * order. A run keeps its permit until the run ends or has to wait for a retry.
  *
- * Permits aren't recorded in the log, so a non-owner may give them to different runs than the owner did. When the
- * non-owner replays a RunLeased for a run without a permit, it issues an extra permit. So after a takeover, a gate may
- * have issued too many permits. The owner therefore rechecks the limits before each lease (`mayLease`).
+ * Permits aren't recorded in the log, so a scheduler that only replays the log (a non-owner) might give them to
+ * different runs than the owner did. When the non-owner replays a RunLeased for a run without a permit, it issues an
+ * extra permit. So after a takeover, a gate may have issued too many permits. The owner therefore rechecks the limits
+ * before each lease (`mayLease`).
  */
 
 import { TimingWheel } from '../../timer/timing-wheel.js';
@@ -38,7 +39,7 @@ export class Gates {
   #cursor: Iterator<Gate> = this.#byName.values();
   /** The gates' timers. Undefined unless this process owns the shard. */
   #wheel: TimingWheel | undefined;
-  /** The gates that have a timer, by the timer's payload: the number that `#wheel` passes back when it fires. */
+  /** Maps a timer's payload to its gate. The *payload* is the number that `#wheel` passes back when the timer fires. */
   readonly #byPayload = new Map<number, Gate>();
   #payloads = 0;
 
@@ -199,8 +200,8 @@ export class Gates {
   }
 
   /**
-   * True if the limits allow this run while `permits` other runs hold a permit. Permit holders that have no lease yet
-   * count against the rate in advance.
+   * True if the limits allow this run while `permits` other runs hold a permit. A run that holds a permit but has no
+   * lease yet already counts against the rate, because it is about to be leased.
    */
   #allows(gate: Gate, row: number, permits: number): boolean {
     const { concurrency, rate } = this.#state.runs.policyOf(row)!;
@@ -228,9 +229,10 @@ export class Gates {
 }
 
 /**
- * Counts a replayed lease against the limits of the run and of its app. Rates use the append time, not the time of the
- * decision, because an attempt can start only once its lease is on disk. With the time of the decision, the owner could
- * keep granting leases during a log outage, and they would all start at once when the outage ends.
+ * Counts a replayed lease against the limits of the run and of its app. A lease counts against a rate at the append
+ * time of its record, because an attempt can start only once its lease is on disk. If it counted at the time of the
+ * owner's decision, the owner could keep granting leases during a log outage, and their attempts would all start at
+ * once when the outage ends.
  */
 export function countLease({ runs, queues, gates }: ShardState, row: number, appendMs: number): void {
   const { limits, window } = queues.at(runs.queue.get(row)).app;

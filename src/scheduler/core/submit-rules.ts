@@ -33,8 +33,8 @@ export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: num
 export const policyBytesMax = 8_192;
 
 /**
- * Like `submitProblem`, but checks the policy and idempotency fields. These fields exist since version
- * `replayRulesPolicies` of the replay rules.
+ * Like `submitProblem`, but checks the policy and idempotency fields. These fields were added with
+ * `replayRulesPolicies` (see replay-rules.ts).
  */
 export function keysProblem({ policy, idempotencyKey, idempotencyMs }: SubmitFields): string {
   if (policy.end - policy.start > policyBytesMax) return `the policy has more than ${policyBytesMax} bytes`;

@@ -1,7 +1,7 @@
 /**
  * One consumer group: its members, the member that owns each partition, and the committed offsets. The group changes
  * only when a record of `__groups` is replayed. Each change has an *epoch*: the offset of its record plus one. So
- * epochs always grow, even if the broker restarts, or if the group is forgotten and created again.
+ * epochs always grow, even if the broker restarts, or if the group is deleted and created again.
  *
  * A partition's *target* is the member that should own it. The figure shows how a partition moves to a member T, and
  * away again when another member becomes the target:
@@ -27,7 +27,10 @@ import { partitionKeysOf } from './topic-partitions.js';
  */
 const formerMax = 8;
 
-/** A partition's owner and target. A partition that has neither has no seat. */
+/**
+ * The assignment state of one partition: its owner and its target. A partition without an owner and without a target
+ * has no `Seat`.
+ */
 interface Seat {
   owner: Member | undefined;
   /** Epoch at which the owner got the partition. */
@@ -55,7 +58,7 @@ export interface StoredOffset {
 
 /** Changes that the coordinator has not yet passed on to the members. */
 export interface GroupChanges {
-  /** Members that have gained or lost a partition, as its owner or as its target. */
+  /** Members that have become, or are no longer, the owner or the target of some partition. */
   readonly members: Set<Member>;
   /** Members that have left, each with the reason. `replaced` means that another process took the instance id. */
   readonly gone: Map<Member, taskd.MemberOutReason | 'replaced'>;
@@ -145,8 +148,8 @@ export class Group {
 
   /**
    * Handles a member that joins again. A `fields.memberEpoch` of 0 means that the member has dropped all of its
-   * partitions. In that case, the partitions that were being revoked become free immediately, and the member gets its
-   * other partitions again at the new epoch.
+   * partitions. In that case, its partitions that were being revoked become free immediately. Its other partitions are
+   * assigned to it again, at the new epoch.
    */
   rejoin(member: Member, fields: taskd.MemberJoined, epoch: number): void {
     member.joinEpoch = epoch;
@@ -198,8 +201,9 @@ export class Group {
   }
 
   /**
-   * Returns the revoked partitions that the member has released. The member has reported that, at `memberEpoch`, it
-   * held only the partitions in `held`.
+   * Works out which partitions the member has released, from its report that it held only the partitions in `held` at
+   * `memberEpoch`. A partition counts as released if it is not in `held`, and was revoked at or before that epoch. A
+   * later revocation doesn't count, because the member didn't know of it when it sent the report.
    */
   releasedBy(member: Member, memberEpoch: number, held: ReadonlySet<number>): number[] {
     const keys: number[] = [];
