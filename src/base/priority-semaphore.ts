@@ -3,9 +3,8 @@ const ordinaryEvery = 8;
 
 /**
  * A semaphore that limits concurrent operations on a device. It has `runningMax` slots and two priorities. Urgent
- * requests go first, except as described at `ordinaryEvery`. Within a priority, requests are served in FIFO order.
- * Callers of the same priority therefore take turns, provided that each one releases its slot before it requests
- * another.
+ * requests go first, except as described at `ordinaryEvery`. Within a priority, requests are served in FIFO order. So
+ * if each caller releases its slot before it requests another, callers of the same priority take turns.
  */
 export class PrioritySemaphore<T> {
   readonly #runningMax: number;

@@ -62,8 +62,8 @@ const produce = createAPI<[readonly Queued[]], produceV9.ProduceResponse>(
 
 export class ProduceQueues {
   /**
-   * Called when Kafka has answered a request, before the `send` promises of its batches are settled. If it returns a
-   * promise, they are settled only after that promise.
+   * Called when Kafka has answered a request, before the `send` promises of its batches are settled. If this callback
+   * returns a promise, the batches wait for it before they are settled.
    */
   beforeAnswers: () => Promise<void> | undefined = () => undefined;
   readonly #brokers: KafkaBrokers;

@@ -4,9 +4,9 @@ import type { Segment } from './segment.js';
 import { readRange } from './segment-scan.js';
 
 /**
- * Closes a log cleanly, so that the next start doesn't scan the last segment. Trims the segment's preallocated zeros,
- * syncs the file, and records where the log ends in `state.clean`. The caller must then put `state` into the state
- * journal.
+ * Closes a log cleanly, so that the next start doesn't scan the last segment. Truncates the file to remove its
+ * preallocated zeros, syncs the file, and records where the log ends in `state.clean`. The caller must then put `state`
+ * into the state journal.
  *
  * All records below the offset `end` must be on disk already, and the segment must be open for writing.
  */

@@ -94,15 +94,16 @@ export class SegmentReader {
 
   /** Scans the segment after a failed read, and records damaged parts as gaps. Returns `why`, the read's error. */
   async #findGaps(segment: Segment, handle: FileHandle, why: string): Promise<string> {
-    // If the index was loaded from a file, the index itself might be the cause, so rebuild it.
+    // The read may have failed because the index file is wrong. So rebuild an index that was loaded from a file.
     if (segment.isIndexLoaded) await this.#indexes.rebuild(segment, handle);
     else await this.#indexes.findGaps(segment, handle);
     return why;
   }
 
   /**
-   * Like `read`, but returns regions of the segment's file. Their bytes are not checked, and may begin with batches
-   * before the one that holds `offset`. Each region holds a reference to the segment until the region is released.
+   * Like `read`, but returns regions of the segment's file. The checksums are not verified. A region may begin with
+   * batches before the one that holds `offset`. Each region holds a reference to the segment until the region is
+   * released.
    */
   async regions(offset: number, bytesMax: number): Promise<LogRegion[]> {
     for (let attempt = 0; ; attempt++) {
@@ -136,8 +137,9 @@ export class SegmentReader {
     const { clock } = this.#runtime;
     const nowMs = clock.wallMs();
     if (timestampMs > nowMs) return undefined;
-    // Future timestamps are unreliable. Find the last segment that ends with a future timestamp but, by the monotonic
-    // clock, was last written before `timestampMs`. Search only the segments after it.
+    // A timestamp in the future is wrong, so use the monotonic clock to date the segments that end with one. `monoMs`
+    // is `timestampMs` on that clock. If such a segment was last written before `monoMs`, it is too old to hold the
+    // result, and so are all earlier segments.
     const monoMs = clock.monotonicMs() - (nowMs - timestampMs);
     const lastOlder = this.#segments.findLastIndex(
       ({ lastTimestampMs = 0, syncedAtMs }) =>
@@ -155,8 +157,8 @@ export class SegmentReader {
   /**
    * Calls `visit` with the header of each synced batch, in order, beginning with the batch that holds `offset`. For a
    * control batch (one with internal records such as TRIM), `visit` also gets the bytes. The bodies of other batches
-   * are not checked. `start` is the position of the batch that begins at `offset`, if known. Unreadable parts are
-   * recorded as gaps and skipped.
+   * are not checked. If the caller knows where the batch at `offset` begins, it passes that position as `start`.
+   * Unreadable parts are recorded as gaps and skipped.
    */
   async eachHeader(
     offset: number,
@@ -271,8 +273,8 @@ export class SegmentReader {
     const nextBase = segments.slice(low).find(({ synced }) => synced > 0)?.base;
     const segment = segments[low - 1];
     if (segment === undefined) return nextBase;
-    // If the next segment began at or before `timestampMs`, a future timestamp in `segment` is wrong: the clock was
-    // ahead, and the batch is really older than `timestampMs`. `latestMs` excludes such batches.
+    // All batches of `segment` were written before the next segment began. If that was at or before `timestampMs`, a
+    // batch with a future timestamp only looks new because the clock was ahead. `latestMs` excludes such batches.
     const nextBeganMs = await this.#beganMs(segments, low);
     const isSetBack = nextBeganMs !== undefined && nextBeganMs <= timestampMs;
     const latestMs = isSetBack ? this.#runtime.clock.wallMs() + setBackMsMax : Number.POSITIVE_INFINITY;
@@ -292,8 +294,8 @@ export class SegmentReader {
    * Base offset of the segment's first batch whose append time is between `timestampMs` and `latestMs`, inclusive.
    * Returns undefined if there is none, and the string 'index' if the index doesn't match the segment.
    *
-   * Gaps are skipped, unless the matching batch might lie in a gap whose loss no operator has accepted. In that case,
-   * returns the gap's first offset, so that a read from that offset reports the loss.
+   * Gaps are normally skipped. But the matching batch might have been lost in a gap. If no operator has accepted that
+   * loss, returns the gap's first offset. A read from that offset then reports the loss.
    */
   async #firstSince(
     segment: Segment,
@@ -338,6 +340,7 @@ export class SegmentReader {
     return nowMs;
   }
 
+  /** True if the segment's last batch was appended at or after `timestampMs`, and its time is not in the future. */
   async #hasSince(segment: Segment, timestampMs: number): Promise<boolean> {
     const lastMs = await this.lastTimestampMs(segment);
     const latestMs = this.#runtime.clock.wallMs() + setBackMsMax;

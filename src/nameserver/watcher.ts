@@ -28,9 +28,9 @@ export type PushEvent = (event: taskd.WatchEvent.$Properties) => boolean;
  */
 export const behindMs = 500;
 /**
- * Time from the start of a watch until its *behind* mark is cleared, even if this node hasn't caught up. A watcher gets
- * this mark if its first list is sent while its client has seen newer data than this node. The mark is cleared in this
- * way only if the node knows all live instances (rule `behindEnd`).
+ * A watcher is *behind* if its first list was sent while its client had seen newer data than this node. Normally that
+ * state ends when this node catches up. It also ends this long after the start of the watch, provided that this node
+ * knows all live instances (rule `behindEnd`).
  */
 const behindEndMs = 30_000;
 const changesMaxBase = 1_024;
@@ -47,8 +47,8 @@ export class Watcher {
   readonly target: WatchTarget;
   readonly push: PushEvent;
   /**
-   * Names of the listed instances that haven't been sent yet. They are sent from the end of the array. Undefined if no
-   * list is being sent.
+   * While a full list is being sent: the names of its instances that haven't been sent yet. They are sent from the end
+   * of the array. Undefined at other times.
    */
   listing: string[] | undefined;
   isListStarted = false;
@@ -62,7 +62,7 @@ export class Watcher {
   isStateDue = false;
   /**
    * True if the client needs a new list once the view is complete. Set when an incomplete list is sent. Also set when a
-   * removal is withheld, because the instance has left the view but may still be alive.
+   * removal is withheld from the client, because the instance that has left the view may still be alive.
    */
   needsCompleteList = false;
   /** The names of the instances that were sent to the client. Only used with a selector. */

@@ -48,6 +48,7 @@ export class RpcServer implements ServiceRegistry {
   readonly #unread = new UnreadBudget({ [Symbol.iterator]: () => this.#open.keys() });
   /** Connections that haven't completed the hello, the protocol's handshake. */
   readonly #pending = new ByHost<Channel>();
+  /** Time of the last wrong-protocol warning, by host. */
   readonly #guessed = new Map<string, number>();
   /** Warnings about closed and refused connections. */
   readonly #cuts: RateLimitedLog;

@@ -11,8 +11,8 @@
  * ```
  *
  * - *free*: there are no syncs. Up to 8 reads run at the same time.
- * - *beside*: reads share the disk with syncs. One read runs at a time, subject to a rate limit. A read waits until no
- *   sync is running, but at most 2 ms.
+ * - *beside*: reads share the disk with syncs. One read runs at a time, subject to a rate limit. If a sync is running,
+ *   a read waits for it to end, but for at most 2 ms.
  * - *clear*: no reads begin, so that the duration of undisturbed syncs can be measured.
  *
  * The rate limit adapts to the disk. The baseline is the 99th percentile of sync latency in the *clear* state. A sync
@@ -45,7 +45,7 @@ const besideMs = 900;
 export const clearMs = 100;
 /** A sync counts as undisturbed if it begins at least this long after the last read has ended. */
 const settleMs = 20;
-/** Allows short bursts: after a pause, reads can make up for at most this much unused time at the rate limit. */
+/** Allows short bursts. Time in which no read used the rate limit is saved for later reads, up to this much. */
 const catchUpMs = 4;
 /** Minimum number of undisturbed syncs needed as a baseline. */
 const clearSyncsMin = 64;

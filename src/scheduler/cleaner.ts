@@ -3,12 +3,13 @@
  * of a shard's state, not on the shard's age. One cleaning *round* has the following steps. Each step is durable before
  * the next begins.
  *
- * 1. Write a checkpoint: its pieces, then the Checkpoint record.
+ * 1. Write a checkpoint: first the state, split into records called *pieces*, then a Checkpoint record that lists the
+ *    pieces.
  * 2. Choose a new start of the log, the *base*. The base is never above the previous checkpoint, so the log always
  *    keeps two checkpoints. If a trim would free too little space, the round ends here.
  * 3. Find the records below the base that the state still refers to, and copy them into Carry records.
  * 4. Write a ShardHead record. After replaying it, each scheduler reads the copies instead of the originals.
- * 5. At the next check, trim the log to the base.
+ * 5. When the cleaner next checks the shard (see `checkMs`), trim the log to the base.
  *
  * A crash is safe at any step: pieces have no effect without their Checkpoint record, and Carry records have none
  * without their ShardHead. If only step 5 is missing, the next owner does it.
@@ -16,8 +17,9 @@
  * Replay ignores the records of an owner that has lost the shard. A late trim by such an owner is harmless, because it
  * trims only to a base whose ShardHead has already taken effect.
  *
- * Until an ended run is stored in the history, it must be recoverable from the latest checkpoint or the log after it.
- * Checkpoints omit runs that were evicted from memory. So a round begins only if all evicted runs are in the history.
+ * A round begins only if all runs that were evicted from memory are stored in the history. A checkpoint omits evicted
+ * runs, and a restart replays only the log after the checkpoint. So after a restart, an evicted run that is missing
+ * from the history could no longer be added to it.
  */
 
 import { recordBytesMax } from '../base/limits.js';
@@ -39,9 +41,12 @@ export interface CleanerPace {
   readonly checkMs: number;
   /** Minimum time between the rounds of a shard. */
   readonly roundMs: number;
-  /** A round is due when a new checkpoint would save replaying this many records at startup. See `startFactor`. */
+  /**
+   * A round is due only if a new checkpoint would shorten the replay at startup by at least this many records, or by
+   * `bytes`. See `startFactor`.
+   */
   readonly records: number;
-  /** Like `records`, but in bytes of the log. Reaching either limit makes a round due. */
+  /** Like `records`, but in bytes of the log. */
   readonly bytes: number;
   /** Minimum net number of bytes that a trim must free. See `Cut.gain`. */
   readonly gainBytes: number;
@@ -62,8 +67,10 @@ export const cleanerPace: CleanerPace = {
 };
 
 /**
- * A round is due when the cost of a start reaches this factor times the cost of loading a checkpoint, plus
- * `CleanerPace.records` or `CleanerPace.bytes`.
+ * A round is due when `current cost >= startFactor * checkpoint cost + margin`. The current cost is that of a start
+ * now: loading the last checkpoint and replaying the log after it. The checkpoint cost is that of loading only a
+ * checkpoint. `#isDue` tests this in records and in bytes, with `CleanerPace.records` or `CleanerPace.bytes` as the
+ * margin.
  */
 const startFactor = 3;
 /** Number of pieces or Carry records in one append. Scheduling decisions may have to wait behind such an append. */
@@ -93,7 +100,10 @@ interface Progress {
   postponed: number;
   /** `ShardDriver.decisionsTotal` at the last check. */
   decisions: number;
-  /** True if another round is due although the log hasn't grown. After one more checkpoint, a trim frees more space. */
+  /**
+   * True if another round is due even if the log doesn't grow. A trim can't go past the previous checkpoint, so the
+   * space below the newest checkpoint can be freed only after one more checkpoint is written.
+   */
   isOwed: boolean;
   /** Failures since the last complete round or trim. */
   failures: number;
@@ -189,11 +199,11 @@ export class Cleaner {
     const isBusy = driver.isWriting || driver.decisionsTotal - progress.decisions >= burstRecords;
     progress.decisions = driver.decisionsTotal;
     if (this.#runtime.clock.monotonicMs() < progress.roundAtMs || !this.#hasHistory(driver)) return false;
-    // Wait until the last round's records are replayed. While replay is between a round's Carry records and its
-    // ShardHead, a checkpoint would omit those Carry records.
+    // Wait until the last round's records are replayed. Otherwise replay might have applied the round's Carry records
+    // but not yet its ShardHead. A checkpoint taken at that moment would omit those Carry records.
     if (driver.core.nextOffset < progress.writtenTo) return false;
-    // Jobs in other shards can use results in this shard's log as inputs, and those results must be kept. To know them
-    // all, wait until every undamaged shard is up to date.
+    // Jobs in other shards can use results in this shard's log as inputs, and those results must be kept. Only the
+    // other shards know which results they need, so wait until every undamaged shard is up to date.
     if (!this.#drivers.every((each) => each.isCurrent || each.isDamaged)) return false;
     const { checkpoints, nextOffset } = driver.core;
     const { asOf = 0, weight = 0, bytes = 0, logBytes = 0 } = checkpoints.space.checkpoint ?? {};
@@ -218,8 +228,9 @@ export class Cleaner {
     const about = { epoch, asOf, bytes: state.length, weight: checkpoints.weight, logBytes: space.bytes };
     const needed = checkpoints.needed(this.#drivers.flatMap(({ core }) => core.checkpoints.inputsFrom(driver.shard)));
     const cut = space.bestCut(needed, space.checkpoint?.asOf ?? 0, freedPerCopied);
-    // Set `isOwed` only if the next round's trim would gain this many more bytes. It includes the size of two
-    // checkpoints, so that obsolete checkpoints alone never trigger a round.
+    // Another round is owed only if its trim would gain at least `gainMin` bytes more than this round's trim. `gainMin`
+    // includes the size of two checkpoints. Otherwise the checkpoints that each round writes could be reason enough for
+    // the next round.
     const gainMin = gainBytes + 2 * state.length;
     const isWorthwhile = cut.gain >= gainBytes;
     const isOwed = space.bestCut(needed, asOf, freedPerCopied).gain - (isWorthwhile ? cut.gain : 0) >= gainMin;

@@ -33,8 +33,8 @@ export class FrameCodec extends Handler {
   readonly #budget: GatherBudget | undefined;
   readonly #recycle = (): void => this.#budget!.recycle();
   /**
-   * The decoder's `gathersBegun` count at the latest tick. If the count hasn't changed by the next tick, an unfinished
-   * frame is still the same frame.
+   * The decoder's `gathersBegun` at the latest tick. That count grows with each frame that arrives in several chunks.
+   * If it is unchanged at the next tick and a frame is unfinished, the peer is still sending the same frame.
    */
   #unfinished = 0;
   /** How long the current unfinished frame has been incomplete, not counting pauses. */
@@ -82,8 +82,8 @@ export class FrameCodec extends Handler {
     // frame.
     if (this.channel.isTimeSliced) this.channel.turnMs();
     const used = this.#decoder.feed(chunk);
-    // Postpone the rest of the chunk, if any. Also postpone further reads if the chunk was large and the peer's time
-    // slice is used up, because more data is probably waiting after a large chunk.
+    // If part of the chunk is left, handle it in a later turn. Even if nothing is left, stop reading until a later turn
+    // if the chunk was large and the peer's time slice is used up. After a large chunk, more data is probably waiting.
     if (this.channel.isActive && (used < chunk.length || (chunk.length >= bulkBytes && this.#hasUsedShare()))) {
       this.channel.postpone(chunk.subarray(used));
     }

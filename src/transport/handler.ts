@@ -3,8 +3,8 @@ import type { OutboundFrame } from '../wire/frame-writer.js';
 import type { Channel } from './channel.js';
 
 /**
- * What `channelRead` receives. The frame codec, and the handlers between it and the socket, receive bytes. Later
- * handlers receive frames. Both bytes and frames are valid only during the call.
+ * What `channelRead` receives. The handlers from the socket up to and including the frame codec receive bytes. The
+ * handlers after the codec receive frames. Both bytes and frames are valid only during the call.
  */
 export type Inbound = Uint8Array | Frame;
 

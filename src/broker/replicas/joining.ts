@@ -7,8 +7,8 @@
  *   partitions that it already has. The other brokers become voters once they have caught up.
  * - Otherwise the broker *joins*, and creates an empty replica of each partition. Each replica starts with the highest
  *   term that any other broker has for that partition. If the other brokers have seen this broker's id before, this
- *   broker has lost its disk, including the record of its votes. It then never votes in that initial term, and votes in
- *   later terms only after it has caught up.
+ *   broker has lost its disk, including the record of its votes. It may already have voted in a replica's starting
+ *   term, so it never votes in that term. In later terms, it votes only after it has caught up.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';
@@ -32,6 +32,7 @@ export type Plan =
   | {
       readonly kind: 'join';
       readonly clusterId: string;
+      /** A random number that the founder chose. Brokers with different numbers belong to different clusters. */
       readonly founding: number;
       /**
        * The highest stamp that any other broker has seen from this broker, or 0. A *stamp* is a counter that grows as a
@@ -63,8 +64,8 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
   for (const next of answers.flatMap((answer) => answer.replicas as taskd.KnownReplica[])) {
     const key = partitionKey(next.topicId, next.partition);
     const { term, voters } = replicas.get(key) ?? next;
-    // Keep only the voters that all answers have in common. This is safe because voters are never removed. The replica
-    // learns of any other voter from the log, which has a record for each added voter.
+    // Keep only the voters that all answers have in common. Voters are never removed, so these are certainly still
+    // voters. The replica learns of the others from the log, which has a record for each added voter.
     replicas.set(key, Object.assign(next, { term: Math.max(term, next.term), voters: voters & next.voters }));
   }
   const seenStamp = Math.max(...answers.map((answer) => answer.seenStamp));

@@ -40,8 +40,8 @@ export class Terms {
   readonly #create: () => Broker;
   #shared: (SharedStore & { readonly logs: ReplicaSet }) | undefined;
   /**
-   * The running `Broker`, or else the next one. It is created before this process leads, because its constructor
-   * registers the request handlers.
+   * The running `Broker`, or the one that will run when this process next becomes the leader. A `Broker` is created in
+   * advance, because its constructor registers the request handlers.
    */
   #broker: Broker;
   #state: 'following' | 'starting' | 'serving' | 'stopping' = 'following';
@@ -90,8 +90,8 @@ export class Terms {
    */
   end(pauseMs = 0): void {
     this.#stop(pauseMs);
-    // Take the logs back from the `Broker` only after telling it to stop. Taking them back makes its pending operations
-    // fail, and running services would treat those errors as faults.
+    // `release` ends the `Broker`'s access to the logs, which makes its pending operations fail. Call it only after
+    // `#stop`, because services that are still running would treat those failures as faults.
     this.#shared?.logs.release();
   }
 

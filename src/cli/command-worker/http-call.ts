@@ -17,8 +17,8 @@ export interface HttpCall {
   readonly ownHeaders: Headers;
   readonly body: Buffer | undefined;
   /**
-   * True if the called service reports its result later, by a callback. The body of a 202 response is then not read, so
-   * that a read error can't cause a retry of work that the service has already accepted.
+   * True if the called service reports its result later, by a callback. The body of a 202 response is then not read.
+   * The service has already accepted the work, and an error while reading the body would cause a retry.
    */
   readonly hasCallback: boolean;
 }
@@ -32,6 +32,7 @@ export interface HttpAnswer {
   readonly headers: IncomingHttpHeaders;
   /** The start of the body, at most `startBytes` long. */
   readonly start: Buffer;
+  /** Size of the whole body. */
   readonly bytes: number;
 }
 

@@ -106,8 +106,9 @@ export class CrontabImport {
    * names no longer match a line.
    *
    * A line's job name can change when other lines with the same program are added or removed. The line would then run
-   * twice, under the old and the new name. To prevent that, this method refuses the line. With --replace, it accepts
-   * the line and returns the old job instead. The caller must pause the returned jobs.
+   * twice, under the old and the new name. Without --replace, this method prevents that by refusing the line. With
+   * --replace, it accepts the line, and includes the job with the old name in its result. The caller must pause the
+   * returned jobs.
    */
   reconcile(existing: readonly Job[]): Job[] {
     const drafts = new Map(this.plan.drafts.map((draft) => [draft.name, draft]));
@@ -152,8 +153,8 @@ export class CrontabImport {
   /**
    * Returns the command that starts a worker for all scripts in the folder, or undefined if there are no scripts.
    *
-   * The command lists the users as whom the worker may run scripts. That list is read from the scripts, not from the
-   * jobs on the server. Otherwise a client could get root into the list by adding a job that runs as root.
+   * The command lists the user accounts under which the worker may run scripts. That list is read from the scripts, not
+   * from the jobs on the server. Otherwise a client could get root into the list by adding a job that runs as root.
    */
   workerCommand(): string | undefined {
     const users = [...new Set([...this.#folder.users, ...this.#validScripts().map(({ user }) => user)])].sort();

@@ -1,4 +1,4 @@
-/** Manages the certificates and token checks of a running server that other hosts can reach. */
+/** Manages a server's certificates and token checks while it runs. Used for servers that other hosts can reach. */
 import type { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
@@ -82,7 +82,8 @@ export class Protection {
 
   /**
    * Stores a connection string for `taskctl` on this machine. The string lists this server and the name servers in
-   * `others`. Does nothing for a `ClusterMember`. Call this method before the server accepts connections.
+   * `others`. Does nothing for a `ClusterMember`, a server without the cluster's private keys. Call this method before
+   * the server accepts connections.
    */
   async inviteLocalAdmin({ host, port }: Address, others: readonly Address[] = []): Promise<void> {
     if (this.#cluster instanceof ClusterMember) return;
@@ -117,7 +118,7 @@ export class Protection {
     this.#repeat('revocations', refreshMs, () => cluster.refresh());
   }
 
-  /** Reads the operator's certificate again. */
+  /** Reloads the certificate that the operator supplied with `--tls-cert`, if there is one. */
   async reload(): Promise<void> {
     if (await this.#own?.reload()) this.#renew(this.identity);
   }

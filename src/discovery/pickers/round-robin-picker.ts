@@ -2,14 +2,14 @@ import type { Random } from '../../runtime/random.js';
 import { type Candidate, type Picker, usable } from '../picker.js';
 import { SmoothRoundRobin } from './smooth-round-robin.js';
 
-/** A new picker skips a random number of picks, which is below this constant times the number of candidates. */
+/** A new picker skips a random number of picks: fewer than `startPicksEach` times the number of candidates. */
 const startPicksEach = 4;
 
 /**
  * `round-robin`: nginx's smooth weighted round robin (see `SmoothRoundRobin`). It begins at a random point, so that
  * callers that start together don't all begin with the same candidate. When the list changes, each remaining candidate
- * stays as many picks ahead of or behind its share as it was. A new list of n candidates takes O(n log n) time. A pick
- * takes O(number of different weights).
+ * keeps its *lag*: how far it is behind or ahead of its fair share of the picks. Processing a new list of n candidates
+ * takes O(n log n) time. A pick takes O(number of different weights).
  */
 export class RoundRobinPicker implements Picker {
   readonly #random: Random;

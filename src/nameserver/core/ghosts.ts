@@ -10,8 +10,8 @@ export const ghostsMax = 200_000;
  * - A newer claim has replaced it, and this node has not necessarily received the newer claim yet.
  *
  * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`
- * in ../README.md). This applies even if that claim is hidden from clients because its name server is down. The hidden
- * claim disappears when its name server restarts, and a ghost that had been kept would then become visible again.
+ * in ../README.md). The ghost is dropped even if the newer claim is hidden from clients because its name server is
+ * down. Otherwise the outdated ghost would reappear when that name server restarts and its hidden claim is deleted.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;
@@ -28,8 +28,8 @@ export class Ghosts {
   }
 
   /**
-   * Makes a claim a ghost until `untilMs`. `liveMs` is the current time; both are in live time (see live-time.ts). Does
-   * nothing in these cases:
+   * Makes a claim a ghost until `untilMs`. `liveMs` is the current time. Both times exclude pauses of this process (see
+   * live-time.ts). Does nothing in these cases:
    * - A claim, ghost or tombstone with the same version or a higher one is known.
    * - The claim is older than the instance's floor (see `raiseFloor`).
    * - `untilMs` has passed, or the number of ghosts would exceed `ghostsMax`.

@@ -99,6 +99,7 @@ export class EventLoop {
     }
   }
 
+  /** Mixes `value` into `digest`. */
   note(value: number): void {
     const mixed = Math.imul(this.digest ^ value, 0x9e37_79b1);
     this.digest = (mixed ^ (mixed >>> 15)) >>> 0;

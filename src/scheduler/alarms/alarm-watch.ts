@@ -23,7 +23,7 @@ const calmMs = 30_000;
 const jobsMax = 5_000;
 /** How long to wait for a dead run's app to appear in the app list, which can lag behind the shard. */
 const unknownAppMs = 60_000;
-/** Age at which a record that is still needed is rewritten to taskd.alarms, so that retention doesn't delete it. */
+/** A record in taskd.alarms that is still needed is written again at this age, so that retention doesn't lose it. */
 const refreshMs = 10 * 24 * 3_600_000;
 
 /** A condition that currently holds. `isDue` is true once it has held long enough to raise an alarm. */
@@ -37,8 +37,8 @@ export interface ShardView {
   readonly nextOffset: number;
   readonly nameOf: (appId: number) => string;
   /**
-   * For split apps whose home shard is this one: their queues in other shards. Only an app's home shard checks the
-   * length and age of its queues, and includes the queues of all shards.
+   * For split apps whose home shard is this one: their queues in other shards. Only an app's home shard checks
+   * `queueLength` and `queueAge`, so it needs the app's queues from every shard.
    */
   readonly elsewhere?: readonly QueueFact[];
   /** The ids of the split apps that have runs in this shard, but whose home shard is another one. */
@@ -60,8 +60,8 @@ export class AlarmWatch {
   /** When a queue was first found to have no worker, by alarm key. Monotonic clock. */
   #unservedMs = new Map<string, number>();
   /**
-   * After the clock was set back, an app's oldest ready run can have a due time in the future. Its age is then measured
-   * from the monotonic time at which this was first seen. This map holds that time, by app id.
+   * When each app's oldest ready run was first seen with a due time in the future, by app id. Monotonic clock. This
+   * happens after the wall clock was set back. The run's age is then measured from the time in this map.
    */
   #aheadSinceMs = new Map<number, number>();
   /** When the condition of an active alarm became false, by alarm key. Monotonic clock. */
@@ -125,8 +125,8 @@ export class AlarmWatch {
     const shard = this.#shard;
     const read = table.readIn(shard);
     if (read === undefined) {
-      // On the shard's first check ever, skip the runs that died before this scheduler started. The next check raises
-      // alarms for the remaining dead runs.
+      // This shard has never been scanned for dead runs. Only store where the scan begins: after the runs that died
+      // before this scheduler started. The next check raises alarms for the dead runs from there on.
       const first = facts.deadSince(0).find(({ sinceMs }) => sinceMs >= this.#startedMs);
       changes.push({ read: { shard, offset: first?.causeAt ?? nextOffset } });
       return;

@@ -40,6 +40,7 @@ export class StallAlarm extends DirectAlarm {
     let loaded = 0;
     this.#shards?.forEach(({ isCurrent, isDamaged, isWriting, loadedBatches, core: { nextOffset } }, shard) => {
       const before = this.#offsets[shard];
+      // A shard is stalled if it hasn't advanced since the last check, although it is writing or is not caught up.
       if (before === nextOffset && !isDamaged && (isWriting || !isCurrent)) isStalled = true;
       if (isCurrent || before !== undefined) this.#offsets[shard] = nextOffset;
       else if (!isDamaged) {

@@ -22,7 +22,7 @@ export type Planner = (
 export const misfireMs = 60_000;
 /** Maximum value of `Fire.merged`. Counting stops there, so this value means "this many or more". */
 export const mergedMax = 1_000;
-/** Maximum number of cached cron plans. */
+/** Maximum number of parsed cron expressions in the cache `#plans`. */
 const plansMax = 10_000;
 
 /** The answer to a proposal, which is a client's request to change a job. */
@@ -35,7 +35,7 @@ export type Plan =
  * - `fireMs`: the scheduled time.
  * - `nextFireMs`: the next scheduled time, or undefined if there is none.
  * - `merged`: the number of missed fires that were merged into this one.
- * - `skip`: why this fire is skipped, along with the merged ones. Undefined if the schedule calls for a run.
+ * - `skip`: the reason why this fire and the merged ones are skipped. Undefined if the schedule doesn't skip them.
  */
 export interface Fire {
   readonly fireMs: number;
@@ -89,7 +89,8 @@ export class JobPlanner {
 
   /**
    * Returns the fire of `job` that is due now, with the time of the next fire. After an outage, several fires may be
-   * overdue. The oldest is returned. The job's policy says which of the others are merged into it.
+   * overdue. The oldest is returned. Depending on the job's policy for missed fires, later overdue fires are merged
+   * into it: they are only counted, and get no run of their own.
    *
    * Throws TaskdError INVALID if this process can't read the cron expression or doesn't know the time zone. That can
    * happen to an accepted job: the scheduler that accepted it may run a version of Node.js that knows more zones.
@@ -101,10 +102,11 @@ export class JobPlanner {
     if (policy.afterEndMs > 0) return { fireMs, nextFireMs: undefined, merged: 0, skip: undefined };
     const lastMs = handled.lastBefore(wallMs);
     if (lastMs !== undefined && fireMs <= lastMs && fireMs < wallMs - misfireMs) {
-      // The fire was planned while the clock was behind, and the clock has since been corrected. Later fires have
-      // already been handled, so skip this one and continue after them.
+      // The fire was planned while the clock was behind, and the clock has since been corrected. The job has already
+      // handled its fires up to `lastMs`. So skip this fire, and continue with the first one after `lastMs`.
       return { fireMs, nextFireMs: handled.next(plan, lastMs), merged: 0, skip: SkipReason.SKIP_CLOCK };
     }
+    // Jitter delays a fire on purpose, so that delay doesn't count as lateness.
     const nowMs = wallMs - policy.jitterMs;
     const windowMs =
       policy.missedWithinMs || (policy.missed === Missed.MISSED_SKIP ? misfireMs : Number.POSITIVE_INFINITY);
@@ -122,7 +124,10 @@ export class JobPlanner {
     return { fireMs, nextFireMs, merged, skip: isTooLate ? SkipReason.SKIP_MISSED : undefined };
   }
 
-  /** Computes the next fire time for a FirePlanned record. Throws the same errors as `due`. */
+  /**
+   * Recomputes the job's next fire time, after its last run has ended or one of its calendars has changed. The result
+   * goes into a FirePlanned record. Throws the same errors as `due`.
+   */
   replanned(job: Job, wallMs: number): number | undefined {
     const schedule = this.#schedule(job, job.put!, job.dialect);
     const { nextFireMs, policy } = job;
@@ -175,8 +180,8 @@ export class JobPlanner {
   /**
    * Plans the first fire of a new job version. A job that was created by taskd's first release can have a cron
    * expression that the current rules reject. Such a job keeps the old rules as long as its expression and zone are
-   * unchanged. This is needed because applications resubmit their job definitions at startup, and those calls must
-   * still succeed after an upgrade.
+   * unchanged. Applications resubmit their job definitions at startup, and without this exception those calls would
+   * fail after an upgrade.
    */
   #firstOf(job: Job, put: taskd.JobPut, afterMs: number): Plan {
     const plan = this.#first(job, put, afterMs, put.dialect);
