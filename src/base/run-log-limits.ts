@@ -15,9 +15,9 @@ const dayMs = 24 * 3_600_000;
 export const logLineBytesMax: number = 8 * KIB;
 /** Lines that one attempt may write per second. */
 export const logLinesPerSecondMax: number = 1_000;
-/** Bytes that one attempt may write. After that, only its last lines are kept. */
+/** Bytes that one attempt may write. Of the lines after this limit, only the last are kept (see `logTailBytes`). */
 export const logAttemptBytesMax: number = 1 * MIB;
-/** When a limit drops an attempt's last lines, up to this many bytes of them are still sent when the attempt ends. */
+/** If an attempt's last lines exceed a limit, up to this many bytes of them are sent anyway when the attempt ends. */
 export const logTailBytes: number = 64 * KIB;
 /** Maximum bytes that a worker buffers across all its runs, for example while it is disconnected. */
 export const logWaitingBytesMax: number = 8 * MIB;
@@ -29,7 +29,7 @@ export const logSendBytesMax: number = 256 * KIB;
 export const logFloodSendBytes: number = 16 * KIB;
 /** Maximum bytes sent to the scheduler but not yet acknowledged. */
 export const logUnconfirmedBytesMax: number = 1 * MIB;
-/** Maximum bytes of log lines in one record of the topic. */
+/** Maximum bytes of log lines in one *part*, which is one record of the topic. */
 export const logPartBytesMax: number = 64 * KIB;
 
 /** Number of partitions of the topic taskd.run-logs. All lines of a run are in the same partition. */
@@ -44,12 +44,11 @@ export const logPageBytes: number = 256 * KIB;
 /** Maximum bytes of the partition that are scanned for one page. */
 export const logSearchBytesMax: number = 16 * MIB;
 /**
- * A scan for a run's lines could stop at the first batch whose append time is too late for that run. Instead, it
- * continues for this many bytes. The broker's clock may have been ahead when it appended that batch, so lines of the
- * run may still follow.
+ * When a scan for a run's lines finds a batch that looks too new to contain any, it continues for this many bytes. The
+ * broker's clock may have been ahead when it appended that batch, so lines of the run may still follow.
  */
 export const logPastEndBytes: number = 1 * MIB;
-/** Maximum time to treat a run's log as incomplete after the worker has said that more lines will follow. */
+/** A worker can announce that more lines will follow. The run's log then counts as incomplete for at most this long. */
 export const logMoreMs: number = 10_000;
 /** Maximum number of concurrent page requests per scheduler, whether scanning or waiting. */
 export const logReadersMax: number = 256;

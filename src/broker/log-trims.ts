@@ -11,9 +11,9 @@ interface TrimHost {
 
 /**
  * Trims a shard's log for a scheduler in another process. The scheduler asks for the trim because it has written a
- * checkpoint. If the log has since been restored from an older copy, that checkpoint could be missing. To detect a
- * restore, this function first compares the log with the scheduler's *mark*: the offset and append time of a record
- * that the scheduler has read.
+ * checkpoint. If the log has since been restored from an older copy, that checkpoint could be missing, and the trim
+ * would delete records that are still needed. To detect a restore, this function first compares the log with the
+ * scheduler's *mark*: the offset and append time of a record that the scheduler has read.
  */
 export async function answerTrim(
   host: TrimHost,

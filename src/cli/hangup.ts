@@ -4,7 +4,7 @@ import { isatty } from 'node:tty';
 export interface HangupListener {
   /** The process's terminal has closed. Called only once, even if the closing causes several SIGHUPs. */
   readonly closed: () => void;
-  /** SIGHUP was sent explicitly, to make the process reload its files. */
+  /** A SIGHUP has arrived that wasn't caused by a closed terminal. It asks the process to reload its files. */
   readonly received: () => void;
 }
 

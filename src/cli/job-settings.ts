@@ -35,8 +35,8 @@ export interface Form {
   /** Builds the value, or an entry of the list, from a mapping in a job file. */
   fromFields?(fields: Readonly<Record<string, string>>): unknown;
   /**
-   * Parses the value as JSON output prints it: a plain number, such as the milliseconds in `timeoutMs`. Job files
-   * accept this form too. For a list, parses one entry.
+   * Parses the value in the form that taskctl's JSON output uses: a plain number, such as the milliseconds in
+   * `timeoutMs`. Job files accept this form too. For a list, parses one entry.
    */
   parsePrinted?(text: string): number;
   /** Formats the value for people. Default: `String`. */
@@ -69,7 +69,7 @@ function period(minMs: number, maxMs: number): Form {
 
 const instant: Form = { placeholder: '<instant>', parse: parseInstant, show: shownInstant };
 
-/** Returns `text` unchanged. Throws if it is empty, or had bytes that are not UTF-8. */
+/** Returns `text` unchanged. Throws if it is empty, or was decoded from bytes that are not valid UTF-8. */
 export function parseText(text: string): string {
   if (text === '') throw new InvalidArgumentError('it is empty, perhaps because a variable is unset: give a value.');
   return undamaged(text);
@@ -114,7 +114,8 @@ function checkFields(fields: object, expected: readonly string[], example: strin
 }
 
 /**
- * The separator in `APP::JOB`, a reference to a job of another app. A slash wouldn't work: job names often have one.
+ * The separator in `APP::JOB`, a reference to a job of another app. A slash wouldn't work, because job names often
+ * contain slashes.
  */
 const appSeparator = '::';
 

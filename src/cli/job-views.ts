@@ -19,8 +19,8 @@ export function changedJobColumns(nowMs: number, jobs: readonly Job[] = []): Col
 }
 
 /**
- * The columns before NEXT. The schedule column is titled CRON, because scripts might rely on that title. It is titled
- * SCHEDULE only if one of `jobs` has another kind of schedule.
+ * The columns before NEXT. The schedule column is normally titled CRON, because scripts might rely on that title. If
+ * any of the `jobs` has a schedule other than a cron expression, the title is SCHEDULE.
  */
 function firstColumns(jobs: readonly Job[]): Column<Job>[] {
   return [
@@ -108,8 +108,8 @@ function policyJson(job: Job): Record<string, unknown> {
 }
 
 /**
- * True if the arguments can be restored from their value in the JSON output, which requires that they are empty or
- * JSON. False for JSON null, because the output uses null for "no arguments".
+ * True if a job's arguments can be restored from the field `arguments` of the JSON output. That is the case if they are
+ * empty or valid JSON. The exception is the JSON value null, because the output uses null for "no arguments".
  */
 export function isClear(bytes: Uint8Array): boolean {
   if (bytes.length === 0) return true;

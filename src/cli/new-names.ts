@@ -30,8 +30,8 @@ export async function appName(client: ControlClient, typed: string): Promise<str
 }
 
 /**
- * Throws if `zone` is not a valid time zone. This is needed for jobs without a cron expression, because the scheduler
- * doesn't check their zone.
+ * Throws if `zone` is not a valid time zone. The scheduler checks a job's zone only if the job has a cron expression,
+ * so other jobs need this check.
  */
 export function checkZone(zone: string | undefined): void {
   if (zone !== undefined && zone !== '') planCron('@daily', zone, 'cron');
@@ -48,9 +48,9 @@ export async function processorName(client: ControlClient, app: string, typed: s
 /**
  * Returns the app and job name under which a job is stored, or the given names if no job is found.
  *
- * The stored names can differ from the typed ones. On macOS, a typed accent can be a separate character, but "jobs put"
- * stores names in composed form (NFC). So if no job has exactly the typed names, this function tries their composed
- * form.
+ * The stored names can differ from the typed ones. On macOS, "é" can arrive as two code points, "e" and a combining
+ * accent. But "jobs put" stores names in composed form (NFC). So if no job has exactly the typed names, this function
+ * tries their composed form.
  */
 export async function jobNames(client: ControlClient, app: string, name: string): Promise<readonly [string, string]> {
   if (app === app.normalize('NFC') && name === name.normalize('NFC')) return [app, name];

@@ -7,8 +7,8 @@ import { mayBeStored } from './send-outcome.js';
 /**
  * Keeps a partition's batches out of a log that was restored from an older copy.
  *
- * A batch can depend on earlier records, which are identified by *marks* (see `log-mark.ts`). The guard holds batches
- * back, in order, until the broker confirms that those records still exist.
+ * A batch can depend on earlier records. Each of them is identified by a *mark*: its offset and append time (see
+ * `log-mark.ts`). The guard holds batches back, in order, until the broker confirms that those records still exist.
  *
  * A log can be restored only while the broker is stopped, so a confirmation is valid until the broker restarts. The
  * broker picks a random `startId` at each start, and returns it with the confirmation. The produce request includes
@@ -81,8 +81,8 @@ async function confirmedStart(caller: Caller, marks: readonly LogMark[]): Promis
       if (!(await confirmMarks(caller, unchecked.length > 0 ? unchecked : distinct))) throw dataReplaced();
     } catch (error) {
       if (!isTaskdError(error) || !mayBeStored(error)) throw error;
-      // This error would tell the caller that the batch might have been stored. But only the check was sent, not the
-      // batch, so report NOT_SENT.
+      // The caller would take this error to mean that the batch might have been stored. But only the check of the marks
+      // was sent, not the batch. So report NOT_SENT.
       throw new TaskdError(ErrorCode.NOT_SENT, error.message, { retry: Retry.OTHER, cause: error });
     }
   }

@@ -71,7 +71,7 @@ export class Segment {
     return this.#references > 0;
   }
 
-  /** Drops the index from memory if it can be loaded again. */
+  /** Drops the index from memory, but only if it is stored in its file and can be loaded from there. */
   forgetIndex(): void {
     if (!this.isIndexStored) return;
     this.index = new SparseIndex();

@@ -29,8 +29,8 @@ export class RemoteTaskLog implements TaskLog {
   readonly #partition: number;
   /**
    * The open readers, in the order in which they were opened. Appends and trims are checked against the first reader's
-   * `mark`: the offset and append time of the last record that it read. They fail if the broker's log doesn't match the
-   * mark, for example after a restore from backup.
+   * `mark`: the offset and append time of the last record that it read. An append or trim fails if the broker's log
+   * doesn't match the mark, for example after a restore from backup.
    */
   readonly #readers = new Set<Fetcher>();
 

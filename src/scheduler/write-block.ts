@@ -9,8 +9,8 @@ import type { Runtime } from '../runtime/runtime.js';
 const blockedMs = 3_000;
 
 /**
- * Detects that a shard's log can be read but accepts no records, usually because the broker's disk is full. The shard
- * then can't be acquired, but its replayed state is complete, so queries can be answered from it.
+ * Detects that a shard's log can be read but accepts no records, usually because the broker's disk is full. The
+ * scheduler then can't acquire the shard. But it has replayed the whole log, so it can still answer queries.
  */
 export class WriteBlock {
   readonly #runtime: Runtime;

@@ -39,6 +39,7 @@ const slotsPerLevel = 256;
 const levels = 5;
 const overflowList = levels * slotsPerLevel;
 const lateList = overflowList + 1;
+/** A temporary list for the timers that `advance` is firing or moving to other lists. */
 const firingList = overflowList + 2;
 /** Index of the first timer in `#next` and `#previous`. The lower indexes hold the list heads. */
 const firstTimer = overflowList + 3;
@@ -69,18 +70,22 @@ export class TimingWheel {
   #tickHigh = 0;
   #tickLow = 0;
   #size = 0;
-  /** A time at or before the earliest due time in the late list. */
+  /** A lower bound for the due times in the late list. */
   #lateDueMs = Number.POSITIVE_INFINITY;
   #isAdvancing = false;
 
-  /** Links of circular lists. The head of list n is at index n. Free indexes are linked only by `#next`. */
+  /**
+   * `#next` and `#previous` link the timers of each list into a circle. The head of list n is at index n. The free
+   * indexes form a singly linked list in `#next`, which begins at `#free`.
+   */
   #next: Int32Array;
   #previous: Int32Array;
   #dueMs: Float64Array;
   #payload: Float64Array;
   /**
-   * The generation of each index, which forms the upper bits of a handle. Incremented on every allocation and release.
-   * It is odd while a timer uses the index, and even while the index is free.
+   * A counter for each index, incremented whenever the index is allocated or released. A handle includes this
+   * generation in its upper bits, so an old handle doesn't match a new timer at the same index. The generation is odd
+   * while a timer uses the index, and even while the index is free.
    */
   #generation: Uint32Array;
   #free = 0;
@@ -170,12 +175,13 @@ export class TimingWheel {
    * Moves the wheel's time to `nowMs` and calls `fire` for each timer that is due by then. Timers that were already due
    * when they were added come first, in insertion order. The rest follow by due time, with ties in insertion order.
    *
-   * The callback `fire` may add and cancel timers. A new timer fires in the same call of `advance` only if it is due
-   * after the timer that is firing, and no later than `nowMs`. Other new timers wait for a later call, so `advance`
-   * always terminates. If the callback throws, the current timer does not fire again, and the others stay armed.
+   * The callback `fire` may add and cancel timers. A new timer fires in the same call of `advance` only if its due time
+   * is later than the wheel's current tick, and no later than `nowMs`. Other new timers wait for a later call, so
+   * `advance` always terminates. If the callback throws, the current timer does not fire again, and the others stay
+   * armed.
    *
-   * Time may go back. If it goes back by at most a second, the wheel waits until time has caught up. If it goes back
-   * further, the wheel turns back too, which is O(size).
+   * `nowMs` may be lower than in the previous call. If it is lower by at most a second, the wheel keeps its tick until
+   * `nowMs` has caught up. Otherwise the wheel rewinds to `nowMs` and reinserts every timer, which is O(size).
    */
   advance(nowMs: number, fire: (payload: number, dueMs: number) => void): void {
     assert(!this.#isAdvancing, 'advance was called from within fire');
@@ -238,7 +244,8 @@ export class TimingWheel {
 
   /**
    * Moves each timer of a slot, or of the overflow list, to its new level. The timers of a slot move down by at least
-   * one level. Called when the tick reaches the start of the slot, or a multiple of `horizonMs` for the overflow list.
+   * one level. Called for a slot when the tick reaches the slot's start. Called for the overflow list when the tick
+   * reaches a multiple of `horizonMs`.
    */
   #spread(list: number): void {
     this.#moveAll(list, firingList);
@@ -355,7 +362,7 @@ export class TimingWheel {
     this.#size--;
     const generation = this.#generation[index]! + 1;
     this.#generation[index] = generation;
-    // An index that has used up its generations is not used again, so that no handle is repeated.
+    // Never reuse an index that has reached the highest generation, because its handles would repeat.
     if (generation >= generationMax) return;
     this.#next[index] = this.#free;
     this.#free = index;

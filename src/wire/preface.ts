@@ -10,7 +10,10 @@ const magic: Uint8Array = Uint8Array.of(0x54, 0x41, 0x53, 0x4b, 0x44, 0);
 
 export const preface: Uint8Array = Uint8Array.of(...magic, protocolMajor, protocolMinor);
 
-/** True if `bytes` matches the magic number: `TASKD` and a zero byte. Shorter input only has to match its start. */
+/**
+ * True if `bytes` matches the magic number: `TASKD` and a zero byte. If `bytes` is shorter than that, it only has to be
+ * a prefix of the magic number.
+ */
 export function isMagic(bytes: Uint8Array): boolean {
   const count = Math.min(bytes.length, magic.length);
   for (let i = 0; i < count; i++) if (bytes[i] !== magic[i]) return false;

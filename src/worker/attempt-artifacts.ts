@@ -69,8 +69,8 @@ export class AttemptArtifacts {
   /**
    * Runs the transfer `work`. While the attempt is running, two kinds of failure are retried:
    * - The artifact server is unavailable. An outage shouldn't use up one of the run's attempts.
-   * - The quota is used up or the disk is full. A new attempt would run the processor again and fail in the same way.
-   *   These retries end at `attempt.deadline`.
+   * - The quota is used up or the disk is full. Failing the attempt wouldn't help: the next one would run the processor
+   *   again and fail in the same way. For this kind of failure, retries end at `attempt.deadline`.
    *
    * Logs the first failure, and logs again whenever the cause switches between these two kinds.
    */

@@ -112,7 +112,8 @@ class Trial<S> {
     this.#clock.timer(10, () => cancel.abort());
     const others = new Promise((resolve, reject) => {
       const begin = () => this.#expect(processor, this.#cases.succeeds, 'while another run was cancelled');
-      // Register this listener first, so that the other runs begin just before the processor sees the cancel.
+      // Register this listener before the processor registers its own, so that the other runs begin just before the
+      // processor sees the cancel.
       cancel.signal.addEventListener('abort', () => void begin().then(resolve, reject));
     });
     const [stopped, unaffected] = await Promise.allSettled([

@@ -4,7 +4,7 @@ import { decodePayload, type PayloadCodec } from '../client/payload.js';
 import type { RunLinks } from '../client/run-links.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap } from '../client/tasks.js';
 
-/** Describes the attempt to its processor. */
+/** The second argument of a processor: information about the current attempt, and functions for logging. */
 export interface RunContext extends RunLinks {
   /** Aborted when the attempt should stop. Its reason is an `AttemptStopped`. */
   readonly signal: AbortSignal;
@@ -27,7 +27,10 @@ export interface RunContext extends RunLinks {
    * run's result, or undefined if the result exceeds 64 KiB. Load such a result with `client.runs.result(runId)`.
    */
   readonly after?: Readonly<Record<string, { readonly runId: string; readonly value: unknown }>> | undefined;
-  /** The submitter's span, as in the header `traceparent` of W3C Trace Context. Empty if there is none. */
+  /**
+   * The tracing span that submitted the run, in the format of the W3C Trace Context header `traceparent`. Empty if
+   * there is none.
+   */
   readonly traceparent?: string;
   /**
    * Adds a line to the run's log, which `taskctl runs logs` shows. Never throws and never waits. If there are too many
@@ -38,13 +41,13 @@ export interface RunContext extends RunLinks {
   readonly progress: (done: number, text?: string) => void;
 }
 
-/** The part of the context that describes the run's key, fire and related runs. */
+/** The context's fields for the run's key, its scheduled time, its parent or parts, and its upstream runs. */
 export type Related = Pick<RunContext, keyof RunLinks | 'after'>;
 
 /**
- * Handles a run. Its return value is the run's result, of at most 64 MiB. Bytes are stored as they are, and any other
- * value as JSON. If the processor throws, the attempt fails. Throw `NonRetryable` to prevent retries, or `RetryAfter`
- * to set the delay until the next attempt.
+ * Handles a run. Its return value is the run's result, of at most 64 MiB. Binary data, such as a `Uint8Array`, is
+ * stored unchanged. Any other value is stored as JSON. If the processor throws, the attempt fails. Throw `NonRetryable`
+ * to prevent retries, or `RetryAfter` to set the delay until the next attempt.
  *
  * A processor may be called more than once for the same run, on different workers. At any time, at most one of these
  * calls has a valid lease.
@@ -103,8 +106,8 @@ type Decoding<A, R> = JsonProcessor<A, R> | ManagedProcessor<A, R>;
 
 /**
  * The type of the processor named `P`. The task map `T` declares the argument and result types of each processor.
- * Arguments are sent as JSON, so a `Date` arrives as a string. With a codec, wrap the map in `WithCodec` to keep the
- * declared types.
+ * Arguments are sent as JSON, so a `Date` arrives as a string. If a codec preserves such types, wrap the map in
+ * `WithCodec`, so that the arguments keep their declared types.
  */
 export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | (Uint8Array extends T[P]['args']
@@ -115,7 +118,7 @@ export type ProcessorOf<T extends TaskMap<T>, P extends ProcessorName<T>> =
   | BytesProcessor<T[P]['result']>
   | FileProcessor;
 
-/** The processors of a worker, by name. A worker may implement only some of those that `T` declares. */
+/** The processors of a worker, by name. A worker doesn't have to implement every processor that `T` declares. */
 export type Processors<T extends TaskMap<T> = AnyTasks> = string extends keyof T
   ? Readonly<Record<string, Processor | ManagedProcessor | FileProcessor>>
   : { readonly [P in ProcessorName<T>]?: ProcessorOf<T, P> };

@@ -3,9 +3,10 @@ import { FolderLeases } from './folder-leases.js';
 import { type HeldLease, LeasePhase } from './lease-core.js';
 
 /**
- * Removes from `folder` the leases that are no longer in the shard's log, because the broker was restored from an older
- * copy. The worker must forget them, because lease tokens are log offsets, and the restored log will reuse those
- * offsets. Call this before each session.
+ * Removes the leases that the shard's log has lost because the broker was restored from an older copy. `folder` holds
+ * the leases that the worker received from that broker's data folder. Lease tokens are log offsets, and the restored
+ * log will reuse the lost offsets for new leases. So the worker must forget the old ones. Call this before each
+ * session.
  *
  * Resolves with the removed leases, or with undefined if the log is intact. Only leases whose attempt has started are
  * removed here. The others are dropped anyway when the session opens.

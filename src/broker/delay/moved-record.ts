@@ -1,7 +1,8 @@
 /**
- * `Moved` records save a mover's progress. The mover stores them in the log from which it reads delayed records. Each
- * `Moved` holds the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover continues at
- * the positions in the last `Moved`. The records below both positions are no longer needed, and can be trimmed.
+ * `Moved` records save a mover's progress. The mover appends them to the same log from which it reads delayed records.
+ * Each `Moved` holds the positions of the mover's two cursors (see level-mover.ts). After a restart, the mover
+ * continues at the positions in the last `Moved`. The records below both positions are no longer needed, and can be
+ * trimmed.
  */
 import { BatchClass, batchClass, headerBytes, isControl, readHeader } from '../../batch/header.js';
 import { type NewRecord, readRecords } from '../../batch/record.js';
@@ -12,8 +13,8 @@ import type { Partition } from '../partition.js';
 const moved = 1;
 
 /**
- * The offsets of the cursors `express` and `due`. Both cursors pass over every delayed record, but only one of them
- * moves it. Once the offset of that cursor is past the record, the record has been moved.
+ * The offsets of the cursors `express` and `due`. Both cursors read every delayed record, but only one of the two is
+ * responsible for moving it. The record has been moved once the responsible cursor's offset is past it.
  */
 export interface Moved {
   readonly express: number;

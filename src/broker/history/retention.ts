@@ -1,12 +1,13 @@
 /**
- * Removes expired runs from the history, and the oldest runs of apps that exceed their size limit. A file is rewritten
- * only if at least half of its bytes belong to such runs, so some of these runs stay longer.
+ * Removes two kinds of run from the history: expired runs, and the oldest runs of apps that exceed their size limit. A
+ * file is rewritten only if at least half of its bytes belong to such runs. Until then, they stay in the file.
  *
- * Dead letters are kept while they can be replayed, so an expired file may shrink to just a few dead letters. To avoid
- * many tiny files, the surviving runs of adjacent files are merged into one file.
+ * Dead letters are kept as long as a new run can be created from them, so an expired file may shrink to just a few dead
+ * letters. To avoid many tiny files, the surviving runs of adjacent files are merged into one file.
  *
- * To *replay* a dead letter means to create a new run from it. Only that new run shows that the dead letter was
- * replayed. The new run is therefore kept as long as an older file could still hold the dead letter.
+ * To *replay* a dead letter means to create a new run from it. The dead letter's entry doesn't change, so the new run
+ * is the only evidence of the replay. If the new run were removed first, the dead letter would look replayable again.
+ * The new run is therefore kept as long as an older file could still hold the dead letter.
  */
 import { formatRunId } from '../../client/run-id.js';
 import type { Files } from '../../runtime/files.js';
@@ -26,8 +27,8 @@ export interface RetentionLimits {
   /** True if runs that were stored at `storedMs` have expired. */
   isOld(storedMs: number): boolean;
   /**
-   * If no run of a file survives, replace the file with an empty one instead of deleting it. See
-   * mirror/history-mirror.ts.
+   * If true, a file without surviving runs is replaced with an empty file instead of being deleted. Replicated brokers
+   * need this, because they treat a missing file as one that they must copy. See ../mirror/history-mirror.ts.
    */
   readonly leavesNoGaps?: boolean;
 }
@@ -42,7 +43,10 @@ interface Shrinking {
   readonly keepsOnlyDead: () => boolean;
 }
 
-/** `old` lists adjacent files to remove. `fresh`, if defined, is the file that takes their place. */
+/**
+ * Updates the history's list of files. `old` lists adjacent files to remove. `fresh`, if defined, is the file that
+ * takes their place.
+ */
 export type ReplaceBlocks = (old: readonly BlockFile[], fresh: BlockFile | undefined) => void;
 
 export class HistoryRetention {
@@ -53,7 +57,7 @@ export class HistoryRetention {
    * Files that `apply` skips, because they hold only dead letters that can still be replayed. Such a file can shrink in
    * only two cases, and is then checked again:
    * - A dead letter has been replayed since the last check.
-   * - Newer files hold the maximum number of dead letters.
+   * - Newer files hold so many dead letters that the ones in this file can no longer be replayed (see `shardDeadMax`).
    */
   #complete = new WeakSet<BlockFile>();
   /** Ids of the replayed dead letters at the last check. */
@@ -87,13 +91,16 @@ export class HistoryRetention {
     }
   }
 
-  /** Groups the files that can shrink, newest group first. Each group's files are adjacent and are merged into one. */
+  /**
+   * Groups the files that can shrink, newest group first. The files of a group are adjacent, and will be merged into
+   * one file.
+   */
   #groups(blocks: readonly BlockFile[], replayed: ReadonlySet<string>): Shrinking[][] {
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
     const deadMax = shardDeadMax * (blocks.at(-1)?.head.ends.length ?? 0);
-    // For each app, the base offset of its oldest file that has dead letters and won't be rewritten. The callbacks
-    // below read this map only after the loop has filled it.
+    // Some files have dead letters and won't be rewritten. For each app, this map holds the base offset of the oldest
+    // such file with runs of the app. The callbacks below read this map only after the loop has filled it.
     const deadFrom = new Map<string, number>();
     let dead = 0;
     let isAdjacent = false;

@@ -33,8 +33,8 @@ const { BrokerFolder } = taskd;
 /** How often changed stamps are saved. A *stamp* is a counter that reveals an outdated folder: see brokers-file.ts. */
 const stampMs = 5_000;
 /**
- * A broker that has lost its disk continues with its last known stamp plus this amount. If the old disk reappears, its
- * stamp is then lower, so the disk counts as outdated.
+ * When a broker rejoins after losing its disk, its new stamp is this much higher than the last stamp that the other
+ * brokers saw from it. If the old disk reappears, the stamp on it is lower, so that disk counts as outdated.
  */
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
@@ -70,7 +70,10 @@ export class ReplicatedBroker {
   #stampedVersion = 0;
   #isStopped = false;
 
-  /** Registers the handlers. Call `open` once the server is listening, because the brokers need each other to start. */
+  /**
+   * Registers the handlers. Call `open` only once the server is listening: while the brokers open, they must answer
+   * each other's requests.
+   */
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
@@ -134,7 +137,8 @@ export class ReplicatedBroker {
   }
 
   /**
-   * Rejects if this broker can't use the data folder. Opens the log store if the folder has one, but never creates one.
+   * Rejects if this broker can't use the data folder. If the folder has a log store, opens it. Never creates a log
+   * store.
    */
   async checkFolder(): Promise<void> {
     const { files } = this.#runtime;
@@ -184,8 +188,8 @@ export class ReplicatedBroker {
     };
     peers.attach(stamps, set);
     await this.#until(() => peers.links.every(({ wasTried }) => wasTried));
-    // If one member has accepted this broker, ignore refusals from the others. In that case, the broker that refuses is
-    // the faulty one.
+    // If any member has accepted this broker, a broker that refuses it is the faulty one, so ignore the refusal. The
+    // exception is a report that this broker's folder is outdated, which always ends the start.
     const isAccepted = peers.links.some(({ answer }) => answer?.receiver?.folder === BrokerFolder.FOLDER_MEMBER);
     const refusal = outdated ?? (isAccepted ? undefined : peers.refusals[0]);
     if (refusal !== undefined) throw refusal;
@@ -266,8 +270,8 @@ export class ReplicatedBroker {
     let logAtMs = clock.monotonicMs() + waitingLogMs;
     peers.connect();
     await this.#until(() => {
-      // Keep waiting if a broker answers UNKNOWN_METHOD. It runs without --brokers, and may be about to restart with
-      // that flag.
+      // Keep waiting if a broker answers UNKNOWN_METHOD. Such a broker runs without --brokers, and may be about to
+      // restart with that flag.
       const refusal = peers.refusals.find(({ cause }) => (cause as TaskdError).code !== ErrorCode.UNKNOWN_METHOD);
       if (refusal !== undefined) throw refusal;
       const missing = peers.links.filter(({ answer }) => answer === undefined);
@@ -310,8 +314,8 @@ export class ReplicatedBroker {
     const stamps = this.#stamps!;
     this.#terms.check(this.#peers.links);
     const nowMs = this.#runtime.clock.monotonicMs();
-    // Save the stamps only while another broker is up. Otherwise a broker with an outdated folder could raise its stamp
-    // before any other broker has checked it.
+    // Save the stamps only while another broker is up. Otherwise a broker with an outdated folder could keep raising
+    // its stamp while it is alone, until the stamp no longer looks outdated to the others.
     if (nowMs - this.#stampedMs < stampMs || set.peersUp.length === 0) return;
     const { version } = set;
     if (version === this.#stampedVersion && !stamps.hasChanged) return;

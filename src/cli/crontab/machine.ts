@@ -61,9 +61,9 @@ function findGroup(user: string): Group | undefined {
 }
 
 /**
- * Returns the default id of the worker that runs this user's cron jobs: `host` for root, otherwise `user@host`. The
- * user name keeps the ids distinct: each non-root user needs a separate worker, and two workers of an app can't share
- * an id.
+ * Returns the default id of the worker that runs this user's cron jobs: `host` for root, otherwise `user@host`. Each
+ * non-root user needs a separate worker, and two workers of an app can't share an id. That is why the id includes the
+ * user name.
  */
 export function defaultWorkerId({ host, user, isRoot }: Machine): string {
   return isRoot ? host : `${user}@${host}`;

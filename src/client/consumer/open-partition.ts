@@ -27,8 +27,8 @@ export class OpenPartition implements TopicPartition {
   /** Why reading this partition has stopped; undefined while it is read. */
   problem: Error | undefined;
   /**
-   * Offset of the blocking record that was last reported for stalling this partition; -1 if there was none. Prevents
-   * repeated reports about the same record.
+   * A failed record that is retried in place can stall the whole partition. This is the offset of the last record for
+   * which such a stall was reported, or -1. It prevents repeated reports about the same record.
    */
   stallReportedAt = -1;
   isPaused = false;

@@ -10,14 +10,16 @@ export const tombstoneMsMax: number = 24 * 60 * 60_000;
 export const tombstonesMax = 100_000;
 
 /**
- * A tombstone records that an instance has ended. It hides all claims (registrations) of the instance up to a version.
- * Each name server writes the changes of its instances to its own log, and holds copies of the logs of its peers.
+ * A tombstone records that an instance has ended. It has a version, and hides the instance's claims (registrations)
+ * with that version or a lower one. Each name server writes the changes of its instances to its own log, and holds
+ * copies of the logs of its peers.
  *
- * A claim that the tombstone hides can still arrive at this node, or be visible on a peer. Without the tombstone, the
- * instance would reappear. So a tombstone is kept until all of the following are true, or until it is 24 h old
- * (../README.md explains the named rules):
+ * An old claim can still arrive at this name server (this "node"), or be visible on a peer. If the tombstone were
+ * already gone, that claim would bring the instance back. So a tombstone is kept until all of the following are true,
+ * or until it is 24 h old (../README.md explains the named rules):
  *
- * - This node has every change that any name server made before the tombstone arrived (rule `tombGate`).
+ * - This node has received every change that any name server had made by the time the tombstone arrived here (rule
+ *   `tombGate`).
  * - No log contains a claim that the tombstone hides (also `tombGate`).
  * - Every peer has received the tombstone (rule `tombAck`).
  */
@@ -69,8 +71,8 @@ export class Tombstones {
   }
 
   /**
-   * Drops tombstones that aren't needed any more. `caughtUpMs` is the time up to which this node has received every
-   * name server's changes. `lowest` maps each log to the position that all peers have reached.
+   * Drops tombstones that aren't needed any more. `caughtUpMs` says how current this node is: it has received all
+   * changes that any name server made until then. `lowest` maps each log to the position that all peers have reached.
    */
   sweep(liveMs: number, caughtUpMs: number, lowest: ReadonlyMap<string, OwnerPosition>): void {
     for (const instance of this.#withTombstone) {

@@ -22,8 +22,9 @@ export interface LocalEntry {
   readonly kind: 'file' | 'executable' | 'folder' | 'link';
   readonly size: number;
   /**
-   * A file's size, timestamps and inode. If two scans give the same non-empty stamp, the content is unchanged. Empty if
-   * the entry is not a file, or if the file was changed less than `racyMs` before the scan.
+   * A fingerprint of a file, made of its size, timestamps and inode number. If two scans give the same non-empty stamp,
+   * the content is unchanged. Empty if the entry is not a file, or if the file was changed less than `racyMs` before
+   * the scan.
    */
   readonly stamp: string;
   /** The path that a link points to. Empty if the entry is not a link. */
@@ -67,9 +68,9 @@ export const absolutePath = (path: string): string => resolve(path);
 export const pathExists = (path: string): boolean => fs.existsSync(path);
 
 /**
- * Lists `root` itself, and then everything in it: sorted by name, each folder before its entries. If `root` is a link,
- * it is followed. Links inside it are listed, but not followed. Rejects with TOO_LARGE if `root` contains more than
- * `entriesMax` entries.
+ * Lists `root` itself, and then its contents, recursively. Entries are sorted by name, and a folder comes before its
+ * contents. If `root` is a link, it is followed. Links inside `root` are listed, but not followed. Rejects with
+ * TOO_LARGE if `root` contains more than `entriesMax` entries.
  */
 export async function scan(root: string, entriesMax: number): Promise<LocalEntry[]> {
   const entries: LocalEntry[] = [];

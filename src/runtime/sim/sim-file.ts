@@ -10,7 +10,7 @@ export function pagesOf(position: number, length: number): number {
 
 const zeroPage = new Uint8Array(pageBytes);
 
-/** Probability that a dirty page is partly flushed to disk just before it is modified again. */
+/** When a dirty page is modified again, some of its sectors are first written to disk with this probability. */
 const writebackChance = 0.03;
 
 /**
@@ -115,8 +115,8 @@ export class SimFile {
   }
 
   /**
-   * Fails a sync after some sectors were written. As in a real kernel, all pages then count as clean, so the next sync
-   * succeeds although data is lost.
+   * Simulates a failed sync, which writes only some of the dirty sectors. As in a real kernel, all pages then count as
+   * clean, so the next sync succeeds although data is lost.
    */
   failSync(): void {
     this.writeBack();

@@ -78,8 +78,8 @@ export class AlarmRules {
   readonly #rules: readonly AlarmRule[];
   readonly #found = new Map<string, AlarmRule | undefined>();
   /**
-   * The lowest limit of `slow` in all rules, or undefined if no rule covers `slow`. A rule with `slowShare` counts as
-   * 0, because its limit depends on the run.
+   * The lowest threshold for `slow` among all rules, or undefined if no rule covers `slow`. A rule with `slowShare`
+   * counts as 0, because its limit depends on the run.
    */
   readonly slowMsMin: number | undefined;
 
@@ -96,8 +96,8 @@ export class AlarmRules {
   }
 
   /**
-   * Returns the first matching rule. Returns undefined if there is none, or if that rule has no receivers. An empty
-   * `app` means that the app's name is unknown, and matches no rule.
+   * Returns the first matching rule. Returns undefined if there is none, or if that rule has no receivers. Pass an
+   * empty `app` if the app's name is unknown. No rule matches in that case.
    */
   find(kind: AlarmKind, app: string, job = ''): AlarmRule | undefined {
     if (app === '') return undefined;

@@ -28,7 +28,7 @@ export const Flag = {
   UNBEGUN: 128,
 } as const;
 
-/** More replay-computed properties. They are separate from `Flag` because its byte is full. */
+/** More properties that replay computes. They need a byte of their own, because `Flag` uses all eight bits. */
 export const Trait = {
   /** The run is a part of another run. See part-group.ts. */
   PART: 1,
@@ -46,7 +46,7 @@ export const Trait = {
 export const Place = {
   /** The run is READY, but waits at its gate instead of in its ready queue. See gates.ts. */
   AT_GATE: 1,
-  /** The run has a permit of its gate. */
+  /** The run has a permit: its gate has let it pass. See gates.ts. */
   PERMIT: 2,
   /** The run is in a ready queue, behind other runs with its key. See `ReadyQueue`. */
   BEHIND_KEY: 4,
@@ -54,7 +54,7 @@ export const Place = {
   HELD: 8,
 } as const;
 
-/** Properties of a run that only this process knows. */
+/** Properties of a run that only this process knows. They are unrelated to the marks of a log (`LogMark`). */
 export const Mark = {
   /** The owner has made a decision on the run, but has not read its record back from the log yet. */
   PENDING: 1,
@@ -92,8 +92,8 @@ export class RunTable {
   readonly waitsSince: DoubleColumn = new DoubleColumn();
   readonly created: DoubleColumn = new DoubleColumn();
   /**
-   * The token of the run's last lease, or -1. The token is kept after the lease has ended. If the worker later reports
-   * that the attempt succeeded, that report still counts.
+   * The token of the run's last lease, or -1. The token is kept after the lease has ended, because a late report that
+   * the attempt succeeded still counts.
    */
   readonly lease: DoubleColumn = new DoubleColumn(minusOnes);
   /** Append time of the last RunLeased. */
@@ -101,7 +101,7 @@ export class RunTable {
   /** Offset of the record that ended the run or its last attempt, or -1. */
   readonly cause: DoubleColumn = new DoubleColumn(minusOnes);
   /**
-   * Location of the arguments:
+   * Where the run's arguments are stored:
    * - Positive: a position in the arguments cache.
    * - 0: the run has no arguments.
    * - Negative: in a log record. The column holds that record's offset, encoded as `-offset - 1`.
@@ -114,7 +114,9 @@ export class RunTable {
    * - Ended: the run's end time.
    */
   readonly timer: DoubleColumn = new DoubleColumn();
+  /** Index of the run's ready queue in `ShardState.queues`. */
   readonly queue: WordColumn = new WordColumn();
+  /** Index of the run's retry policy and timeout in `ShardState.specs`. */
   readonly spec: WordColumn = new WordColumn();
   /** Index of the run's policy in `policies`, or 0. */
   readonly policy: WordColumn = new WordColumn();
@@ -246,6 +248,7 @@ export class RunTable {
     return this.state.get(row) === RunState.CANCELLING && !this.hasFlag(row, Flag.TIMED_OUT);
   }
 
+  /** Returns the offset of the log record that contains the run's arguments. */
   argumentsAt(row: number): number {
     const position = this.arguments.get(row);
     return position < 0 ? -position - 1 : this.id.get(row);

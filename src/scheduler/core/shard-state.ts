@@ -24,8 +24,8 @@ import { Verdicts } from './verdicts.js';
 import { type WorkerIdentity, workerIdentities } from './worker-identity.js';
 
 /**
- * Callbacks that replay calls when a run or a proposal changes, whether or not this process owns the shard. `row` is
- * the run's row in the run table.
+ * Replay calls these methods when a run or a proposal changes. It does so even if this process doesn't own the shard.
+ * `row` is the run's row in the run table.
  */
 export interface Observer {
   /**
@@ -68,11 +68,14 @@ export class ShardState {
   readonly verdicts: Verdicts = new Verdicts();
   readonly requests: RequestIds = new RequestIds();
   readonly ended: EndedRuns;
-  /** Runs that ended after this log offset stay in memory until they are in the history. See unwritten-runs.ts. */
+  /**
+   * Runs that were ended by a record at or after this log offset stay in memory until they are in the history. See
+   * unwritten-runs.ts.
+   */
   keptAfter: number = Number.POSITIVE_INFINITY;
   /**
-   * Normally, runs that `keptAfter` holds in memory are evicted anyway once the shard has twice its limit of ended
-   * runs. If `keepsAll` is true, they stay in memory however many there are.
+   * If false, runs that wait for the history (see `keptAfter`) are still evicted once the shard has twice as many ended
+   * runs as its limit allows. If true, they stay in memory however many there are.
    */
   keepsAll = false;
   /** The highest `EndPosition` (see unwritten-runs.ts) of any run that this process has evicted from memory. */
@@ -101,8 +104,10 @@ export class ShardState {
   uncommittedFrom: number = Number.POSITIVE_INFINITY;
   /** The append time of the record that is being replayed. */
   appendMs = 0;
+  /** Number of records that replay has ignored. */
   voidRecords = 0;
   leasesTotal = 0;
+  /** Number of records that replay has ignored because their writer is not allowed to write that record type. */
   forbiddenRecords = 0;
 
   constructor(wallMs: number, endedRunsMax: number, deadLettersMax: number, argumentsBytesMax: number) {
