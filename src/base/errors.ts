@@ -119,9 +119,9 @@ export function mayRepeat(error: unknown): error is TaskdError {
 }
 
 /**
- * If `error` is a DEADLINE error, adds `earlier` to it: the error of the previous try. The last try often times out
- * only because little time was left, so `earlier` is more informative. Returns `error` unchanged if it has another
- * code, or if `earlier` is missing or a DEADLINE error too.
+ * Adds the error of the previous try, `earlier`, to the message of a DEADLINE error. The last try often times out only
+ * because little time was left, so `earlier` is more informative. Returns `error` unchanged if it has another code, or
+ * if `earlier` is missing or a DEADLINE error too.
  */
 export function withEarlierCause(error: TaskdError, earlier: TaskdError | undefined): TaskdError {
   if (error.code !== ErrorCode.DEADLINE || earlier === undefined || earlier.code === ErrorCode.DEADLINE) return error;

@@ -21,7 +21,7 @@ const strange: readonly (readonly [form: RegExp, problem: string])[] = [
 /**
  * Parses a path that a person has typed. Replaces a leading `~` with the home folder, because the shell doesn't do that
  * in `--data=~/taskd`. Rejects a path with an unexpanded variable such as `$HOME`, because taskd would create a folder
- * with that literal name. An existing path is accepted if the variable is not at its start.
+ * with that literal name. The exception is a path that already exists and doesn't begin with the variable.
  */
 export function parsePath(text: string): string {
   if (text.trim() === '') throw new InvalidArgumentError(emptyProblem);

@@ -66,7 +66,7 @@ function refuseUnclear(plain: string, thousands: RegExp): void {
   const decimal = number.replace(',', '.');
   if (/^[1-9]\d{0,2}\.\d{3}$/.test(decimal)) {
     const more = decimal.replace('.', '');
-    // Never suggest exactly three decimals, which would be rejected again.
+    // A suggestion with exactly three decimals would be rejected again. So write 1.500 as 1.5, and 1.234 as 1.2340.
     const less = decimal.endsWith('0') ? Number(decimal) : `${decimal}0`;
     throw new InvalidArgumentError(`${number} may be ${more} or ${less}: write the one you mean.`);
   }

@@ -4,11 +4,14 @@
  * ```
  *   WAITING ── replaying ──► (in doubt) ── replayed ──► GONE          WAITING ── purged ──► GONE
  * ```
- * A replay copies dead letters to the retry topic. Before it copies anything, it writes a *replaying* mark to disk. The
- * mark contains the current end offset of the retry topic. Every copy is stored at or after that offset.
+ *
+ * To *replay* dead letters means to copy them to the retry topic. Before a replay copies anything, it writes a
+ * *replaying* mark to disk. The mark contains the current end offset of the retry topic. Every copy is stored at or
+ * after that offset.
  *
  * If a replay was interrupted, the next replay finds a *replaying* mark without a *replayed* one. The new replay then
- * searches the retry topic for copies, beginning at the offset in the mark. So no dead letter is lost or copied twice.
+ * searches the retry topic for copies, beginning at the offset in the mark. It copies only the dead letters for which
+ * it finds no copy, so none is lost or copied twice.
  */
 import type { ConsumerRecord } from './consumer/consumer-record.js';
 

@@ -19,7 +19,7 @@ const retryMs = 200;
  * timeout. A successful call resets the timeout to this value.
  */
 const silentMsMin = 2_000;
-/** Placeholder metadata. It lists no leaders, because the schedulers look them up themselves. */
+/** Placeholder metadata for taskd.jobs. It lists no partition leaders, because the schedulers look those up. */
 const jobsTopic: TopicMetadata = {
   topicId: 0,
   name: 'taskd.jobs',

@@ -28,6 +28,7 @@ export class KafkaTaskLog implements TaskLog {
     batchClass: BatchClass,
     sources: readonly TaskLog[] = [this],
   ): Promise<readonly number[]> {
+    // Before appending, verify that Kafka still has the records that were read from the `sources`.
     const readers = sources.flatMap((log) => (#readers in log ? (log.#oldestReader ?? []) : []));
     return this.#appender.append({ records, batchClass }, () =>
       readers.every(({ isVerified }) => isVerified) ? undefined : Promise.all(readers.map((each) => each.verify())),

@@ -1,13 +1,14 @@
 /**
- * Watches the free space on the disk of a data folder, and keeps two reserves.
+ * Watches the free space on the disk of a data folder. Also keeps two *reserves*: files that only occupy space, and
+ * that taskd deletes when it needs that space.
  *
  * ```
  * enough ── free space < minimum ──► low ── free space ≥ 9/8 of the minimum ──► enough
  * ```
  *
  * While space is low, users' records are refused, and taskd's own records are still written. If the disk gets
- * completely full, taskd deletes the file `reserve` to make room for its own records. It recreates the file once the
- * disk has room for the file plus 9/8 of the minimum.
+ * completely full, taskd deletes the file `reserve` to make room for its own records. It recreates the file once that
+ * would still leave 9/8 of the minimum free.
  *
  * The file `reserve-journal` is only for the state journal (see state-journal.ts). btrfs and ZFS never overwrite a
  * block in place, so on a full disk the journal needs space even for a change of a few bytes. `reserve-journal` is
@@ -26,7 +27,7 @@ import { describe } from './storage-error.js';
 export interface SpaceOptions {
   /** Refuse users' records when less than this is free. Default: 5 % of the disk, at most 10 GiB. */
   readonly minFreeBytes?: number;
-  /** Size of the file `reserve`. It never takes more than 5 % of the disk. 0: no reserve. */
+  /** Maximum size of the file `reserve`. The file is also limited to 5 % of the disk. 0: no reserve. */
   readonly reserveBytesMax: number;
 }
 
@@ -106,8 +107,9 @@ export class DiskSpace {
   }
 
   /**
-   * True if users' logs are allowed to resume writing after a full disk. If the file `reserve` was deleted, the space
-   * that this freed is meant for taskd's own records. Users' logs then wait until more than the reserve's size is free.
+   * True if logs with users' records may resume writing after the disk was full. If the file `reserve` was deleted, the
+   * freed space is meant for taskd's own records. So users' logs then wait until the free space exceeds the size that
+   * the reserve should have.
    */
   get isOpenToUsers(): boolean {
     return this.#reserve.bytes > 0 || this.leftBytes > this.#wantedReserve;

@@ -27,13 +27,13 @@ export interface JournalReading {
 
 /**
  * Reads both files of a journal and returns the newest complete generation. Ignores a final flush that is *torn*: only
- * partly written, because of a crash. Returns a description of the damage instead if a synced record is lost, because
- * the journal can't be trusted then.
+ * partly written, because of a crash. If a record that had been synced is unreadable, the journal can't be trusted. The
+ * result is then a string that describes the damage.
  *
- * Either an unreadable record is torn, or it was synced and damaged later. A flush is written only after the previous
+ * An unreadable record is either torn, or was damaged after it was synced. A flush is written only after the previous
  * flush is synced, so the two cases can be told apart:
- * - If a later flush exists, the record was synced and has been damaged since. The same applies to a record of the
- *   snapshot.
+ * - If a later flush exists, the record was synced and has been damaged since. The snapshot counts as the generation's
+ *   first flush.
  * - If no later flush exists, the record is treated as torn.
  *
  * Damage in the older generation doesn't matter if the newer generation is complete, because each generation contains

@@ -133,7 +133,7 @@ export class SegmentIndexes {
 
   /**
    * True if the loaded index matches this segment. Reads the batch that the index lists as the last, and checks that:
-   * - this replica wrote the batch at that position
+   * - this replica wrote the batch at that position (see `matchesLocalCheck`)
    * - the batch ends at the offset where the `next` segment begins
    */
   async #fits(loaded: LoadedIndex, { base, size }: Segment, handle: FileHandle, next: Segment): Promise<boolean> {
@@ -146,9 +146,9 @@ export class SegmentIndexes {
   }
 
   /**
-   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. When a log is
-   * opened, `segment.end` of each segment but the last is its file size, which may include preallocated zeros. This
-   * method then corrects `segment.end`.
+   * Indexes the batches before byte `segment.indexedFrom`; the later ones are already in the index. Also corrects
+   * `segment.end`, except in the log's last segment. Opening a log sets `end` to the file's size, which may include
+   * preallocated zeros.
    */
   async #build(segment: Segment, handle: FileHandle, next: Segment | undefined): Promise<void> {
     const limit = segment.indexedFrom;

@@ -63,7 +63,10 @@ export class LateDispatcher {
     );
   }
 
-  /** Fails a run whose input can't be read, without retrying it. The run would otherwise stay leased forever. */
+  /**
+   * Reports a non-retryable failure for a run whose input can't be read. No worker has received the run, so without
+   * this report it would stay leased forever.
+   */
   #fail(session: SessionStream, effect: DispatchEffect, error: string): void {
     const { shard, core } = this.#driver;
     const report = {

@@ -3,8 +3,9 @@ import { writeStallBytes, writeStallMs } from '../base/limits.js';
 /**
  * Detects a peer that doesn't read the data that we send, or that reads only a byte now and then.
  *
- * While data waits in the send queue, the peer has a period of `writeStallMs` to read `writeStallBytes`. If less was
- * waiting when the period began, it only has to read that amount. As soon as it has done so, a new period begins.
+ * While data waits in the send queue, the peer has a period of `writeStallMs` to read `writeStallBytes`. If fewer bytes
+ * were waiting when the period began, the peer only has to read those. As soon as it has read enough, a new period
+ * begins.
  */
 export class StallWatch {
   #sinceMs: number | undefined;

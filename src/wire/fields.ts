@@ -1,6 +1,6 @@
 /**
- * Reads and writes single Protobuf fields, for the few messages that every run needs. Unlike the generated codec, it
- * allocates nothing per field. A tag is the field's number times 8, plus its wire type.
+ * Reads and writes single Protobuf fields, for the few messages that every run needs. Unlike the generated codec, this
+ * code allocates nothing per field. A tag is the field's number times 8, plus its wire type.
  */
 
 /** The position of a string or bytes field in its message. If the field is absent, `start` equals `end`. */
@@ -101,6 +101,7 @@ const utf8 = new TextEncoder();
 
 /** Maximum encoded size of a tag plus one varint, which is either the field's value or its length. */
 export const fieldBytesMax = 10;
+/** Maximum size of `text` in UTF-8. */
 export const textBytesMax = (text: string): number => 3 * text.length;
 
 /**

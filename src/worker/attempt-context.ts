@@ -40,8 +40,8 @@ export class AttemptContext extends SignalContext implements RunContext {
   }
 
   /**
-   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this: it requires a real
-   * `AttemptContext`, and they always get one.
+   * Returns the attempt that `context` belongs to. Only taskd's built-in processors may call this. It fails on a copy
+   * of a context, and built-in processors always get the original.
    */
   static attemptOf(context: RunContext): Attempt {
     return (context as AttemptContext).#source;

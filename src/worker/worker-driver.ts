@@ -1,17 +1,17 @@
 /**
  * Runs a worker: receives runs from the app's scheduler, starts a run when `LeaseCore` allows it, and sends the
- * reports. A run with only one attempt is *guarded*: it may start only after the owner has recorded its start.
+ * reports. A run with only one attempt is *guarded*: it may start only after the shard's owner has recorded its start.
  *
  * States: `IDLE ── start ──► WORKING ── drain ──► DRAINING ── all reported ──► STOPPED`. `stop` leads to STOPPED from
  * any state.
  *
- * Incoming messages go straight to the core. At the end of the event-loop turn, the driver gives back the leases that
- * it won't use, and sends the waiting reports. Then it starts runs, and sends the reports of those that ended
+ * Incoming messages go straight to the `LeaseCore`. At the end of the event-loop turn, the driver gives back the leases
+ * that it won't use, and sends the waiting reports. Then it starts runs, and sends the reports of those that ended
  * immediately. If starting runs takes longer than `pumpMs`, the driver yields to the event loop. Otherwise processors
  * with long computations would delay pings, reports and timeouts.
  *
- * A driver serves one shard. If the app is split, the driver of its home shard creates one for each extra shard, and
- * drains and stops them together with itself. See shard-drivers.ts.
+ * A driver serves one shard. If the app is split, the driver of the home shard creates a driver for each extra shard.
+ * Draining or stopping the home driver does the same to those drivers. See shard-drivers.ts.
  */
 
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
@@ -43,7 +43,7 @@ const disconnectedMs = 10_000;
 const tickMs = 250;
 /** Maximum time spent starting runs before yielding to the event loop. */
 const pumpMs = 20;
-/** While processor calls return within this time on average, more starts are announced together. See `#burst`. */
+/** `#burst` doubles if the last group's processor calls returned within this time on average. */
 const quickMs = 0.1;
 /**
  * How long a draining worker waits for each kind of server reply: permission to start its remaining guarded runs, and
@@ -93,8 +93,9 @@ export class WorkerDriver {
   #isPumpPlanned = false;
   #ownerLimitsPrefetch = false;
   /**
-   * Number of starts that are announced together. Drops to 1 when processors are slow to return, because the other
-   * announced runs would have to wait for the first one.
+   * Number of runs whose starts are announced to the scheduler in one message (see `#announce`). Their processors are
+   * then called one after another. Drops to 1 when calls are slow to return, because the later runs of a group would
+   * count as started while they still wait.
    */
   #burst = 1;
   /** Guarded attempts whose start the owner has confirmed, so they can start now. */
@@ -306,8 +307,8 @@ export class WorkerDriver {
       if (this.#session.location !== undefined) this.#fallback.append(this.#session.location, now);
       if (this.#state === 'stopped') return;
       this.#checkOffline(now);
-      // Return leases that have waited too long for a slot. Skip this for schedulers of taskd's first release, which
-      // would immediately dispatch the same runs to this worker again.
+      // Return leases that have waited too long for a slot. Don't do this if the scheduler is of taskd's first release,
+      // because it would immediately dispatch the same runs to this worker again.
       if (this.#ownerLimitsPrefetch) for (const stuck of this.#core.takeStuck(now)) this.#returnLease(stuck);
       this.#planTick();
       this.#planPump();
@@ -322,8 +323,8 @@ export class WorkerDriver {
   }
 
   /**
-   * Aborts the running attempts if no scheduler has answered for `offlineMs`. Counts ticks instead of elapsed time,
-   * because time during which this process was blocked must not count: no answer could arrive then.
+   * Aborts the running attempts if no scheduler has answered for `offlineMs`. Counts ticks instead of elapsed time.
+   * While this process is blocked, it can't receive an answer, so that time must not count.
    */
   #checkOffline(now: number): void {
     const { offlineMs = Number.POSITIVE_INFINITY } = this.#options;
@@ -451,9 +452,9 @@ export class WorkerDriver {
     // An announcement lists dispatch numbers. Schedulers of taskd's first release don't number their dispatches, so
     // they get no announcement.
     if (connection === undefined || location === undefined || attempts[0]!.number === 0) return true;
-    // `sendNow` writes the announcement before any processor runs. It also keeps the order of later writes. `send`
-    // would schedule this connection's next write now, and the reports of these attempts would join that write. The
-    // reports would then be sent before any new run that these processors submit.
+    // `sendNow` writes the announcement before any processor runs. Unlike `send`, it also schedules no later write on
+    // this connection. The reports of these attempts would join such a write. So if a processor submitted a new run,
+    // the processor's report would be sent before that submit.
     connection.sendNow(startedLeases, { shard: location.shard, numbers: attempts.map(({ number }) => number) });
     return true;
   }

@@ -1,14 +1,16 @@
 /**
- * The garbage collector: deletes unreferenced artifacts whose leases have expired. A *holder* is an artifact that
- * refers to other artifacts, such as a folder. Each *round* handles one app:
+ * The garbage collector: deletes unreferenced artifacts whose leases have expired. An artifact's *lease* is the time
+ * until which it is kept even without references. A *holder* is an artifact that refers to other artifacts, such as a
+ * folder. Each *round* handles one app:
  *
  * 1. Choose the candidates: artifacts whose leases have expired.
  * 2. Ask the schedulers and the history which candidates the app's jobs and runs refer to. Renew the leases of those
  *    candidates. If the query fails, delete nothing.
- * 3. Read every holder except the candidates that are still expired. Renew the leases of the artifacts that these
- *    holders refer to. A renewed artifact can be a holder too, so repeat until there is no further holder to read.
- * 4. Synchronously after step 3, delete the candidates that are holders and are still expired. Then delete the other
- *    candidates in batches, checking each lease again just before the deletion.
+ * 3. Read every holder that will be kept: all holders except candidates whose leases are still expired. Renew the
+ *    leases of the artifacts that these holders refer to. A renewed artifact can be a holder too, so repeat until there
+ *    is no further holder to read.
+ * 4. Without yielding to the event loop after step 3, delete each candidate that is a holder and whose lease is still
+ *    expired. Then delete the other candidates in batches, checking each lease again just before the deletion.
  *
  * Uploads continue during a round. The store renews an artifact's lease whenever it tells a client that the artifact
  * exists, or adds a holder that refers to it. So step 4 never deletes an artifact that a client relies on.
@@ -69,8 +71,9 @@ export class Collector {
   }
 
   /**
-   * Deletes one artifact regardless of its lease, unless it is referenced. If this deletes a folder, does the same with
-   * the folder's files. But a file stays if a client has requested a lease that ends more than `2 * leaseMs` from now.
+   * Deletes one artifact regardless of its lease, unless it is referenced. If the deleted artifact is a folder, its
+   * unreferenced files are deleted too. The exception is a file for which a client has requested a long lease: one that
+   * ends more than `2 * leaseMs` from now.
    */
   remove(app: string, digest: Uint8Array): Promise<Collected> {
     return this.#inTurn(async () => {
@@ -90,7 +93,10 @@ export class Collector {
     });
   }
 
-  /** Runs a round as if the leases of `rows` had ended. Artifacts that remain get their leases back. */
+  /**
+   * Runs a round as if the leases of `rows` had ended. Afterwards, restores the leases of the artifacts that were not
+   * deleted.
+   */
   async #revoke(table: ArtifactTable, rows: readonly number[], total: Collected): Promise<void> {
     const digests = table.digestsOf(rows);
     const untilMs = rows.map((row) => table.keepUntilMs[row]!);
@@ -111,7 +117,8 @@ export class Collector {
   async #round(table: ArtifactTable, candidates: Uint8Array, nowMs: number, total: Collected): Promise<void> {
     const kept = new Set<number>();
     // Comparing with `nowMs` is not enough: if the clock is set back during the round, even a renewed lease can end
-    // before `nowMs`. So also check the current time, and `kept`: the file numbers that this round has found in use.
+    // before `nowMs`. So also compare with the current time. In addition, never delete a file in `kept`, which holds
+    // the numbers of the files that this round has found in use.
     const isEnded = (row: number): boolean =>
       table.keepUntilMs[row]! <= nowMs &&
       table.keepUntilMs[row]! <= this.#clock.wallMs() &&

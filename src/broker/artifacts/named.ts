@@ -10,8 +10,8 @@ import type { FindNamed } from './collector.js';
 
 /**
  * Creates the `FindNamed` function, which asks the schedulers and then the history. The callback `schedulers` returns
- * undefined if there are no schedulers to ask, for example because the cluster has no jobs. The schedulers ignore runs
- * that ended more than `historyMs` ago, except dead letters.
+ * undefined if there are no schedulers to ask, for example because the cluster has no jobs. For the schedulers, a run
+ * that ended more than `historyMs` ago no longer counts as a reference, unless it is a dead letter.
  */
 export function namedFinder(
   clock: Clock,
@@ -23,7 +23,8 @@ export function namedFinder(
     const asked = schedulers();
     const byRuns = asked && (await namedByRuns(asked, app, digests, Math.max(0, clock.wallMs() - historyMs)));
     const named = byRuns ?? new Uint8Array(digests.length / digestBytes);
-    // Ask the history last, so that a run that moves there from the scheduler in the meantime isn't missed.
+    // Ask the history last. A run can move from its scheduler to the history between the two queries. In the opposite
+    // order, both queries would miss that run.
     markListed(named, digests, await history.artifactsOf(app));
     return named;
   };

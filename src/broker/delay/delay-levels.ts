@@ -174,8 +174,8 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     admitCancel(dueMs, nowMs);
     const last = this.#lastLevels[partition];
     const stored = this.#partitions.find(this.#levels[level]?.topicId ?? 0, partition);
-    // A record gets its id when it is first stored. By then, its partition exists both in the level that stores it and
-    // in the last level. So if one of these partitions is missing, no record has this id.
+    // A record gets its id when it is first stored. At that time, its partition number already exists in the level that
+    // stores the record, and also in the last level. So if either partition is missing, no record has this id.
     if (last === undefined || stored === undefined) return false;
     const topicId = await cancelTarget(stored, id, principal, nowMs, (target) => this.topic(target)?.name);
     return topicId !== undefined && last.cancel({ origin: originOf(level, offset), dueMs, topicId });
@@ -213,9 +213,9 @@ export class DelayLevels implements MoverHost, LastLevelHost {
 
   hasPassed(partition: number, dueMs: number): boolean {
     // Check the fixed-wait levels from the longest wait to the shortest, the direction in which records move. Parked
-    // records (see parked-record.ts) move the other way, so this loop could miss them. That is harmless. The result is
-    // only used to drop Cancels that wait for their record's first arrival in the last level. A parked record has
-    // already arrived there once.
+    // records (see parked-record.ts) move the other way, so this loop could miss them. That is harmless. The caller
+    // only uses the result to drop Cancel records that still wait for their delayed record to reach the last level. A
+    // parked record has already been in the last level, so no Cancel waits for its first arrival.
     for (let level = lastDelayLevel - 1; level >= 0; level--) {
       if (this.#levels[level] !== undefined && !this.#movers[level]?.[partition]?.hasPassed(dueMs)) return false;
     }
@@ -375,8 +375,8 @@ function delivered({ record }: Pending, timestampDelta: number): ForwardedRecord
 }
 
 /**
- * Handles the methods that open a level and cancel a delayed record. To store delayed records, clients produce to the
- * topics of the levels.
+ * Handles two RPC methods: opening a level, and cancelling a delayed record. There is no method for storing delayed
+ * records: clients produce them to the topics of the levels.
  */
 export class DelayService {
   readonly #levels: DelayLevels;

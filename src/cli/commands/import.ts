@@ -79,7 +79,8 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
         }));
         const jobs = await applyJobs(client, entries);
         for (const { app, name } of superseded) await client.jobs.pause(app, name);
-        // Replacing a job doesn't undo `jobs pause`. Resume such jobs here if --active should start them.
+        // A job that was paused with `jobs pause` stays paused when it is replaced. If the import should start such a
+        // job (--active), resume it here.
         for (const job of stillPaused(entries, jobs))
           jobs[jobs.indexOf(job)] = await client.jobs.resume(job.app, job.name);
         if (output.isJson)

@@ -62,8 +62,9 @@ export function commandText({ command, args = [], env = {}, cwd, input = '' }: E
     String(each).includes('\n'),
   );
   const line = [
-    // A crontab line can't contain a line break, so generate one and store it in $1. Append a dot, because `$(...)`
-    // strips trailing line breaks. The text from `escaped` removes the dot where it uses $1.
+    // A crontab line can't contain a line break, so let the shell generate one and store it in $1. A dot follows the
+    // line break, because `$(...)` strips trailing line breaks. `escaped` writes each line break as `${1%.}`, which is
+    // $1 without the dot.
     ...(hasLineBreak ? [`set -- "$(printf '\\n.')";`] : []),
     ...(cwd === undefined ? [] : ['cd', cronWord(cwd), '&&']),
     ...(input === '' ? [] : ['printf \\%s', cronWord(input), '|']),

@@ -15,7 +15,7 @@ export interface CrontabTimes {
   readonly fields: string;
   /**
    * True if the job's second, minute and hour are numbers or lists of numbers. taskd treats such fixed times of day
-   * specially when the clocks change.
+   * specially when daylight saving time begins or ends.
    */
   readonly isFixedTime: boolean;
 }
@@ -34,8 +34,8 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
   const [minute, hour, day, month, weekday] = written.length === 5 ? written : written.slice(1);
   const spell = (at: number, name: 'minutes' | 'hours' | 'months', text: string): string => {
     const values = sortedSet(rules[name]);
-    // When the clocks change, cron assumes fixed times of day unless the minute or the hour begins with `*`. So if the
-    // job has no fixed times, prefer `*/5` to `0/5`.
+    // cron treats a line as having fixed times of day unless its minute or hour begins with `*`. That affects how the
+    // line fires when daylight saving time begins or ends. So if the job has no fixed times, prefer `*/5` to `0/5`.
     const starred = rules.isFixedTime ? [] : [text.replace(/^0\//, '*/')];
     const isSame = (each: string): boolean =>
       sortedSet(readByCron(['*', '*', '*', '*', '*'].with(at, each))?.[name] ?? []).join() === values.join();
@@ -48,8 +48,8 @@ export function crontabTimes({ cron, dialect }: Pick<Job, 'cron' | 'dialect'>): 
 
 function dayFields({ isDay }: CronRules, day: string, weekday: string): [string, string] {
   // cron combines the day and the weekday with AND or with OR, so build candidate lists for both cases. For AND, list
-  // the days on which the job fires for some weekday. For OR, list the days on which it fires for every weekday. Build
-  // the lists of weekdays in the same way.
+  // each day of the month on which the job fires if it falls on a suitable weekday. For OR, list each day on which the
+  // job fires whatever the weekday. Build the lists of weekdays in the same way, with the roles swapped.
   const quantifiers = ['some', 'every'] as const;
   const dayLists = quantifiers.map((how) => days.filter((d) => weekdays[how]((w) => isDay(d, w, 31))));
   const weekdayLists = quantifiers.map((how) => weekdays.filter((w) => days[how]((d) => isDay(d, w, 31))));

@@ -27,8 +27,8 @@ const passwordVariable = 'TASKD_KAFKA_PASSWORD';
 const passwordRemedy = `put the password into ${passwordVariable}, or name a file with password-file=`;
 
 /**
- * Hides passwords that were put into a Kafka URL in `text` by mistake. Redacts the password in `user:password@`, and
- * the value of every unknown option.
+ * Hides passwords in the Kafka URLs that occur in `text`, in case a user has put one there by mistake. Redacts the
+ * password in `user:password@`, and the value of every unknown option.
  */
 export function withoutPassword(text: string): string {
   const isKnown = (name: string): boolean => optionNames.includes(name);

@@ -1,9 +1,9 @@
 /**
  * Moves a stopped cluster between a broker's data folder and Kafka.
  *
- * Each log is copied from its start offset. That includes little obsolete data, because the scheduler's cleaner has
- * already trimmed the logs. Every record keeps its offset and its append time. Ids, versions and lease tokens are
- * derived from these, so the existing ones stay valid, and those created after the move are higher.
+ * Each log is copied from its start offset. The scheduler's cleaner has already trimmed the logs, so little obsolete
+ * data is copied. Every record keeps its offset and its append time. Ids, versions and lease tokens are derived from
+ * offsets and append times. So the existing ones stay valid, and those created after the move are higher.
  *
  * The cluster's *phase* is stored in Kafka, and servers on Kafka run only in the phase `open`. A broker runs only if
  * its folder has no *mark*, which is the file `on-kafka` (see folder-mark.ts). The following order ensures that the
@@ -118,6 +118,7 @@ async function copyToKafka(source: LogSource, target: KafkaTaskLog): Promise<voi
   for await (const batches of source.read(end)) {
     const appends: Promise<unknown>[] = [];
     for (const batch of batches) {
+      // Kafka assigns consecutive offsets. If the source skips offsets, use them up with empty filler records.
       for (; end < batch.baseOffset; end = Math.min(batch.baseOffset, end + batchRecordsMax)) {
         const records = new Array<object>(Math.min(batch.baseOffset - end, batchRecordsMax)).fill({});
         appends.push(target.appendCopy({ batchClass: fillerClass, records, appendTimestampMs: 0 }));
@@ -201,8 +202,8 @@ async function copyFromKafka(
   for (const name of ['history', kafkaHistoryName]) {
     if (await files.exists(`${folder}/${name}`)) await files.removeFolder(`${folder}/${name}`);
   }
-  // Build the history files from the history topic now, before the broker starts. The broker keeps only the latest runs
-  // in that topic, so it could delete older runs before they reach the files.
+  // Build the history files from the history topic now, before the broker starts. A running broker keeps only the
+  // latest runs in that topic. It could delete older runs from the topic before they have been copied to the files.
   for (const log of await broker.logs(historyTopicName))
     await (await HistoryStore.open(runtime, `${folder}/history`, log, history)).stop();
 }
@@ -244,7 +245,7 @@ async function restoreKeys({ records }: KafkaCluster, keys: SharedKeys, dataFold
   await (await TokenFile.open(folder)).save([...records.tokens.values()] as IssuedToken[]);
 }
 
-/** Verifies the copy. Compares all its records with the original's, and the state that a scheduler loads from each. */
+/** Verifies that the copy has the same records as the original, and that a scheduler loads the same state from both. */
 async function check(runtime: Runtime, moved: readonly Moved[], say: MoveOptions['say']): Promise<void> {
   const differs = (what: string): TaskdError =>
     new TaskdError(

@@ -40,7 +40,7 @@ export interface PartitionStats extends TopicPartition {
   readonly isPaused: boolean;
   /** True while reading waits, because the partition has reached its limit of records or bytes in memory. */
   readonly isFull: boolean;
-  /** With `retry: { inPlace: true }`: the failed records that block their keys, oldest first. */
+  /** With `retry: { inPlace: true }`: the failed records that hold up later records with the same key, oldest first. */
   readonly blocking: readonly BlockingRecord[];
   /** Why the consumer has stopped reading the partition; undefined while it reads. */
   readonly problem: Error | undefined;
@@ -52,10 +52,10 @@ export interface PartitionOffset extends TopicPartition {
 }
 
 /**
- * Consumes topics, as a member of a group or alone. Each record is delivered at least once: its offset is committed
+ * Consumes topics, as a member of a group or alone. Each record is delivered at least once. Its offset is committed
  * only after its handler has returned, or after the record was copied to a retry topic. After a crash, records that
- * were processed since the last commit are delivered again. Start the consumer with a single call to `run`, `runBatch`
- * or `records`. `close` ends the consumer.
+ * were processed since the last commit are delivered again. To start the consumer, call `run`, `runBatch` or `records`.
+ * It can be started only once. `close` ends the consumer.
  */
 export class Consumer {
   readonly #network: BrokerNetwork;

@@ -29,12 +29,12 @@ const pointsMax = 2 ** 20;
  * proportion to their weight. So a change of the mean affects all candidates: if a new candidate changes the mean by
  * 1 %, about 1 % of the other candidates' keys move too.
  *
- * Two temporary conditions don't change the mean: slow start (a new candidate's weight is reduced) and ejection (a
- * failing candidate is excluded). They only move keys to or from the affected candidate.
+ * The mean ignores two temporary conditions: slow start, which reduces a new candidate's weight, and ejection, which
+ * excludes a failing candidate. So these conditions move keys only to or from the affected candidate.
  *
  * Call `done()` once for every pick. Processing a new candidate list costs O(points). A pick costs O(1), plus the steps
- * to skip candidates that are at their limit. The paper cited above bounds these steps at 5 on average, assuming that
- * the positions of the points are independent.
+ * to skip candidates that are at their limit. According to the paper cited above, there are at most 5 such steps on
+ * average, assuming that the positions of the points are independent.
  */
 export class ConsistentHashPicker implements Picker {
   readonly #random: Random;

@@ -13,7 +13,7 @@ export const sessionInstancesMax = 1_024;
 const supersededMax = sessionInstancesMax;
 
 /**
- * In a *mass disconnect*, the sessions lost within `massMs` exceed this fraction of all sessions (rules `massHold` and
+ * A *mass disconnect* occurs when more than this fraction of all sessions is lost within `massMs` (rules `massHold` and
  * `silentMass` in ../README.md). A session is *lost* when it closes or falls silent. Only sessions that hold instances
  * are counted.
  */
@@ -34,8 +34,8 @@ export class ClientSession {
   readonly instances: Set<KnownInstance> = new Set();
   /**
    * This session's claims that were superseded by a claim with a higher version, or by a tombstone (the record of an
-   * instance's removal). The answer to every beat lists the superseded claims until the client re-registers or
-   * deregisters them.
+   * instance's removal). The answer to every beat lists these claims, until the client registers their instances again
+   * or deregisters them.
    */
   readonly superseded: Map<string, SupersededClaim> = new Map();
   heardMs: number;
@@ -63,8 +63,8 @@ export class ClientSession {
  *   OPEN ──9 s of silence──▶ SUSPECT ──12 s──▶ MARKED ──15 s, and 3 s after the mark──▶ ended
  *     ◀──────any frame──────────┴───────────────┘
  *
- * The 9, 12 and 15 s all count from the last frame. MARKED is a last wait before the end (see `expired`). A session
- * whose connection has closed is SUSPECT until it ends.
+ * The 9, 12 and 15 s all count from the last frame. A session must have been MARKED for 3 s before it can end, even if
+ * the 15 s are already over (see `expired`). A session whose connection has closed is SUSPECT until it ends.
  *
  * A mass disconnect delays the removal of instances, because the clients are probably alive: a switch or a NAT failed,
  * or this process was paused.

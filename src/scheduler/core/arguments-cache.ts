@@ -1,7 +1,7 @@
 /**
- * Caches the arguments of runs that haven't ended. They are copied one after another into chunks of 256 KiB. A chunk is
- * freed when all runs with arguments in it have ended. If the cache exceeds its maximum size, the oldest chunk is
- * dropped, and that chunk's arguments must be read from the log.
+ * Caches the arguments of runs that haven't ended. The arguments are copied one after another into chunks of 256 KiB. A
+ * chunk is freed when all runs with arguments in it have ended. If the cache exceeds its maximum size, the oldest chunk
+ * is dropped, and that chunk's arguments must be read from the log.
  *
  * The run table stores the position of each run's arguments, so the cache needs no object per run. A position is
  * `chunk number * chunkBytes + offset within the chunk`.
@@ -112,8 +112,8 @@ export interface RunArguments {
 const noArguments: RunArguments = { arguments: noBytes, argumentsArtifact: '' };
 
 /**
- * Decodes a digest field. A value that is longer than a valid digest is truncated, so that a message that includes it
- * can't exceed the frame size limit.
+ * Decodes a digest field. Truncates a value that is longer than a valid digest. Otherwise a message that includes the
+ * value could exceed the frame size limit.
  */
 export function digestIn(value: Uint8Array, { start, end }: Range): string {
   return start === end ? '' : fromUtf8.decode(value.subarray(start, Math.min(end, start + digestTextLength)));

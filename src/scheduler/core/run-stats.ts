@@ -5,8 +5,8 @@ import type { ShardState } from './shard-state.js';
 
 const { RunState } = taskd;
 /**
- * Maximum number of jobs with their own statistics. The runs of any further job are counted under its app, together
- * with the runs that belong to no job.
+ * Maximum number of jobs with their own statistics. The runs of all other jobs are counted in their app's statistics,
+ * together with the runs that belong to no job.
  */
 const jobsMax = 100;
 /** Upper bounds of the histogram buckets. One extra bucket holds all larger values. */
@@ -91,7 +91,7 @@ export class RunStats {
     else this.#byJob.set(job, stats);
   }
 
-  /** Counts an ended run. Its row still contains the times of its last attempt. */
+  /** Counts an ended run. Its row in the run table must still hold the times of its last attempt. */
   ended(row: number): void {
     const { runs } = this.#state;
     const state = runs.state.get(row);
