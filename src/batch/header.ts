@@ -46,8 +46,8 @@ export const Attribute = {
 } as const;
 
 /**
- * The kind of writer of a batch. Each kind may write only certain record types. Replay ignores records of the other
- * types.
+ * Says who has written a batch: a client, a worker or a shard's owner. Each is allowed to write only certain record
+ * types. Replay ignores a record whose type is not allowed for the class of its batch.
  */
 export const BatchClass = { CLIENT: 0, WORKER: 1, OWNER: 2 } as const;
 export type BatchClass = (typeof BatchClass)[keyof typeof BatchClass];
@@ -143,7 +143,7 @@ export function bodyIsIntact(bytes: Uint8Array, at: number, header: BatchHeader)
   return crc32(bytes.subarray(at + headerBytes, at + header.length)) === header.bodyCrc;
 }
 
-/** The header fields that the producer sets. The partition's leader adds its own later, with `stampBatch`. */
+/** The header fields that the producer sets. `stampBatch` later adds the fields that the leader sets. */
 export interface ProducerFields {
   readonly baseTimestamp: number;
   readonly recordCount: number;

@@ -8,8 +8,9 @@ interface Account {
 }
 
 /**
- * Limits the memory held by answers to `checked` fetches, which the broker reads from disk into memory to check their
- * batches. Without limits, peers that send requests but read no answers could fill the memory.
+ * Limits the memory used for fetch requests that have the flag `checked`. To answer such a request, the broker reads
+ * the batches from disk into memory, and checks them before it sends them. Without limits, peers that send requests but
+ * read no answers could fill the memory.
  *
  * Connections don't report when bytes have been sent, so `Account.given` can be too high. When a read doesn't fit,
  * `begin` lowers each peer's `given` to at most the size of that peer's send queue, and checks the limits again.
@@ -56,7 +57,8 @@ export class OwnedBytes {
 
   /**
    * Ends a read and releases its reservation. `reserved` is the byte count that was passed to `begin`. `given` is the
-   * size of the answer that is about to be queued for the peer. It counts towards the limits instead of `reserved`.
+   * size of the answer that is about to be queued for the peer. From now on, `given` counts towards the limits instead
+   * of `reserved`.
    */
   end(peer: Peer, reserved: number, given: number): void {
     const account = this.#accounts.get(peer);

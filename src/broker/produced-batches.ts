@@ -138,7 +138,8 @@ function checkBody(bytes: Uint8Array, header: BatchHeader, { admit }: Destinatio
 
 /**
  * Throws unless two batches have the same producer and epoch, and consecutive sequence numbers. Without this check, a
- * partition could accept the first batch of a request and refuse the second one.
+ * partition could accept the first batch of a request and refuse the second one. Sequence numbers are ignored if the
+ * batches have no producer id.
  */
 function checkFollows(before: BatchHeader, header: BatchHeader): void {
   if (header.producerId !== before.producerId || header.producerEpoch !== before.producerEpoch) {

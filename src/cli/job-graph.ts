@@ -8,7 +8,7 @@ import { referenceText } from './job-settings.js';
 import { printable } from './output.js';
 
 export interface GraphNode extends JobAddress {
-  /** The job's name. It includes the job's app if that isn't the app passed to `loadGraph`. */
+  /** The job's name for display. It has the form `APP::JOB` if the job is not in the app passed to `loadGraph`. */
   readonly label: string;
   readonly upstream: readonly JobAddress[];
   /** Undefined if the job doesn't exist, or if the caller's token has no right to view the job's app. */

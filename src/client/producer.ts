@@ -33,8 +33,8 @@ interface QueueState {
   readonly queue: SendQueue<BufferedCall>;
   readonly guard: MarkGuard;
   /**
-   * The producer id last given to this queue. A queue that has lost its id (see `SendQueue.isIdentified`) needs a
-   * different one, so `#identify` compares with this field.
+   * The producer id last given to this queue. If the queue has lost its id (see `SendQueue.isIdentified`), it must not
+   * get the same id again. `#identify` uses this field to prevent that.
    */
   usedId: number;
   /** When the queue's timer fires, or Infinity if no timer is set. */
@@ -53,8 +53,9 @@ const nothing: readonly NewRecord[] = [];
  * stored in call order. Both guarantees hold across lost connections and broker restarts.
  *
  * If a promise rejects with OUTCOME_UNKNOWN, the record may have been stored. With any other error, it was not stored.
- * Records share a batch if they are sent in the same turn of the event loop, or while an earlier batch of their
- * partition is unacknowledged. Batches are sent at the end of a turn.
+ *
+ * Batches are sent at the end of an event-loop turn, so a partition's records from the same turn share a batch. While
+ * an earlier batch of the partition is unacknowledged, the next batch can collect records for several turns.
  * @internal
  */
 export class Producer {
@@ -99,8 +100,8 @@ export class Producer {
    * Stores one record and resolves once the broker has acknowledged it. The delivery timeout is measured from `sinceMs`
    * (default: now).
    *
-   * `mark` identifies an earlier record that this record depends on. If a restore of the broker's data has replaced
-   * that earlier record, the call rejects with DATA_REPLACED.
+   * `mark` identifies an earlier record that this record depends on. If the broker's data was restored from a copy that
+   * lacks the earlier record, the call rejects with DATA_REPLACED.
    */
   send(
     topicId: number,
@@ -150,7 +151,10 @@ export class Producer {
     return this.#queues.get(partitionKey(topicId, partition))?.queue.queued ?? 0;
   }
 
-  /** Why the partition's oldest pending batch has not been stored yet. Undefined if no attempt has failed. */
+  /**
+   * The last error of the partition's oldest pending batch, or else the error of a failed request for a producer id.
+   * Undefined if there is neither.
+   */
   problem(topicId: number, partition: number): TaskdError | undefined {
     return this.#queues.get(partitionKey(topicId, partition))?.queue.problem ?? this.#idProblem;
   }
@@ -367,7 +371,7 @@ export class Producer {
     }
   }
 
-  /** Schedules a check of the queue no later than `dueMs`. Keeps an earlier timer, since an early check is harmless. */
+  /** Schedules `#pump` for `dueMs`. Does nothing if an earlier timer is set, because an early `#pump` is harmless. */
   #arm(state: QueueState, nowMs: number, dueMs: number | undefined): void {
     if (dueMs === undefined || dueMs >= state.wakeMs) return;
     state.wakeMs = dueMs;

@@ -56,9 +56,8 @@ const stopped = (): TaskdError =>
  * Replays `log` into `shard`, and appends the shard's records to `log`. Create one object per shard. Call `start` once
  * and `close` once.
  *
- * If a `write` resolves, all of its records were appended, in order. If it rejects, none were appended, with two
- * exceptions: the error is OUTCOME_UNKNOWN, or the runtime was closed. In these cases, some or all of the records may
- * be in the log.
+ * If a `write` resolves, all of its records were appended, in order. If it rejects with OUTCOME_UNKNOWN, or because the
+ * runtime was closed, some or all of the records may be in the log. After any other rejection, none of them are.
  */
 export class ShardRuntime<V> {
   readonly #log: TaskLog;

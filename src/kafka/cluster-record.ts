@@ -92,8 +92,8 @@ export class ClusterRecords {
       case 'reopened':
       case 'exported': {
         const [from, to] = transitions[change.kind];
-        // It is allowed to restart an unfinished export, even with another folder. A record that completes or aborts a
-        // move is ignored unless it names the folder of the latest import or export.
+        // An unfinished export can be started again, even with another folder. A record that completes or aborts a move
+        // is ignored unless it names the folder of the latest import or export.
         const isRepeated = change.kind === 'exporting' && this.phase === 'exporting';
         const isBegin = change.kind === 'importing' || change.kind === 'exporting';
         if ((this.phase !== from && !isRepeated) || (!isBegin && change.folder !== this.folder)) return;
@@ -119,8 +119,8 @@ export class ClusterRecords {
 }
 
 /**
- * Merges an update into the known entry of a token. Several servers can change a token at the same time, so the
- * earliest revocation time wins.
+ * Merges an update into the known entry of a token. Several servers can change a token at the same time. An update must
+ * not undo or postpone a revocation, so the earliest revocation time wins.
  */
 function merged(known: TokenEntry | undefined, token: TokenEntry): TokenEntry {
   if (known?.revokedMs === undefined) return token;

@@ -5,10 +5,11 @@
  * it has been replaced, and reports a stale offset. If a shard's owner trusted this offset, it could miss another
  * scheduler's takeover (an `Acquire` record).
  *
- * To prevent this, followers must confirm that the leader's epoch is still their current epoch. A newer leader can
- * commit a record only if `min.insync.replicas` replicas know its epoch. That is impossible while more than (replicas −
- * `min.insync.replicas`) replicas are still in the old epoch. With three replicas and a minimum of two, it is enough
- * that the leader and one follower confirm the epoch. The check writes nothing, so idle logs don't grow.
+ * So we also ask the followers whether they are still in the same *leader epoch* (Kafka's equivalent of a term). Let R
+ * be the number of replicas, and M be `min.insync.replicas`. A newer leader can commit a record only if M replicas know
+ * the new epoch. If the leader and R − M followers confirm the old epoch, at most M − 1 replicas know a newer one, so
+ * no newer leader has committed anything. With R = 3 and M = 2, one follower is enough. The check writes nothing, so
+ * idle logs don't grow.
  */
 import { listOffsetsV7 } from '@platformatic/kafka';
 import type { TaskdError } from '../base/errors.js';

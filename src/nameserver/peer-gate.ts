@@ -1,6 +1,6 @@
 import { TokenBucket } from '../transport/token-bucket.js';
 
-/** Maximum number of frames that one peer may send in a burst. Peers normally send far fewer. */
+/** Burst size of each peer's rate limit, in frames (see `TokenBucket`). Normal bursts are far smaller. */
 const frameBurst = 20_000;
 /** Maximum sustained frame rate of one peer. Normal rates are far lower. */
 const framesPerSecond = 4_000;

@@ -55,8 +55,9 @@ export interface Stored {
   readonly start: LogStart;
   readonly entries: Iterable<Entry<unknown>>;
   /**
-   * Identifies this start of the replica. The leader must see a higher number after each restart. `RaftDriver` passes a
-   * random id here, and the leader's driver maps these ids to increasing numbers.
+   * Identifies this start of the replica, and is sent in its replies to appends. The leader's `Raft` needs a number
+   * that grows with each restart. `RaftDriver` passes a random id here anyway, because the leader's driver converts
+   * these ids to growing numbers when the replies arrive.
    */
   readonly boot: number;
 }
@@ -132,9 +133,11 @@ export class Raft<T> {
   }
 
   /**
-   * True if this replica is the leader and has committed an entry of its own term. Only then may it report the log's
-   * end to clients. An entry proposed by this leader is known to be committed if `committedEnd` moves past it within
-   * the same term. Otherwise the entry's outcome is unknown.
+   * True if this replica is the leader and has committed an entry of its own term. Until then, it must not report the
+   * log's end to clients.
+   *
+   * A proposed entry is known to be committed if `committedEnd` passes it during the term in which it was proposed. If
+   * the term ends first, the entry's outcome is unknown.
    */
   get isEstablished(): boolean {
     return this.#leadership?.isEstablished === true;
@@ -248,8 +251,8 @@ export class Raft<T> {
   }
 
   /**
-   * Transfers leadership to the voter `to` once it has the whole log. Meanwhile, other commands are refused, for at
-   * most one election timeout.
+   * Transfers leadership to the voter `to` once it has the whole log. Other commands are refused until the transfer
+   * ends. The transfer is abandoned after `electionTicks`.
    */
   transfer(to: number): Refusal | undefined {
     const refusal = this.#refusal();
@@ -284,7 +287,7 @@ export class Raft<T> {
   #admits(message: Message<T>): boolean {
     const { kind, term, from } = message;
     if (term < this.term) {
-      // Tell a former leader about the new term. Also tell a precandidate, which would otherwise never learn of it.
+      // Tell a former leader about the new term. Also tell a precandidate, whose term would otherwise stay behind.
       if (kind === 'append' || kind === 'restart') this.#sendAfterSync(from, this.#rejection(-1, 0));
       else if (kind === 'preVote') this.#send(from, { kind: 'preVoteReply', isGranted: false });
       return false;
@@ -432,8 +435,9 @@ export class Raft<T> {
     // Commit only up to `matchedEnd`. Later entries may come from an earlier leader and not match.
     const matchedEnd = Math.max(entries.at(-1)?.end ?? prevEnd, log.committedEnd);
     log.commit(Math.min(committedEnd, matchedEnd));
-    // A damaged replica is repaired once it matches the leader up to `endAtBoot`. That range includes every committed
-    // entry that the replica could have held before it restarted.
+    // A *damaged* replica has lost synced entries, and must not vote. It is repaired once its log matches the leader's
+    // up to `endAtBoot`. That range includes every committed entry that the replica could have held before it
+    // restarted.
     if (this.#state.isDamaged && boot === this.#boot && matchedEnd >= endAtBoot) this.#store({ isDamaged: false });
     this.#accept(from, matchedEnd);
   }

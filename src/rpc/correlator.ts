@@ -6,7 +6,7 @@
  * the same slot. Free slots are reused in FIFO order, to delay the reuse of a correlation id as long as possible. If no
  * slot is free, calls wait in a bounded queue. Queued calls can time out too.
  *
- * All deadlines share one timer. It is set to the earliest deadline, and checks all calls when it fires.
+ * All calls share one timer, which is set to the earliest deadline. When it fires, every call's deadline is checked.
  *
  * States: idle → open → draining → closed.
  * - draining: the server sent GOAWAY. New calls fail, and we send our FIN after the last answer.
@@ -75,7 +75,7 @@ export class Correlator extends Handler {
     return this.#queue.size;
   }
 
-  /** Creates the slots. The server chooses their number in its answer to the hello, a connection's first request. */
+  /** Creates the slots. The server sends `inFlightMax` in its answer to the hello (a connection's first request). */
   allow(inFlightMax: number): void {
     this.#slots = new Array<PendingCall | undefined>(inFlightMax).fill(undefined);
     this.#generations = new Uint16Array(inFlightMax);
@@ -103,7 +103,7 @@ export class Correlator extends Handler {
     this.#write(Kind.ONEWAY, method.id, 0, method.request, request, payload, 0, 0);
   }
 
-  /** Lets the server send more messages on this stream. `pushes` is the number of additional messages. */
+  /** Flow control: allows the server to send `pushes` additional messages on the stream `call`. */
   credit(call: PendingCall, pushes: number): void {
     if (call.isDone) return;
     if (call.correlation === 0) call.credit += pushes;

@@ -15,8 +15,8 @@ const answerMsMax = 2_000;
 /**
  * Returns the newest version of the replay rules (see core/replay-rules.ts) that every registered scheduler knows.
  * Ignores this node's own registration (`nodeId`), which may be left over from before a restart. If no name server
- * answers, returns the oldest version, `replayRulesFirst`. This only delays the switch to newer rules, because the
- * owner of a shard calls this function again later.
+ * answers, returns the oldest version, `replayRulesFirst`. That fallback merely delays the switch to newer rules,
+ * because a shard's owner calls this function again later.
  */
 export async function commonReplayRules(clock: Clock, discovery: Promise<Registry>, nodeId: string): Promise<number> {
   const late = new Promise<number>((resolve) => clock.timer(answerMsMax, () => resolve(replayRulesFirst)));

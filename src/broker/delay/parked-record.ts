@@ -24,9 +24,11 @@ const levelMin = 1;
 const levelMax = 5;
 
 /**
- * Returns the level in which to park records that are `lateMs` overdue. It is the level with the longest wait that
- * doesn't exceed `lateMs`, from `levelMin` to `levelMax`. This is exponential backoff. Each parking at most doubles the
- * lateness, unless `lateMs` is shorter than the wait of `levelMin`.
+ * Returns the level in which to park records that are `lateMs` overdue. Among the levels from `levelMin` to `levelMax`,
+ * chooses the one with the longest wait that doesn't exceed `lateMs`. If all waits exceed `lateMs`, chooses `levelMin`.
+ *
+ * This is exponential backoff: a record that is 20 s late is parked for 16 s, and one that is 70 s late for 64 s.
+ * Except in `levelMin`, parking at most doubles a record's lateness.
  */
 export function parkingLevel(lateMs: number): number {
   let level = levelMin;

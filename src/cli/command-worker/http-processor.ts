@@ -16,7 +16,7 @@ import { checkArguments, checkFields, failure, finalFailure, fitted, must } from
 
 /** The time limit of a call whose run has no timeout. */
 const callMsDefault = 300_000;
-/** Shorter secrets are not redacted, because they would also match ordinary text in answers. */
+/** Minimum length of a secret that is redacted. A shorter secret would also match ordinary text in answers. */
 const secretLengthMin = 8;
 const keptBytes = 32 * 1024;
 const errorBodyLengthMax = 1_000;

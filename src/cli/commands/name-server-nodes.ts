@@ -69,7 +69,7 @@ export function differencesOf(views: readonly NameServerView[]): Difference[] {
   compare('', 'overrides', (view) => view.overrides);
   for (const owner of ownersOf(views)) {
     const seen = (view: NameServerView): OwnerView | undefined => view.owners.find((each) => each.owner === owner);
-    // A name server reports itself as `self`. Treat that as `alive`, since the server has just answered.
+    // A name server reports its own state as `self`. Treat that as `alive`, since the server has just answered.
     const state = (view: NameServerView): string => {
       const text = seen(view)?.state ?? 'unknown';
       return text === 'self' ? 'alive' : text;

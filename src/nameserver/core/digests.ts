@@ -13,7 +13,7 @@ const beatMs = 1_000;
 const digestMs = 2_000;
 const digestJitterMs = 200;
 
-/** A log that this node must pull (request) from the sender of a digest, because the local copy is behind or wrong. */
+/** A log whose local copy is behind or wrong. This node must *pull* it: request it from the sender of the digest. */
 export interface LaggingLog {
   readonly owner: Owner;
   /** True if the whole log is needed, not only the missing changes. */
@@ -28,8 +28,8 @@ export interface LaggingLog {
  * replicated each log. This node has "caught up" with a digest once it has reached every log position in that digest.
  *
  * Each beat contains a time stamp. In its digest, a peer echoes the stamp of the last beat that it received from this
- * node. So this node knows that the digest was made after that beat was sent, however long the digest was in flight
- * (rule `askGate`).
+ * node. The digest must have been made after that beat was sent. So this node knows the digest's maximum age, however
+ * long the digest was in flight (rule `askGate`).
  */
 export class Digests {
   readonly #time: LiveTime;
@@ -67,8 +67,8 @@ export class Digests {
   }
 
   /**
-   * Makes a digest due at the next tick. Call this after pulling changes. The digest tells the peers that this node has
-   * the changes, which matters to peers that can't get them from any other node.
+   * Makes a digest due at the next tick. Call this after pulling changes. Some peers may be unable to get these changes
+   * from any other node. The digest tells them that they can now pull the changes from this node.
    */
   sendSoon(): void {
     this.#nextDigestMs = Math.min(this.#nextDigestMs, this.#time.nowMs);

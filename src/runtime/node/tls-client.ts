@@ -1,10 +1,10 @@
 /**
  * Connects over TLS 1.3, and checks the server in one of two ways.
  *
- * By the cluster's certificate authority (CA): a client knows only the hash of the authority's key, but the standard
- * check needs the authority's certificate. So the first connection to a cluster only fetches the certificates that the
- * server sends, picks the one whose key has that hash, and closes. All later connections are checked against this
- * certificate. `kubeadm join` works in the same way.
+ * By the cluster's certificate authority (CA): a client knows only the hash of the authority's key, but TLS
+ * verification needs the authority's certificate. So the client first connects without verification, only to receive
+ * the server's certificate chain. It keeps the certificate whose key has that hash, and disconnects. All later
+ * connections are checked against this certificate. `kubeadm join` works in the same way.
  *
  * By host name, as browsers do: this is for servers whose certificate was supplied by the operator. Once the client has
  * verified one server by its host name, that server sends the key hash of the cluster's authority. The client then

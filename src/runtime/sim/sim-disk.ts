@@ -25,7 +25,7 @@ const survivingShares = [0, 1, 0.5, 0.85, 0.15];
 const unlimitedBytes = 2 ** 40;
 
 /**
- * The file system of one host. It survives when the host's processes end, but `losePower` may drop unsynced data. All
+ * The file system of one host. Its content outlives the host's processes, but `losePower` can drop unsynced data. All
  * methods are synchronous; `SimFiles` adds the latency.
  */
 export class SimDisk {

@@ -22,8 +22,8 @@ const { Outcome, RecordType, RunState } = taskd;
 /** Maximum number of records per call of `decide`. The next call returns the rest. */
 const decisionsMax = 4_096;
 /**
- * Replaces `decisionsMax` for the fires of jobs. It is higher so that, when many jobs are due at once, their fires are
- * on disk before the process becomes busy with the runs of other shards.
+ * The limit that applies instead of `decisionsMax` when jobs fire. Many jobs can be due at once. The higher limit gets
+ * their records to disk before the process becomes busy with the runs of other shards.
  */
 const firesMax = 4 * decisionsMax;
 /**
@@ -40,9 +40,9 @@ export type Allowance = (appId: number) => number;
 
 /**
  * Makes the owner's decisions and returns them as records for the log. Until such a record has been read back from the
- * log, its run or job is marked as pending, so that nothing is decided twice. If the record gives a lease to a worker,
- * that lease already counts against the worker's credit, which is the number of leases that the worker may hold. These
- * marks and counts are called the pending overlay.
+ * log, its run or job is marked as pending, so that nothing is decided twice. A lease in such a record already counts
+ * against the worker's credit (the number of leases that the worker is allowed to hold). These marks and counts are
+ * called the pending overlay.
  */
 export class Decider implements JobDecisions, RunDecisions {
   readonly #state: ShardState;
@@ -127,7 +127,7 @@ export class Decider implements JobDecisions, RunDecisions {
     return this.#isFull ? 0 : decisionsMax - this.#records.length;
   }
 
-  /** Like `room`, but for the fires of scheduled jobs, which have a higher limit. */
+  /** Like `room`, but for the records that are written when jobs fire. Their limit is `firesMax`. */
   get fireRoom(): number {
     if (this.#records.length >= firesMax) this.#hasMore = true;
     return firesMax - this.#records.length;
@@ -179,8 +179,8 @@ export class Decider implements JobDecisions, RunDecisions {
     for (const [run, token] of this.#owner.toReturn) {
       if (this.#isFull) return;
       const row = runs.find(run);
-      // Keep the entry until the pending decision has been read back. That decision might be a LeaseBegun, which
-      // doesn't end the lease, so the lease would still have to be returned.
+      // Leave the run in `toReturn` until its pending decision has been read back. If that decision is a LeaseBegun, it
+      // doesn't end the lease, and we must still return the lease afterwards.
       if (row !== 0 && runs.hasMark(row, Mark.PENDING)) continue;
       this.#owner.toReturn.delete(run);
       if (row === 0 || !runs.isLeased(row) || runs.lease.get(row) !== token) continue;
@@ -221,22 +221,22 @@ export class Decider implements JobDecisions, RunDecisions {
     } else if (runs.state.get(row) === RunState.RUNNING) {
       this.#decideOnLease(row, RecordType.ATTEMPT_TIMED_OUT, 0);
     } else if (this.#owner.starts.isAnnounced(row)) {
-      // The attempt has already started, so there is no risk that it starts after we end its lease. End only this
-      // lease, and keep the session.
+      // The worker didn't stop the attempt in time. It has announced the start, so there is no risk that it starts the
+      // attempt after the lease has ended. End this lease now, and keep the session.
       this.#decideOnLease(row, RecordType.LEASE_LOST, Mark.ENDING);
     } else {
       runs.setMark(row, Mark.HUNG);
       const holder = runs.holder.get(row);
-      // The worker might still start this attempt, so we must wait for the lease to expire. Fence the session (stop
-      // answering its pings), so that none of its leases are renewed. The worker can reconnect and reclaim every lease
-      // except this one.
+      // The worker didn't stop the attempt in time, and hasn't announced its start. It might still start the attempt,
+      // so we must wait for the lease to expire. Pings renew all leases of a session, so fence the session: stop
+      // answering its pings. The worker can reconnect and reclaim every lease except this one.
       if (holder !== 0) this.#owner.sessions.at(holder)!.isFenced = true;
     }
   }
 
   /**
-   * Sets the timeout timers of detached leases (see detached-leases.ts). After a takeover or an outage, adds a grace
-   * period for delayed callbacks.
+   * Sets the timeout timers of detached leases (see detached-leases.ts). After a takeover or an outage, no such lease
+   * times out until a grace period has passed, because callbacks may have been held up.
    */
   #planDetached(): void {
     const { runs, specs, detached, logClock } = this.#state;
@@ -407,17 +407,16 @@ export class Decider implements JobDecisions, RunDecisions {
   #isLimited(app: App): boolean {
     const { nowMs } = this.#state.logClock;
     const limit = app.limitReached(nowMs);
-    // Pending leases aren't in the rate window yet. If they alone use up the rate, the window is empty, and `waitMs` is
-    // undefined.
+    // Leases that haven't been read back count towards the rate limit, but aren't in `app.window` yet. So the limit can
+    // be reached while the window is empty. In that case, `waitMs` is undefined.
     const waitMs = limit === 'rate' ? app.window.waitMs(nowMs) : undefined;
     if (waitMs !== undefined) this.#rateDueMs = Math.min(this.#rateDueMs, this.#monoMs + Math.ceil(waitMs));
     return limit !== undefined || app.allowance <= 0;
   }
 
   /**
-   * Takes the run out of its queue and leases it to `session`. If a decision on the run is pending, the run is only
-   * taken out of the queue, and the method returns false. The run is put back into the queue when that decision has
-   * been read back.
+   * Takes the run out of its queue and leases it to `session`. If a decision on the run is pending, grants no lease and
+   * returns false. The run then stays out of the queue until that decision has been read back.
    */
   #dequeueAndLease(queue: ReadyQueue, row: number, session: Session): boolean {
     const { runs } = this.#state;

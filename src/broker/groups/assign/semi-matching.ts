@@ -71,9 +71,9 @@ class Matching {
     for (let isBetter = true; isBetter; ) {
       isBetter = false;
       members.sort((a, b) => this.#counts[b]! - this.#counts[a]! || a - b);
-      // Members to skip, because no cost-reducing path starts from them. Suppose that the search from a member with n
-      // partitions finds no path. Then there is no path either from any member that this search visited and that has at
-      // most n partitions. `#search` marks those members here.
+      // Members to skip, because no cost-reducing path starts from them. Suppose that the search from A visits B and
+      // finds no path. A can reach every member that B can reach. So if B has no more partitions than A, a search from
+      // B would fail too. `#search` marks each such B here.
       const isDone = new Uint8Array(members.length);
       // Follow at most one path per member in each round, beginning with the member that has most partitions.
       // Otherwise, a member could give away too many partitions and then need some back.
@@ -129,8 +129,9 @@ class Matching {
   }
 
   /**
-   * Removes one of the member's partitions from `list`, and returns it. Prefers a partition that the previous
-   * assignment didn't give to this member. Failing that, prefers one that the member isn't consuming yet.
+   * Removes one of the member's partitions from `list`, and returns it. The first choice is a partition that the
+   * previous assignment didn't give to this member. The second choice is a partition that the member isn't consuming
+   * yet.
    */
   #take(list: number[], member: number): number {
     const { former, holder } = this.#question;
