@@ -70,8 +70,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
 
   /**
    * Creates a job or replaces its definition. Omitted settings get their defaults, but a job that was paused by `pause`
-   * stays paused. Existing runs keep the definition they were created with. Rejects with the scheduler's reason:
-   * INVALID for an invalid cron expression or time zone, CONFLICT if the job is not at `expectedVersion`.
+   * stays paused. Existing runs keep the definition they were created with. Rejects with INVALID if the cron expression
+   * or time zone is invalid, and with CONFLICT if the job's version is not `expectedVersion`.
    */
   async put<P extends ProcessorName<T>>(
     appName: string,
@@ -145,8 +145,8 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Returns the job's scheduled times within a past or future period. Rejects with INVALID if the job's schedule has no
-   * fixed times.
+   * Returns the job's scheduled times within a period, which can be in the past or the future. Rejects with INVALID if
+   * the schedule has no fixed times, for example because it uses `afterEndMs`.
    */
   async fires(appName: string, name: string, period: Period & { readonly limit?: number }): Promise<number[]> {
     checkName(name, 'the job');
@@ -243,7 +243,7 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Stops the job from firing until `resume` is called. Runs that would have been due in the meantime are skipped.
+   * Stops the job from firing until `resume` is called. Scheduled times during the pause get no runs, even later.
    * Existing runs continue.
    */
   async pause(appName: string, name: string): Promise<Job> {

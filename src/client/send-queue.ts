@@ -12,8 +12,8 @@
  * - *open*: the batch collects records. It is sealed when it is full or its linger time is over. If the partition has
  *   no unacknowledged batch (*idle*), it is sealed immediately.
  * - *ready*: the batch is sealed, but has no sequence numbers yet.
- * - Only the oldest unacknowledged batch and the four after it may be sent. Later batches must wait. The broker
- *   remembers the last five batches of a producer, so it recognises every duplicate.
+ * - Only the oldest unacknowledged batch and the four after it may be sent. The broker remembers only the last five
+ *   batches of a producer, so this limit ensures that it recognises every duplicate.
  * - Batches are sent in order, and a retried batch keeps its sequence numbers. While a batch waits for its retry, no
  *   new batch is sent.
  * - If the answer to an attempt is lost, the broker may have stored the batch. If such a batch fails later, its error
@@ -21,8 +21,9 @@
  * - *Reset*: the queue starts a new producer epoch, in which sequence numbers start at 0 again. The broker then rejects
  *   batches of the old epoch that arrive late.
  *
- * A reset is needed when a sent batch hits the delivery timeout or is rejected permanently, because that can leave a
- * hole in the sequence numbers. It is also needed when the broker has lost the state of this producer. In a reset:
+ * A reset is needed when a sent batch hits the delivery timeout or is rejected permanently. If that batch was not
+ * stored, its sequence numbers are missing, and the broker would reject all later batches as out of order. A reset is
+ * also needed when the broker has lost the state of this producer. In a reset:
  * - Batches that may have been stored fail as OUTCOME_UNKNOWN.
  * - Other batches fail only if they have timed out.
  * - The rest become ready again, and get new sequence numbers.
@@ -48,8 +49,8 @@ import {
 
 export interface SendQueueOptions {
   /**
-   * A batch is full at this size: it is sent as soon as possible, without waiting for `lingerMs`. Until it can be sent,
-   * it still accepts records, up to 16 times this size (4 times with compression).
+   * A batch that reaches this size is sent as soon as possible, without waiting for `lingerMs`. This is not the maximum
+   * size. While the batch can't be sent, it can grow to 16 times this size (4 times with compression).
    */
   readonly batchBytes: number;
   readonly lingerMs: number;
@@ -226,7 +227,7 @@ export class SendQueue<T> {
     return launch(batch);
   }
 
-  /** The broker has stored the batch. Returns false if the batch already had an outcome. */
+  /** Call this when the broker has stored the batch. Returns false if the batch already had an outcome. */
   acknowledged(batch: QueuedBatch<T>, nowMs: number): boolean {
     if (batch.state !== 'inFlight') return false;
     this.#settle(batch, nowMs);
@@ -235,7 +236,7 @@ export class SendQueue<T> {
     return true;
   }
 
-  /** An attempt failed. Returns the batches that will not be sent again. */
+  /** Call this when an attempt to send the batch has failed. Returns the batches that will not be sent again. */
   refused(batch: QueuedBatch<T>, error: TaskdError, nowMs: number): Failure<T>[] {
     if (batch.state !== 'inFlight') return [];
     batch.state = 'waiting';
@@ -261,9 +262,9 @@ export class SendQueue<T> {
   /**
    * Fails batches that have hit the delivery timeout. Also performs a pending reset if no batch is in flight any more.
    *
-   * The error of a batch that times out before it is sent says what blocked the batch. That is the last error of the
-   * oldest batch that was sent and has no outcome yet. If there is no such batch, it is `heldUpBy`: the error from the
-   * caller's request for a producer id.
+   * If a batch times out before it was sent, its error names the cause of the delay. The cause is the last error of the
+   * oldest sent batch that has no outcome yet. If there is no such batch, the cause is `heldUpBy`, which is the error
+   * of a failed request for a producer id.
    */
   expire(nowMs: number, heldUpBy?: TaskdError): Failure<T>[] {
     const before = nowMs - this.#options.deliveryTimeoutMs;

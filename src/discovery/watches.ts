@@ -9,9 +9,9 @@
  *   OPEN ──QUOTA otherwise──▶ CLOSED ──1 to 2 s──▶ OPEN; the listeners get the error only the first time
  *
  * Each watched service has one stream, which all its listeners share. When the connection is lost, the watch keeps its
- * last list of instances. On reconnect, the watch tells the new name server which changes it has already seen, so
- * listeners are called only for new changes. During an outage, a watch that has no list yet falls back to the cache
- * file.
+ * last list of instances. After reconnecting, the watch tells the name server which changes it has already received.
+ * Listeners are therefore called only for new changes. During an outage, a watch that has no list yet falls back to the
+ * cache file.
  */
 
 import { ErrorCode, isTaskdError, type TaskdError } from '../base/errors.js';
@@ -178,8 +178,8 @@ export class Watches {
       this.#cache?.put(watched.target, watched.view.list!);
       this.#callListeners(watched);
     }
-    // A *frozen* name server can't reach most of its peers, so try to move to another one. Do this last, because it can
-    // end the session.
+    // A *frozen* name server can't reach most of its peers, so try to move to another name server. Do this last,
+    // because moving ends the session.
     if (event.state?.frozen === true) session.leaveIfPossible(connection);
   }
 

@@ -1,8 +1,8 @@
 import type { Random } from '../runtime/random.js';
 
 /**
- * When the doubling backoff limit reaches this value, it stays there for `plateauFailures` more failures. Those take a
- * second or two, the typical length of a failover or a restart.
+ * When the backoff limit reaches this value, it stops doubling for `plateauFailures` more failures. These retries take
+ * a second or two in total, which is the typical length of a failover or a restart.
  */
 const plateauMs = 160;
 const plateauFailures = 20;

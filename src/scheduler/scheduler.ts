@@ -96,7 +96,7 @@ interface Topics {
   readonly jobs: TopicInfo;
 }
 
-/** All the state built from the logs of one data folder. */
+/** The components that depend on the broker's logs. `#reopen` replaces all of them together. */
 interface Parts {
   readonly topics: Topics;
   readonly apps: AppDirectory;
@@ -175,7 +175,7 @@ export class Scheduler {
     if (this.#stall !== undefined) this.addDirectAlarm(this.#stall);
   }
 
-  /** Registers an alarm. Its messages carry this scheduler's node id. `listAlarms` lists the alarm if it is active. */
+  /** Makes `listAlarms` include this alarm while it is active. Puts this scheduler's node id in its messages. */
   addDirectAlarm(alarm: DirectAlarm): void {
     alarm.server = this.#nodeId;
     this.#directAlarms.push(alarm);
@@ -200,13 +200,13 @@ export class Scheduler {
     return drivers.some(isUpToDate) && drivers.every((each) => isUpToDate(each) || each.isDamaged);
   }
 
-  /** True if no shard's log has been reachable recently. Ignores damaged shards. See `StaleGuard.isSilent`. */
+  /** True if all shards' logs have been unreachable for a while (`StaleGuard.isSilent`). Ignores damaged shards. */
   get isSilent(): boolean {
     const drivers = this.#drivers().filter(({ isDamaged }) => !isDamaged);
     return drivers.length > 0 && drivers.every(({ staleGuard }) => staleGuard.isSilent);
   }
 
-  /** Pass true if another scheduler may have newer state. Calls for apps and shards then fail while `isSilent`. */
+  /** Pass true if another scheduler might have newer state. Calls for apps and shards then fail while `isSilent`. */
   setCutOff(isCutOff: boolean): void {
     this.#isCutOff = isCutOff && this.isSilent;
     if (this.#isCutOff) for (const { waiters } of this.#drivers()) waiters.failAll(cutOff());

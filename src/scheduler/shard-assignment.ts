@@ -12,9 +12,9 @@ export interface ShardAssignment {
    * True if this process should own the shard. Undefined if that isn't known.
    *
    * `owner` is the address of the shard's current owner, if it has one. `sinceMs` is when this process learned of that
-   * owner. If a group coordinator has assigned the shard to this process, that counts only if the coordinator has
-   * confirmed it since `sinceMs`. An earlier confirmation may be stale: the shard could have been reassigned to `owner`
-   * while this process was paused.
+   * owner. An assignment from a group coordinator counts only if the coordinator has confirmed a heartbeat or join that
+   * this process sent at `sinceMs` or later. Otherwise the assignment might be stale: the shard could have been
+   * reassigned to `owner` while this process was paused.
    */
   isMine(shard: number, sinceMs: number, owner: Address | undefined): boolean | undefined;
   /** Withdraws this scheduler, so that its shards are reassigned. */

@@ -1,7 +1,7 @@
 /**
  * A token bucket that limits how often something happens: on average `perSecond` times a second. It holds at most
- * `burst` tokens, and is refilled only when it is empty. After an idle time, up to twice `burst` calls in a row can
- * therefore succeed: first with the remaining tokens, then with the refill.
+ * `burst` tokens. Only when it is empty does it get the tokens earned since the last refill. After an idle time, up to
+ * twice `burst` calls in a row can therefore succeed: first with the remaining tokens, then with the refill.
  */
 export class TokenBucket {
   readonly #burst: number;

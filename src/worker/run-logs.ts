@@ -16,8 +16,8 @@ import { AttemptLog, eachLine, type LogLine, lineBytes } from './attempt-log.js'
 export interface LogTarget {
   readonly shard: number;
   /**
-   * Identifies the broker's current data folder. Run ids are valid only within one folder. So if a run was leased while
-   * the broker used a different folder, its lines wait and are not sent to this target.
+   * Identifies the broker's current data folder. Run ids are valid only within one folder. The lines of a run that was
+   * leased under a different folder are therefore not sent to this target. They stay queued.
    */
   readonly folder?: object;
   /** Stores the lines. Rejects if the write failed or its outcome is unknown. */
@@ -38,7 +38,8 @@ interface Sent {
 
 /**
  * Sends the log lines of a worker's runs to the scheduler every `logSendMs`. Also sends them just before an attempt's
- * report, so that they are stored before the lines of the run's next attempt, which may run on a different worker.
+ * report. This keeps a run's log in order: the report can start the next attempt, whose lines might come from a
+ * different worker.
  */
 export class RunLogs implements LogSink {
   readonly #clock: Clock;

@@ -35,7 +35,7 @@ import type { Part } from './uploads.js';
 export const artifactsTopic = '__artifacts';
 const collectMsMax = 6 * 3_600_000;
 const collectMsMin = 1_000;
-/** Compact the log when its obsolete entries outnumber its live ones by more than this. */
+/** The log of `artifactsTopic` is compacted when (obsolete entries − live entries) exceeds this number. */
 const logSlack = 100_000;
 /** Maximum number of concurrent requests. Each request holds up to `transferBytesMax` of memory. */
 const callsMax = 64;
@@ -209,8 +209,8 @@ export class ArtifactService {
   async #openParts(host: ArtifactHost): Promise<Parts> {
     const { clock, files, logger } = this.#runtime;
     const { mirrorTerm } = host;
-    // Block this store's file changes once the broker's term as leader ends. Requests of the old term may still be
-    // running while the `Broker` of the next term already uses the same folder.
+    // Prevent this store from changing files after the broker's term as leader has ended. Each term has a new `Broker`
+    // object, which uses the same folder, and requests of the old term may still be running.
     const runtime = { ...this.#runtime, files: mirrorTerm?.lifetime.guard(files) ?? files };
     const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
     const isNamed = await store.open(mirrorTerm);

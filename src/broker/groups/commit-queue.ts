@@ -1,7 +1,7 @@
 /**
  * Combines the commits of many members into few writes. The first commit is written immediately. Commits that arrive
- * during that write, or within `lingerMs` after it, are written together. For each member, only the latest offset of a
- * partition is written. A call whose offset was superseded is answered once the newer offset is durable.
+ * during that write, or within `lingerMs` after it, are written together. If a member commits the same partition twice
+ * in that time, only the later offset is written. Both calls are answered once that offset is durable.
  */
 import { partitionKey } from '../../base/partition-key.js';
 import type { NewRecord } from '../../batch/record.js';
@@ -124,8 +124,8 @@ export class CommitQueue {
   }
 
   /**
-   * Writes all waiting commits now. Call this before writing any record that is not a commit. Such a record could take
-   * a partition away from a member. If the member's waiting commit came after it in the log, replay would refuse the
+   * Writes all waiting commits now. Call this before writing any record that is not a commit. Otherwise a record that
+   * takes a partition away from a member could overtake that member's waiting commit, and replay would refuse the
    * commit.
    */
   flush(): void {

@@ -38,10 +38,10 @@ export function memberRefusal(principal: Principal | undefined, member: Member |
 /**
  * Filters a joining member's topics down to those that its token may consume.
  *
- * This only removes retry topics that are named in the format of the first release (see `retryTopicNames`), because
- * `joinRefusal` refuses a join with any other forbidden topic. Such a name is ambiguous: `retry.a.b.c` fits group `a.b`
- * with topic `c`, and also group `a` with topic `b.c`. So the retry topic could hold records of a topic that the token
- * does not allow.
+ * `joinRefusal` has already refused a join with a forbidden topic, with one exception: a retry topic whose name has the
+ * format of taskd's first release (see `retryTopicNames`). So only those topics are removed here. Their names are
+ * ambiguous: `retry.a.b.c` fits group `a.b` with topic `c`, and also group `a` with topic `b.c`. So the retry topic
+ * could hold records of a topic that the token does not allow.
  */
 export function joinedTopics(principal: Principal | undefined, topics: string[]): string[] {
   return principal === undefined ? topics : topics.filter((topic) => mayUse(principal, 'consume', topic));

@@ -90,9 +90,9 @@ export class Groups {
   /**
    * Call this when this broker becomes the leader. `silentMs` is the time since the former leader's last message.
    *
-   * Schedulers are members of `schedulersGroup`, and must now join it again. A scheduler may have failed together with
-   * the former leader. To detect that sooner, its session timeout is measured from the leader's last message instead of
-   * from now. But each scheduler gets at least `rejoinMs` to join.
+   * Schedulers are members of `schedulersGroup`, and must now join it again. A scheduler might have failed together
+   * with the former leader. To detect such a failure sooner, the schedulers' session timeout is measured from the
+   * former leader's last message instead of from now. But each scheduler gets at least `rejoinMs` to join.
    */
   expectSchedulers(silentMs: number): void {
     const { clock } = this.#runtime;

@@ -58,7 +58,8 @@ export class FileMirror {
     const folder = new MirrorFolder(runtime.files, dataFolder);
     const downloads = new Downloads(runtime, folder, peers);
     const lifetime = new Lifetime(runtime.clock);
-    // This incarnation is random and doesn't grow. The leader only checks whether it has changed, to detect a restart.
+    // Unlike other incarnations, this one is a random number. That is enough, because the leader only checks whether
+    // the number has changed, to detect a restart.
     const incarnation = runtime.random.u32();
     this.#parts = { runtime, selfId, peers, folder, downloads };
     this.#leader = leader;

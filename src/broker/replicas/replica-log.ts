@@ -1,9 +1,10 @@
 /**
  * Performs Raft's writes on a partition's log, and reads entries for followers.
  *
- * Each write or reply that `raft.ready()` returns becomes a *step*, and all steps go through one queue. Appends go to
- * the log without waiting, so that they share syncs. Any other write waits until all earlier appends are on disk, and
- * blocks the queue until it has finished. A reply is sent when all writes before it are on disk.
+ * Each write or reply that `raft.ready()` returns becomes a *step*, and all steps go through one queue. An append
+ * doesn't wait for the sync of earlier appends, so that several appends can share one sync. Any other write waits until
+ * all earlier appends are on disk, and blocks the queue until it has finished. A reply is sent when all writes before
+ * it are on disk.
  */
 import { readU64 } from '../../base/bytes.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
@@ -128,7 +129,10 @@ export class ReplicaLog {
     if (this.#cold.size > 0) this.#cold = new Map();
   }
 
-  /** Call this when the replica stops leading, because the end of its log may then be replaced. */
+  /**
+   * Drops all entries held in memory. Call this when the replica stops leading, because a new leader can overwrite the
+   * last entries of this log.
+   */
   forgetEntries(): void {
     this.forgetReads();
     this.#unsynced = [];
@@ -184,7 +188,8 @@ export class ReplicaLog {
         this.#replies.push({ end: log.logEnd, messages: step.messages });
         return true;
       case 'commit':
-        // Update the voters first. They must be on disk by the time the recovery point passes their VOTERS record.
+        // Store the voters before advancing `committedEnd`, which lets the recovery point advance. At startup, most
+        // batches below the recovery point are not read, so a VOTERS record there could be missed.
         if (step.voters !== log.keeper.state.raft!.voters) this.change({ voters: step.voters });
         log.committedEnd = Math.max(log.committedEnd, step.end);
         return true;
@@ -219,7 +224,8 @@ export class ReplicaLog {
       }
       if (!this.#isStopped) await work();
     };
-    // Send the replies that are ready first. They refer to the log's current end, which `work` may change.
+    // Before `work` starts, send the replies that are ready. They refer to the log's current end, which `work` may
+    // change.
     this.#release();
     this.#run(run());
     return true;
@@ -252,8 +258,8 @@ export class ReplicaLog {
   }
 
   /**
-   * Replaces the log by an empty one that starts at `offset`. The leader's snapshot was already stored with the old
-   * log, and is copied to the new one.
+   * Replaces the log by an empty one that starts at `offset`. The snapshot that the leader sent is already stored with
+   * the old log. This method copies it to the new log.
    */
   async #restart({ offset, term: startTerm, membership }: LogStart): Promise<void> {
     const { keeper } = this.log;

@@ -26,8 +26,8 @@ export interface Rule {
 
 /**
  * Parses an RRULE. `start` is the day of the first event. If the rule has no BYDAY, BYMONTHDAY or BYYEARDAY, `start`
- * supplies the weekday of a WEEKLY rule, and the day of the month of a MONTHLY or YEARLY rule. It then also supplies
- * the month of a YEARLY rule without BYMONTH.
+ * supplies the weekday of a WEEKLY rule, and the day of the month of a MONTHLY or YEARLY rule. If such a YEARLY rule
+ * has no BYMONTH either, `start` also supplies the month.
  */
 export function parseRule(property: Property, start: number): Rule {
   const refused = (part: string): Error => new Unsupported(property, `its RRULE has ${part}, which is not supported`);

@@ -13,14 +13,14 @@ export interface GuardLost {
 }
 
 /**
- * If the guard doesn't confirm a request to stop a command within this many timer ticks, it is killed. Ticks are
- * counted instead of elapsed time, so that a pause of the worker itself doesn't count against the guard.
+ * The guard has this many timer ticks to confirm a request to stop a command. After that, the guard is killed. Ticks
+ * are counted instead of elapsed time, so that a pause of the worker itself doesn't count against the guard.
  */
 const silentTicksMax = 8;
 const tickMs = 500;
 /**
- * Delay before cleaning up after a dead guard. It lets the guard's last messages arrive. It also gives a command that
- * was just being started the time to `exec`, so that `endOrphan` can find it by its environment variables.
+ * Delay before cleaning up after a dead guard. It lets the guard's last messages arrive. It also lets a newly forked
+ * command reach its `exec`. Only then does the process have the environment variables by which `endOrphan` finds it.
  */
 const settleMs = 200;
 
@@ -114,8 +114,8 @@ export class Guard {
         : signal === null
           ? `exited with ${code}`
           : `was killed by ${signal}`;
-      // Use a delay instead of the `close` event. That event would never come if the guard has forked a command that
-      // hangs before its `exec`, because that process still holds the guard's file descriptors.
+      // Use a delay instead of the `close` event, which might never come. A forked command holds copies of the guard's
+      // file descriptors until its `exec`. If it hangs before the `exec`, they are never closed.
       void delay(settleMs).then(() => lost(problem));
       if (this.#process?.child === child) this.#process = undefined;
     });

@@ -41,8 +41,8 @@ export function addExport(program: Command, withSession: WithSession): void {
     .action((_format: string, typedApp: string, flags: ExportFlags) => {
       const machine = thisMachine();
       const { worker = defaultWorkerId(machine), zone = localZone(), user: owner = machine.user } = flags;
-      // The user for jobs that name none. If taskctl runs as root and --user is missing, leave it undefined: such jobs
-      // are then not exported, so that they don't run as root by accident.
+      // `defaultUser` applies to jobs that name no user. Leave it undefined if taskctl runs as root without --user.
+      // Those jobs are then not exported, so that they don't run as root by accident.
       const defaultUser = flags.user ?? (machine.isRoot ? undefined : owner);
       return withSession(async ({ client, output, nowMs }) => {
         const options: ExportOptions = { system: flags.system === true, owner, defaultUser, zone, nowMs };

@@ -167,8 +167,8 @@ const parseFlush = orDefault((text) => (parsePeriod(text) === 0 ? 0 : within(tex
 const parseDelays = orDefault(parseDurations);
 
 /**
- * Parses a duration and checks that it is between `minMs` and `maxMs`. `other` lists the flag's special values for the
- * error message.
+ * Parses a duration and checks that it is between `minMs` and `maxMs`. `other` is a special value that the flag also
+ * accepts, such as `forever`. It is used only in the error message.
  */
 function within(text: string, minMs: number, other: string, maxMs = Number.POSITIVE_INFINITY): number {
   const ms = parsePeriod(text);

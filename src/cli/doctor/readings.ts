@@ -63,7 +63,7 @@ export const tcpCounterNames = [
 ] as const;
 export type TcpCounters = { readonly [name in (typeof tcpCounterNames)[number]]?: Counter | undefined };
 
-/** Includes both ends. */
+/** A range of ports, including `first` and `last`. */
 export type PortRange = readonly [first: number, last: number];
 
 export interface TcpSocket {
@@ -143,7 +143,7 @@ export interface CgroupReadings {
 export interface Readings {
   /** The program name of the process `Load.pid`. */
   readonly processName: string | undefined;
-  /** True if `Load.pid` is in another network namespace. Its `net.*` sysctls can't be read from here. */
+  /** True if the process `Load.pid` is in another network namespace, whose `net.*` sysctls the doctor can't read. */
   readonly isOtherNetwork: boolean;
   readonly sysctls: Sysctls;
   readonly portRange: PortRange | undefined;

@@ -36,7 +36,8 @@ export function encodeFolder(entries: readonly FolderEntry[]): Uint8Array {
 
 /**
  * Decodes and checks a folder's list. Throws MALFORMED if the list is damaged or an entry lies outside the folder. An
- * entry's parent must be listed before it, as a folder. So unpacking the entries never writes through a symbolic link.
+ * entry's parent must come earlier in the list, and must have the kind `folder`. A parent therefore can't be a symbolic
+ * link, and unpacking never writes through one.
  */
 export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
   let list: taskd.ArtifactFolder;

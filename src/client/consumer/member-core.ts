@@ -23,10 +23,10 @@
  *   and assigned its partitions to others. The member joins again, and resumes when the first push arrives on the new
  *   stream.
  * - The session is in doubt once the last confirmed heartbeat (or join) is older than the session timeout. The member
- *   measures this age from when it sent the heartbeat. The coordinator measures from when the heartbeat arrived, so the
- *   member always stops first. The member also shortens its timeout by 2 % to allow for clock drift.
- * - The session is also in doubt if its stream was lost more than half a second ago. The coordinator removes a member
- *   one second after the member's connection has closed.
+ *   counts from when it sent the heartbeat, and the coordinator from when it arrived. So the member stops starting
+ *   handlers before the coordinator removes it. The member also shortens its timeout by 2 % to allow for clock drift.
+ * - The session is also in doubt if its stream was lost more than half a second ago. This leaves a margin, because the
+ *   coordinator removes a member one second after the member's connection has closed.
  * - A push with a lower epoch than the previous push is ignored.
  */
 import { assert } from '../../base/errors.js';
@@ -55,7 +55,7 @@ export class Holding<W> implements PartitionId {
 
 /** An effect for the driver. The driver must perform effects in the order in which `MemberCore.take` returns them. */
 export type MemberEffect<W> =
-  /** Open a stream; it replaces the current one. */
+  /** Open a new stream to the coordinator, in place of the current stream. */
   | { readonly kind: 'join'; readonly epoch: number; readonly owned: readonly PartitionId[] }
   /** Stop work on these partitions immediately: other members may have them. */
   | { readonly kind: 'lose'; readonly holdings: readonly Holding<W>[] }
@@ -94,8 +94,8 @@ const clockMargin = 0.02;
  */
 const disconnectGraceMs = 500;
 /**
- * Maximum number of unconfirmed heartbeats to remember. Dropping the oldest is safe. At worst, the session is
- * considered in doubt earlier than necessary.
+ * Maximum number of unconfirmed heartbeats to remember. Forgetting the oldest is safe: its confirmation then doesn't
+ * advance `#heardMs`, so at worst the session is in doubt earlier than necessary.
  */
 const unconfirmedMax = 64;
 
@@ -244,7 +244,8 @@ export class MemberCore<W> {
   }
 
   /**
-   * The coordinator does not know this member, or has fenced it: other members have its partitions. Call `join` next.
+   * Call this if the coordinator doesn't know this member or has fenced it. The member loses all its partitions,
+   * because other members may have them by now. Call `join` next.
    */
   fenced(nowMs: number): void {
     if (this.#state === 'closed') return;

@@ -30,9 +30,10 @@ interface OutgoingSnapshot {
 }
 
 /**
- * Sends snapshots of the registry's change logs to other name servers ("nodes"). A snapshot contains the claims in one
- * log, plus tombstones and ghosts. A *tombstone* records that an instance has ended. A *ghost* is a claim that is no
- * longer in any log, but is still shown as suspect for a few seconds.
+ * Sends snapshots of the registry's change logs to other name servers ("nodes"). A snapshot contains the claims
+ * (registrations of instances) in one log, plus tombstones and ghosts. A *tombstone* records that an instance has
+ * ended. A *ghost* is a claim that is no longer in any log, but that clients still see for a few seconds, with the
+ * health `suspect`.
  *
  * A snapshot is sent in chunks. The receiver asks for more after every `windowChunks` chunks, and chunks are created
  * only when they are requested. So the sender needs little memory even for a large log, and never sends faster than the
@@ -60,8 +61,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Begins a snapshot of the *remains* for the node `to`, which has restarted, and returns the first chunks. The
-   * remains are the claims that `to` held before the restart, plus this node's ghosts and tombstones.
+   * Begins a snapshot for the node `to` after it has restarted, and returns the first chunks. This snapshot contains
+   * the *remains*: the claims that `to` held before its restart, plus this node's ghosts and tombstones.
    */
   beginRemains(to: string, log: OwnerLog | undefined, liveMs: number): taskd.SnapshotChunk.$Properties[] {
     // Send only claims that are visible on this node. The others have ended (rule `ghostShown` in ../README.md).

@@ -6,9 +6,9 @@ const windowMs = 100;
  * execute one attempt at a time.
  *
  * The limit is one lease per slot, plus one extra lease for each attempt that ended in roughly the last 100 ms. Extra
- * leases never raise the total above `max`. If runs are short, many end in that time, so the worker already has its
- * next runs when a slot becomes free. If runs are long, few end in that time, so the next runs stay at the scheduler,
- * which can give them to any worker.
+ * leases never raise the total above `max`. With short runs, many attempts end in 100 ms. The worker then gets many
+ * extra leases, and already has its next run when a slot becomes free. With long runs, it gets few extra leases. The
+ * waiting runs then stay at the scheduler, which can give them to any worker.
  *
  * A lease stops counting toward the limit as soon as the worker's report arrives, before that report is on disk.
  */

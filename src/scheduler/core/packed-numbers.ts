@@ -1,5 +1,5 @@
 /**
- * A compact format for lists of numbers whose neighbours are similar, such as offsets and times.
+ * A compact format for lists in which each number is close to the previous one, such as offsets and times.
  *
  * The list begins with its length. Tokens follow, each encoding the difference from the previous number. The first
  * difference is relative to 0. Lengths, tokens and counts are Protobuf varints.

@@ -28,9 +28,9 @@ export class RunWaiting {
   }
 
   /**
-   * Ends a run's wait when a replayed record shows that the owner let the run proceed. The run takes the *turn*: the
-   * right to be the only executing run of its job. If this process had given the turn to another run, that other run is
-   * parked again.
+   * Ends a run's wait because a replayed record, such as RunLeased, shows that the owner let the run proceed. The run
+   * takes the *turn*: the right to be the only executing run of its job. A process that only replays the log can have
+   * given the turn to a different run than the owner did. That other run is parked again.
    */
   proceed(row: number): void {
     this.stopWaiting(row);
@@ -66,8 +66,8 @@ export class RunWaiting {
   }
 
   /**
-   * Makes the run wait until the owner's wall clock reaches `dueMs`. If `dueMs` is not after `appendMs`, the append
-   * time of the record being replayed, the run is due at once.
+   * Makes the run wait until the owner's wall clock reaches `dueMs`. `appendMs` is the append time of the record being
+   * replayed. If `dueMs <= appendMs`, the run is due at once.
    */
   waitUntil(row: number, dueMs: number, appendMs: number): void {
     const { runs, wheel } = this.#state;
