@@ -6,7 +6,7 @@
  */
 const tokens = /(?<=taskd:\/\/)(?!: )[^\s"';,)@]+|(?<![^\s"'/@])[^\s"'/@]+(?=@)|\beyJ[\w.-]{16,}/gi;
 
-/** Matches the `@` and a host without a port. */
+/** Matches `@` followed by a host name, unless a port follows the host name. */
 const plainHost = /^@[\p{L}\p{N}][\p{L}\p{N}_.-]*(?![\p{L}\p{N}_.-]|:\d)/u;
 /** Longest text that counts as a user name. Tokens are much longer: the signature alone has 86 characters. */
 const nameLengthMax = 64;

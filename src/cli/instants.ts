@@ -160,7 +160,8 @@ function offsetMs(text: string): number {
  * know.
  *
  * `toLocaleString` throws for an unknown zone, but that is not a sufficient test: it accepts some abbreviations for
- * which `Date` still uses UTC. So this function also checks that both give the same local time, in January and in July.
+ * which `Date` still uses UTC. So this function also checks that `toLocaleString` and `Date` give the same local time,
+ * in January and in July.
  */
 function checkLocalZone(): void {
   const name = process.env['TZ']?.replace(/^:/, '');

@@ -128,8 +128,9 @@ export class NameServerClient implements NameServers {
   #registry: Registry | undefined;
 
   /**
-   * The `patience` function retries requests while a server is starting. It can change `cluster` before each try,
-   * because a new server may have just written its connection string. The default, `noPatience`, never retries.
+   * The `patience` function retries requests while a server is starting. Before each try, it can update `cluster`: a
+   * server that starts for the first time may only now have written its connection string to disk. The default,
+   * `noPatience`, never retries.
    */
   constructor(cluster: ClusterEntry, patience: Patience = noPatience) {
     this.#cluster = cluster;
@@ -193,8 +194,8 @@ export class NameServerClient implements NameServers {
     for (const service of [nameServerService, brokerService, schedulerService, artifactsService]) {
       all.push(...(await this.instances(ownScope, service)).items);
     }
-    // Also ask the addresses that the user gave, because this machine may not reach the registered ones. If a server
-    // answers at two addresses, the result keeps the first.
+    // Also ask the addresses that the user gave, because the registered addresses might be unreachable from this
+    // machine. If a server answers at two addresses, the result keeps the first.
     const addresses = [...this.#servers, ...all.flatMap((instance) => instance.addresses.slice(0, 1))];
     const answers = await Promise.all(
       Array.from(new Map(addresses.map((each) => [formatAddress(each), each])), async ([address, each]) => ({
@@ -267,8 +268,8 @@ export class NameServerClient implements NameServers {
     }
     const addresses = items.flatMap((instance) => instance.addresses);
     if (listedBrokers((await this.instances(ownScope, brokerService)).items).length === 0) return addresses;
-    // With replicated brokers, a client must be able to start while any one server is down. So also list the name
-    // servers that are currently down.
+    // These addresses go into connection strings. With replicated brokers, a client must be able to start no matter
+    // which server is down at that time. So also list the name servers that are down now.
     const { peers } = await this.#first((address) => this.#call(address, listNodes, {}));
     const all = [...addresses, ...peers.map(addressOf).filter(({ port }) => port > 0)];
     return [...new Map(all.map((address) => [plainAddress(address), address])).values()];
@@ -330,7 +331,7 @@ export class NameServerClient implements NameServers {
     }
   }
 
-  /** Opens a separate connection for each request, so that a slow request can't delay the others. */
+  /** Sends one request, on a connection of its own, so that a slow request can't delay other requests. */
   async #asked<Q, A, QIn, AIn>(address: Address, method: Method<Q, A, QIn, AIn>, request: QIn): Promise<A> {
     try {
       const connection = await this.#connections.dial(address, dialMs);

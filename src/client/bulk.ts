@@ -18,7 +18,7 @@ export type JobAction = (typeof jobActions)[number];
 export type RunAction = (typeof runActions)[number];
 
 export interface JobSelector {
-  /** `*` stands for any text. */
+  /** A pattern for the job's name, in which `*` matches any text. */
   readonly name?: string;
   readonly processor?: string;
 }
@@ -53,7 +53,7 @@ export interface ApplyOptions {
 
 /** The jobs or runs that matched a filter. Nothing is changed until `apply` is called. */
 export interface Selection {
-  /** The names of the jobs, or the ids of the runs, oldest first. */
+  /** For jobs: their names, sorted. For runs: their ids, oldest run first. */
   readonly ids: readonly string[];
   apply(options?: ApplyOptions): Promise<BulkProgress>;
 }

@@ -3,10 +3,10 @@
  * doesn't delay other requests. Batches are delivered while the answer is still arriving. The next fetch is sent as
  * soon as its start offset is known, which is before the current answer is complete.
  *
- * Brokers don't check the batches that they read from disk, so the fetcher checks them. It never delivers a damaged
- * batch. Instead, it fetches the same offset again, and asks the broker to check the batch as well. If the batch is
- * damaged on the broker's disk, the broker answers DATA_LOSS. If the batch was damaged in transit, the second answer is
- * intact.
+ * By default, brokers don't check the batches that they read from disk, so the fetcher checks them. It never delivers a
+ * damaged batch. Instead, it fetches the same offset again, and asks the broker to check the batch as well. If the
+ * batch is damaged on the broker's disk, the broker answers DATA_LOSS. If the batch was damaged in transit, the second
+ * answer is intact.
  *
  * ```
  *  idle ──leader known──▶ fetching ──batches──▶ fetching …    (hold() delays the next fetch)
@@ -45,8 +45,8 @@ export interface FetchEvents {
    *
    * - If records were lost, the error is DATA_LOSS. `error.lost` gives their range, if the broker knows it.
    * - If the log has no record at the offset, or was restored from an older copy, the error is OFFSET_OUT_OF_RANGE.
-   * - `intactEnd` is set only if a restored log still has every record delivered so far. It is the offset after those
-   *   records. A new fetcher can start there.
+   * - `intactEnd` is set only if the log was restored, but still has every record delivered so far. It is the offset
+   *   after those records, where a new fetcher can start.
    */
   lost?(logStart: number, error: TaskdError, intactEnd?: number): void;
   /**
@@ -108,11 +108,11 @@ export class Fetcher {
   #mustCheck = false;
   #wake: (() => void) | undefined;
   /**
-   * Each `poke` asks the broker where the log ends. This is the oldest such end that the fetcher hasn't reached yet. On
-   * reaching it, the fetcher calls `caughtUp`.
+   * Each `poke` asks the broker for the log's end offset. This field holds the oldest of these offsets that the fetcher
+   * hasn't reached yet. On reaching that offset, the fetcher calls `caughtUp`.
    */
   #endCheck: EndCheck | undefined;
-  /** The newest log end, if more were reported after `#endCheck`. It becomes the next `#endCheck`. */
+  /** The latest end offset that arrived while `#endCheck` was already set. It becomes the next `#endCheck`. */
   #laterEndCheck: EndCheck | undefined;
   #isCheckingEnd = false;
   #mustCheckEndAgain = false;
@@ -328,8 +328,8 @@ export class Fetcher {
       // restore.
       if (message.offset < readTo) throw dataReplaced();
       const check = { end: message.offset, beganMs };
-      // Keep the older log end. If we kept only the newest, a fetcher that is always a little behind would never reach
-      // it, and so would never call `caughtUp`.
+      // Don't overwrite `#endCheck`. If each new end offset replaced it, a fetcher that is always a little behind would
+      // never reach its target, and would never call `caughtUp`.
       if (this.#endCheck === undefined) this.#endCheck = check;
       else this.#laterEndCheck = check;
     } catch (error) {

@@ -30,7 +30,10 @@ export const outlierDefaults: OutlierOptions = {
 
 interface History {
   errorsInRow: number;
-  /** Number of ejections so far. The next ejection first subtracts one for each `ejectionMs` since `untilMs`. */
+  /**
+   * Number of ejections so far. It decreases by one for each `ejectionMs` that passes after `untilMs`. The decrease is
+   * applied only at the next ejection.
+   */
   ejections: number;
   /** When the current ejection will end, or when the last one ended. */
   untilMs: number;

@@ -23,8 +23,8 @@ import { Gateway } from './gateway.js';
 import { beatsTopicName, type KafkaCluster, type KafkaTopic, schedulerTopics } from './kafka-cluster.js';
 
 /**
- * How long `checkOthers` waits for another running scheduler to appear at the name servers. After that, it assumes that
- * the scheduler belongs to another cluster.
+ * How long `checkOthers` waits for a scheduler that uses the same Kafka topics to register with the name servers. If
+ * the scheduler is still unregistered after that, it is assumed to belong to another cluster.
  */
 const registrationMs = 10_000;
 
@@ -139,9 +139,9 @@ async function checkOthers(
 }
 
 /**
- * Wraps `log` so that its readers never get the `trouble` callback, which reports a failed read. `HistoryStore` would
- * assume permanent damage, stop waiting for the remaining records, and serve an incomplete history. Kafka read errors
- * are transient, so it should keep waiting.
+ * Wraps `log` so that its readers never get the `trouble` callback, which reports a failed read. On that callback,
+ * `HistoryStore` would assume permanent damage, stop waiting for the remaining records, and serve an incomplete
+ * history. But Kafka's read errors are transient, so the store should keep waiting.
  */
 function withoutTrouble(log: TaskLog): Pick<TaskLog, 'read'> {
   return { read: (offset, reader) => log.read(offset, { ...reader, trouble: () => {} }) };

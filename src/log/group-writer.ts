@@ -10,8 +10,8 @@
  *           └─ any other error ──► failed (final)
  * ```
  *
- * By default, writes use O_DSYNC, so the data is on disk when the write returns. This needs one trip through the thread
- * pool instead of two (write and fdatasync), which saves 0.05 ms on a 0.3 ms write.
+ * By default, writes use O_DSYNC, so the data is on disk when the write returns. A separate fdatasync would need a
+ * second trip through the thread pool, which would add 0.05 ms to a 0.3 ms write.
  *
  * With a flush interval, a group accepts batches until the interval ends. The batches are written without O_DSYNC as
  * they arrive, and one fdatasync at the end makes them durable (gathering ⇄ writing ──► syncing). A power loss before
@@ -22,9 +22,11 @@
  * are on disk. Then it creates the file, syncs the folder and writes the group. So a crash can leave only the last
  * group incomplete, and that group is always in the last segment.
  *
- * After a failed write or sync, the writer stops for good. A retry could falsely succeed, because the kernel reports
- * such an error only once and can then drop the data from memory. The exception is a write that fails on a full disk:
- * the same bytes are written again later. Until then, new appends are refused.
+ * After a failed write or sync, the writer stops for good. The kernel reports such an error only once, and can then
+ * drop the data from memory. So a retry could report success although the data is lost.
+ *
+ * The writer doesn't stop if a write fails because the disk is full or too many files are open. It writes the same
+ * bytes again later, and new appends are refused until then.
  */
 
 import { writeGroupBytesMax } from '../base/limits.js';
@@ -40,7 +42,7 @@ import { type GroupPart, WriteGroup } from './write-group.js';
  * they don't change the file size.
  */
 const preallocatedBytes = 256 * 1024;
-/** Preallocate only for groups up to this size. For larger groups, it costs more than it saves. */
+/** Preallocate only for groups up to this size. For larger groups, writing the zeros costs more time than it saves. */
 const smallGroupBytes = 32 * 1024;
 /** Preallocate only if the last sync was at most this long ago. */
 const preallocateWithinMs = 1_000;
@@ -54,11 +56,11 @@ export interface GroupEvents {
   written(end: number): void;
   /** Everything up to the end of `group` is on disk. */
   synced(group: WriteGroup): void;
-  /** The segment is full, and all its batches are on disk. */
+  /** The writer is moving on to a new segment. `segment` is the old one, and all its batches are on disk. */
   rolled(segment: Segment): void;
   /** Called when `shortage` blocks writing, and again with undefined when writing resumes. */
   full(shortage: Shortage | undefined): void;
-  /** Called when the disk is full. Resolves with true if it freed some space. */
+  /** Tries to free space when the disk is full. Resolves with true if some space was freed. */
   makeRoom(): Promise<boolean>;
   /**
    * Called before a write is retried on a full disk. Returns false if this log must keep waiting, because the free
@@ -125,8 +127,8 @@ export class GroupWriter {
   }
 
   /**
-   * 0: each group is written and synced immediately. Otherwise a group accepts batches for this long, or until it is
-   * full. Its batches are written as they arrive, and synced at the end.
+   * Sets the flush interval. With 0, each group is written and synced immediately. Otherwise a group accepts batches
+   * for this long, or until it is full. Its batches are written as they arrive, and synced at the end.
    */
   set flushIntervalMs(ms: number) {
     if (ms < this.#flushIntervalMs) this.flush();
@@ -368,7 +370,8 @@ export class GroupWriter {
     } catch (error) {
       await handle.close();
       if (!(error instanceof FileError && error.code === 'ENOSPC')) throw error;
-      // A failed sync must never be retried, so wrap ENOSPC in an error that is treated as fatal.
+      // `#writeWhenRoom` would retry after ENOSPC, but a failed sync must never be retried. So wrap the error in a
+      // plain `Error`, which stops the writer.
       throw new Error(`the folder could not be synced: ${describe(error)}`, { cause: error });
     }
     segment.handle = handle;

@@ -65,7 +65,8 @@ export class ShardWarnings {
   }
 
   /**
-   * Logs that the broker can't open the shard's log. Logs only once, as the problem lasts until an operator fixes it.
+   * Logs that the broker can't open the shard's log. Only the first call logs a message, because the problem lasts
+   * until an operator fixes it.
    */
   unknownLog(): void {
     if (this.#isLogUnknown) return;

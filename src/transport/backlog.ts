@@ -8,8 +8,8 @@ export const bulkBytes: number = 16 * 1024;
 const pauseMsMax = 20;
 
 /**
- * A round-robin queue of connections whose input was postponed because they send large bursts. In each turn of the
- * event loop, one of them handles its input for about `shareMs`.
+ * A round-robin queue of connections whose input was postponed because it arrives in large bursts. In each turn of the
+ * event loop, one of these connections handles its input for about `shareMs`.
  *
  * A single expensive request can exceed `shareMs`. The backlog then pauses for the excess time, up to `pauseMsMax`.
  * Meanwhile, connections that aren't in the backlog can finish their calls. Without the pause, a call that takes

@@ -10,9 +10,9 @@ interface Driver {
  * tokens, epochs and run ids are offsets in one shard's log, so each driver has its own leases and session. All drivers
  * share the worker's slots (one slot runs one attempt at a time).
  *
- * Drivers are never removed. When a shard no longer needs this worker, the shard's driver closes its session but
- * remains, because it must remember which of its reports were acknowledged. Without that knowledge, a later session
- * could receive a lease that this worker has already executed.
+ * Drivers are never removed. When a shard no longer needs this worker, the shard's driver only closes its session. The
+ * driver must remember which of its reports were acknowledged. Otherwise a later session could receive a lease that
+ * this worker has already executed.
  */
 export class ShardDrivers<D extends Driver> {
   /** All drivers, beginning with the driver of the home shard. */

@@ -63,7 +63,8 @@ export function entryOf(members: Members, header: BatchHeader, batch: Uint8Array
   let membership: Membership | undefined;
   if (isControl(header)) {
     readRecords(batch.subarray(headerBytes), offset, recordCount, ({ type, value }) => {
-      // Ignore a VOTERS record with a different `founding`. It predates the cluster's restore from a backup.
+      // `founding` changes when the cluster is restored from a backup. Ignore a VOTERS record with a different
+      // `founding`, because it describes the cluster before the restore.
       if (type === ControlRecord.VOTERS && value?.length === 6 && readU32(value, 0) === members.founding) {
         membership = membershipOf(members, readU16(value, 4));
       }

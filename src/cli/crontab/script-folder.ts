@@ -27,9 +27,9 @@ import { isUserName } from './entries.js';
 import { userOfScript } from './script.js';
 
 /**
- * A script file for one crontab line. The script begins with a check that it is running as `user`. The file is owned by
- * the account that runs the import, and is never handed over to `user`. Otherwise `user` could delete that check, and
- * then submit a run that executes the script as root.
+ * A script file for one crontab line. The script begins with a check that it is running as `user`. The file stays owned
+ * by the account that runs the import. If `user` owned the file, that user could delete the check, and then submit a
+ * run that executes the script as root.
  */
 export interface Script {
   readonly name: string;

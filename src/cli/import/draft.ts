@@ -48,8 +48,8 @@ export class Draft {
   readonly job: Settings = { processor: '', retry: { attemptsMax: 1 } };
   readonly after: Draft[] = [];
   /**
-   * Set if one job of the other scheduler became several drafts that must not run at the same time. All those drafts
-   * point to the same one of them, whose name becomes their concurrency key.
+   * Set if one job of the other scheduler became several drafts that must not run at the same time. One of these drafts
+   * represents the set: this field refers to it in all of them, and its name becomes their concurrency key.
    */
   exclusiveWith: Draft | undefined;
   /** True if the job is imported as paused even with --active. */
@@ -83,7 +83,7 @@ export class Draft {
     this.differences.push({ reason, remedy });
   }
 
-  /** Keeps the job paused, and records the difference that makes it unsafe to start. */
+  /** Keeps the job paused, and adds a difference that says why the job is unsafe to resume. */
   hold(reason: string, remedy: string): void {
     this.staysPaused = true;
     this.differs(`${reason}, so the job stays paused`, `${remedy}, then resume the job`);
@@ -91,8 +91,8 @@ export class Draft {
 
   /** Sets a cron expression in the dialect of Quartz. */
   setCron(cron: string, zone: string, nowMs: number): void {
-    // Check the expression's year first, because `planCron` rejects years that are long past. Such a job is still
-    // imported, without a schedule, because the other scheduler also keeps it and can run it on request.
+    // Check the expression's year first, because `planCron` rejects years that are long past. A job whose schedule has
+    // ended is imported without a schedule. It is not dropped, because the other scheduler can still run it on request.
     const year = Number(cron.split(/\s+/)[6]);
     const isOld = year >= 1970 && year < new Date(nowMs - dayMs).getUTCFullYear();
     if (isOld || planCron(cron, zone, 'quartz').next(nowMs) === undefined) this.dropEndedSchedule();

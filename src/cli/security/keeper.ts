@@ -164,7 +164,7 @@ export class ClusterKeeper {
     return this.identity;
   }
 
-  /** Applies and saves the revocations whose time has come. A revocation can be scheduled for a later time. */
+  /** A revocation can be scheduled for a later time. This method applies and saves the revocations that are now due. */
   async refresh(): Promise<void> {
     this.#applyRevocations();
     await this.tokens.settle(this.#now());
@@ -182,8 +182,8 @@ export class ClusterKeeper {
   }
 
   /**
-   * Writes an admin connection string to the file `security/admin`, for `taskctl` on this machine. If the write fails,
-   * only logs a warning: a string that an earlier start wrote there is still valid.
+   * Writes an admin connection string to the file `security/admin`, for `taskctl` on this machine. A failed write only
+   * causes a warning, because a connection string in that file from an earlier start is still valid.
    */
   async inviteLocalAdmin(server: Address, others: readonly Address[] = []): Promise<void> {
     const { token } = await this.#issuer.issue('local administrator', ['admin'], this.#now());

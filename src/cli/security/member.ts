@@ -1,7 +1,7 @@
 /**
- * A *member* is a server that joins an existing cluster, using a token with the `node` right. The member gets its
- * certificate from a server with the cluster's keys (a keeper). It also polls a keeper for revoked tokens every few
- * seconds.
+ * A *member* is a server that joins an existing cluster, using a token with the `node` right. A *keeper* is a server
+ * that has the cluster's keys. The member gets its certificate from a keeper, and also polls a keeper for revoked
+ * tokens every few seconds.
  *
  * If no keeper can be reached, or none passes the TLS verification, the member keeps using its last certificate and
  * revocation list. If the member has a data folder, both survive a restart.
@@ -121,8 +121,8 @@ export class ClusterMember {
   }
 
   /**
-   * Replaces this server's certificate if it expires soon, and returns the new one. Rejects if no keeper can be
-   * reached.
+   * Replaces this server's certificate if it expires soon, and returns the new identity. Returns undefined if no
+   * renewal is due. Rejects if no keeper can be reached.
    */
   async renewed(): Promise<TlsIdentity | undefined> {
     if (!isRenewalDue(this.identity.certificate, this.#runtime.clock.wallMs())) return undefined;
@@ -160,7 +160,10 @@ export class ClusterMember {
   }
 }
 
-/** True unless the connection string pins a CA by its hash, and a different CA issued the admission's certificate. */
+/**
+ * True if the admission's certificate was issued by the CA whose hash is in the connection string. Also true if the
+ * connection string has no such hash.
+ */
 function isOfCluster({ identity }: Admission, { authority }: Credentials): boolean {
   return !authority?.startsWith('sha256:') || authority === authorityHash(identity.certificate);
 }

@@ -31,8 +31,8 @@ export function blockingRecords(work: PartitionWork<ConsumerRecord>): BlockingRe
 
 /**
  * Tells which limit keeps a partition's fetching paused: true for the limit on queued records (`aheadMax`), false for
- * the limit on queued bytes. Compares with half of `aheadMax`, because fetching resumes only once the queue has shrunk
- * to half of both limits.
+ * the limit on queued bytes. Fetching resumes only once the queue has shrunk to half of both limits. So the record
+ * limit keeps it paused while the queue has more than `aheadMax / 2` records.
  */
 export function isFullByCount(work: PartitionWork<ConsumerRecord>): boolean {
   return work.tasks.length * 2 > aheadMax;

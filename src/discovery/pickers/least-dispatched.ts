@@ -15,9 +15,9 @@ const virtualTimeMax = 2 ** 30;
  *   V = max(key, V);  key = V + 1 / weight
  *
  * Members that are always ready get picks in proportion to their weights, each within one pick of its share. A new
- * member's key starts at V. While a member is not ready, its key can fall far below V. That gains it only one early
- * pick, because the new key is computed from V and not from the old key. So new and returning members get no burst of
- * extra picks to catch up with the others.
+ * member's key starts at V. While a member is not ready, its key can fall far below V. When it is ready again, the low
+ * key gets it only one early pick, because its next key is computed from V and not from the old key. So new and
+ * returning members get no burst of extra picks to catch up with the others.
  *
  *   | pick | keys before (weights 1, 1, 2) | taken | V   | its new key  |
  *   |------|-------------------------------|-------|-----|--------------|

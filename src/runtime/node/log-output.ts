@@ -71,9 +71,9 @@ export class LogOutput {
 }
 
 /**
- * Returns a non-blocking file descriptor for standard output. If possible, opens the output a second time instead of
- * changing the mode of descriptor 1: other processes may share that descriptor and expect it to block. If the output is
- * a regular file, descriptor 1 is used unchanged.
+ * Returns a non-blocking file descriptor for standard output. Other processes can share descriptor 1 and expect it to
+ * block. So this function opens the output a second time if possible, instead of changing the mode of descriptor 1. If
+ * the output is a regular file, descriptor 1 is used unchanged.
  */
 function openWithoutWaiting(): number {
   // `bigint` works around a Node 20 bug: after a plain `fstatSync` on a pipe, the next `import()` doesn't follow

@@ -13,8 +13,8 @@ export class DetachedLeases {
   readonly #runs: RunTable;
   readonly all: RunList = new RunList();
   /**
-   * Run-table rows of the leases for which the shard's owner has yet to set a timer. The timer ends the attempt when it
-   * times out, or immediately if the run is being cancelled.
+   * Run-table rows of the leases for which the shard's owner has yet to set a timer. The timer ends the attempt when
+   * the run's timeout expires, or immediately if the run is being cancelled.
    */
   readonly unplanned: Set<number> = new Set<number>();
 

@@ -28,9 +28,9 @@ const accepted = { accepted: true, code: 0, message: '' };
 export const liveRunsMax = 100_000;
 
 /**
- * The overlap rule. Returns true if the job has too many runs to create another. The limit applies to *active* runs. A
- * run is active while it is leased or waiting for its first attempt. Runs that wait for a retry, and waiting backfills,
- * count only towards `liveRunsMax`.
+ * The overlap rule: returns true if the job has too many runs to create another. There are two limits. `liveRunsMax`
+ * applies to all unfinished runs. The job's `overlap` setting limits only *active* runs: those that are leased or
+ * waiting for their first attempt. Runs that wait for a retry, and waiting backfills, are not active.
  */
 export function overlaps(job: Job): boolean {
   return job.occupancy >= activeMax(job.policy) || job.liveCount >= liveRunsMax;
@@ -118,8 +118,9 @@ export class JobMachine {
     job.problem = '';
     job.inputs = message.inputs.length === 0 ? noInputs : (message.inputs as taskd.Input[]);
     if (job.policy.after.length > 0) this.#state.jobs.woken.add(job);
-    // Ask the owner to compute the next fire again. Since it wrote this JobPlanned, a run of the job may have started
-    // or ended, or a calendar may have changed.
+    // With `afterEndMs` or calendars, the next fire in this record can already be out of date. After the owner wrote
+    // the record, a run of the job may have started or ended, or a calendar may have changed. So ask the owner to
+    // compute the next fire again.
     const { afterEndMs, calendars } = job.policy;
     if (afterEndMs > 0 || calendars.length > 0) this.#state.jobs.replan(job);
     this.#plan(job, message.nextFireMs ?? undefined, appendMs);
@@ -202,9 +203,11 @@ export class JobMachine {
   }
 
   /**
-   * Returns the record's job if the record has the job's current version and the time of its planned fire. A fire
-   * triggered by upstream jobs has no planned time. For such a fire, checks only the version, and marks the record's
-   * inputs as consumed.
+   * Returns the job that the record refers to, or undefined if the record is stale. The record must have the job's
+   * current version, and its `fireMs` must be the job's next planned fire.
+   *
+   * A fire triggered by upstream jobs has no planned time, so only its version is checked. The record's `inputs` are
+   * the upstream successes that triggered it. They are stored in the job, so that they don't trigger another fire.
    */
   #firing({ job: generation, version, fireMs, inputs }: taskd.RunScheduled | taskd.FireSkipped): Job | undefined {
     const job = this.#state.jobs.byGeneration(generation);

@@ -35,8 +35,8 @@ export class Router {
   /** Cached pickers, by app, processor and route. Routes that differ only in `Route.bucket` share one picker. */
   readonly #made = new Map<string, Picker | undefined>();
   /**
-   * Sticky strategies and broadcasts choose no worker before this time (monotonic clock). When the shard has a new
-   * owner, this gives all workers time to reconnect first.
+   * Sticky strategies and broadcasts choose no worker before this time (monotonic clock). After the shard gets a new
+   * owner, this delay lets all workers reconnect before any of them is chosen.
    */
   settledMs = 0;
   readonly #choices = new WeakMap<ReadyQueue, Choice>();
@@ -147,8 +147,8 @@ export class Router {
 const isSticky = ({ strategy }: Route): boolean => strategy === 'consistent-hash' || strategy === 'failover';
 
 /**
- * Ranks a worker for a route; lower is better. `consistent-hash` uses rendezvous hashing, so when a worker joins or
- * leaves, only that worker's keys move.
+ * Ranks a worker for a route; lower is better. `consistent-hash` uses rendezvous hashing, so a key moves only to a
+ * worker that joins, or away from a worker that leaves.
  */
 function rankOf({ info }: Session, route: Route | undefined): number {
   const zoneRank = route?.zone && info.zone !== route.zone ? 2 ** 33 : 0;

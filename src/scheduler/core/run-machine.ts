@@ -16,7 +16,8 @@
  * ```
  *
  * Replay treats SCHEDULED, READY and RETRY_WAIT as one state, "waiting", because the log doesn't say when a run became
- * due. Replay ignores a decision if its run has left the expected state or lease. A run never leaves a final state.
+ * due. Replay ignores a decision if the run no longer has the state or the lease that the decision assumes. A run never
+ * leaves a final state.
  */
 
 import type { StoredRecord } from '../../batch/record.js';
@@ -69,7 +70,10 @@ export class RunMachine {
     return readLeased(value, this.#leased) ? this.#leased : undefined;
   }
 
-  /** RunLeased: takes effect only if the run is waiting, and the record matches its attempt and lost-lease counts. */
+  /**
+   * RunLeased: takes effect only if the run is waiting. The record's `attempt` must be the number of the run's next
+   * attempt, and its `lost` must equal the number of leases that the run has lost.
+   */
   leased(value: Uint8Array, fields: LeasedFields, offset: number, appendMs: number): boolean {
     const { runs, workers, rules } = this.#state;
     const row = runs.find(fields.run);
@@ -208,7 +212,7 @@ export class RunMachine {
     if (row !== 0 && this.#state.runs.isWaiting(row)) this.cancelled(id, offset, appendMs);
   }
 
-  /** RunDiscard: removes a dead letter from the list. */
+  /** RunDiscard: removes a run from the dead letters. */
   discarded(run: number): boolean {
     const row = this.#state.runs.find(run);
     if (row === 0 || !this.#state.runs.isDeadLetter(row)) return false;
@@ -218,8 +222,8 @@ export class RunMachine {
   }
 
   /**
-   * Call this on an upgrade from `replayRulesFirst`. Under those rules, a run in RETRY_WAIT keeps its job's turn (see
-   * job-turns.ts). Under newer rules it doesn't, so this method makes such runs release the turn.
+   * Makes each run in RETRY_WAIT release its job's turn (see job-turns.ts). Call this when the shard upgrades from
+   * `replayRulesFirst`, because only those rules let a run keep the turn while it waits for a retry.
    */
   rulesChanged(): void {
     const { runs, jobs } = this.#state;
@@ -330,7 +334,10 @@ export class RunMachine {
     }
   }
 
-  /** Moves a run to a final state. The caller must first end the run's wait or lease. */
+  /**
+   * Moves a run to a final state. `cause` is the offset of the record that ends the run. The caller must first end the
+   * run's wait or lease.
+   */
   end(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     const { runs, queues, deadLetters, observer } = this.#state;
     this.waiting.setState(row, state);
@@ -352,7 +359,7 @@ export class RunMachine {
     if (oldest !== 0) this.unlist(oldest, Flag.DROPPED);
   }
 
-  /** Frees the permit of an ended run, and updates its parent and its job. */
+  /** Releases an ended run's permit at its gate (see gates.ts), and updates the run's parent and job. */
   #tellRelations(row: number, state: taskd.RunState, cause: number, appendMs: number): void {
     const { runs, jobs, gates, relations } = this.#state;
     gates.release(row);

@@ -2,10 +2,11 @@
  * Enforces an app's limits over all its shards. New runs of an app with limits go to its home shard. But extra shards
  * may still contain runs from before the limits were set, and runs created by replaying dead letters.
  *
- * Each shard subtracts the other shards' leases from the limits. It sees those leases only after a delay, so two shards
- * must not grant leases at the same time. While runs are waiting in an extra shard, the shards therefore take turns,
- * timed by the broker's clock. Each turn ends with a pause (`gapMs`), so that the other shards can read the new leases.
- * If an extra shard has no waiting runs, the home shard uses that shard's turn.
+ * Each shard subtracts the other shards' leases from the limits. But it sees those leases only after a delay. If two
+ * shards granted leases at the same time, they could exceed the limits together. While runs are waiting in an extra
+ * shard, the shards therefore take turns, timed by the broker's clock. Each turn ends with a pause (`gapMs`), so that
+ * the other shards can read the new leases. If an extra shard has no waiting runs, the home shard uses that shard's
+ * turn.
  */
 import { BatchClass } from '../../batch/header.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -16,7 +17,7 @@ import type { Split, SplitTable } from './split-table.js';
 const turnMs = 1_000;
 /** Pause at the end of each turn. The limits are exact if every lease reaches all schedulers within this time. */
 const gapMs = 250;
-/** Polling interval for a throttled shard. It must poll, because changes in other shards don't wake it. */
+/** How often a shard with a limited allowance checks it again. Changes in other shards don't wake the shard. */
 const againMs = 50;
 const unlimited = Number.POSITIVE_INFINITY;
 
@@ -76,9 +77,11 @@ export class SharedLimits {
   }
 
   /**
-   * True if runs have waited in an extra shard for `gapMs`. By then, the home shard knows about them and has stopped
-   * using this shard's turn. `isLast` is true if the caller's allowance covers all the waiting runs. A run that arrives
-   * after those must then wait `gapMs` again.
+   * True if runs have waited in an extra shard for at least `gapMs`. By then, the home shard has seen these runs, and
+   * has stopped using the extra shard's turn.
+   *
+   * `isLast` is true if the extra shard's allowance covers all its waiting runs. Once they are leased, the home shard
+   * can use the turn again. So the next run that arrives must wait for `gapMs` again.
    */
   #isSeen(key: string, isLast: boolean): boolean {
     const nowMs = this.#clock.monotonicMs();
@@ -92,8 +95,8 @@ export class SharedLimits {
 
   /**
    * True if an extra shard has the same limits as the home shard. Otherwise starts copying the limits to the extra
-   * shard's log, and returns false. The copy is needed because replay tracks lease times only for apps that have a rate
-   * limit in that shard.
+   * shard's log, and returns false. A shared rate limit needs the times of the recent leases in every shard. But replay
+   * tracks these times only if the shard's own log has a rate limit for the app.
    */
   #hasCopy(shard: number, appId: number, limits: taskd.AppLimits | undefined): boolean {
     const copy = this.#drivers[shard]!.core.views.app(appId)?.limits;
