@@ -48,8 +48,9 @@ export class SoleReplica implements LeaderLog {
 
   constructor(log: PartitionLog) {
     this.log = this.readable = log;
-    // `log.committedEnd` still holds Raft's commit offset if the data folder last belonged to a replicated broker.
-    // Without Raft, there is no such limit.
+    // `log.committedEnd` still holds Raft's commit offset if the data folder last belonged to a replicated broker. That
+    // offset limits which records count as committed. Without Raft, every synced record is committed, so remove the
+    // limit.
     log.committedEnd = Number.POSITIVE_INFINITY;
     if (log.problem === undefined) log.keeper.forgetSnapshotAbove(log.syncedEnd);
   }

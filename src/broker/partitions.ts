@@ -9,8 +9,8 @@ import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
 
 /**
- * Maximum number of partitions that are opened, created or saved concurrently, because each needs a few syncs. Not used
- * on a replicated broker.
+ * Maximum number of partitions that are opened, created or saved concurrently. Each of these operations needs a few
+ * disk syncs. A replicated broker has no such limit.
  */
 const openingMax = 16;
 
@@ -27,8 +27,8 @@ const worthSavingBytes = 64 * 1024;
 const snapshotBytesMin = 1024 * 1024;
 const snapshotBytesMax = 64 * 1024 * 1024;
 /**
- * Replicated brokers save snapshots more often, by this factor, because they replay the unsaved bytes at each leader
- * change, while clients wait.
+ * Replicated brokers save snapshots this many times as often. A new leader must replay the unsaved bytes while clients
+ * wait, so frequent snapshots make a leader change faster.
  */
 const sharedSavingFactor = 8;
 
@@ -51,7 +51,7 @@ export interface SharedLogs {
 export class Partitions {
   /** Called when the high watermark or the state of any partition has changed. */
   onCommitted: (partition: Partition) => void = () => {};
-  /** Chosen at random each time the broker starts. Never 0. */
+  /** A number by which clients detect that the broker has restarted. Chosen at random at each start. Never 0. */
   readonly startId: number;
   readonly #store: LogStore;
   readonly #shared: SharedLogs | undefined;
@@ -129,7 +129,8 @@ export class Partitions {
         this.find(topicId, partition)?.configure(config);
       }
     };
-    // On a replicated broker, open all partitions at once, so that one that waits for its replicas delays no other.
+    // On a replicated broker, open all partitions at once, so that a partition that waits for its replicas doesn't
+    // delay the others.
     const length = this.#shared === undefined ? Math.min(openingMax, partitions) : partitions;
     await Promise.all(Array.from({ length }, worker));
   }
@@ -147,8 +148,8 @@ export class Partitions {
   }
 
   /**
-   * Returns a function that sums `read` over all partitions. The sum includes the partitions of deleted topics, because
-   * Prometheus treats a counter that goes down as restarted.
+   * Returns a function that sums `read` over all partitions. The sum includes the last values of deleted partitions.
+   * Otherwise it would drop when a topic is deleted, and Prometheus would take that for a counter reset.
    */
   counter(read: (partition: Partition) => number): () => number {
     const counter = { read, removed: 0 };

@@ -1,8 +1,9 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
- * The heap is allowed to grow to about this size between full collections, as long as that growth is between 20% and
- * 300% of its present size.
+ * Target size of the heap just before a full collection. The growth that is needed to reach this size is clamped to
+ * between 20% and 300%. For example, a heap of 30 MiB may grow by 300%, one of 70 MiB by 100%, and one of 500 MiB by
+ * 20%.
  */
 const smallHeapBytes = 140 * 1024 * 1024;
 /** Check often, because loading a large shard can make the heap large within a second. */
@@ -11,9 +12,9 @@ const checkMs = 200;
 /**
  * Tunes how far the heap may grow between full garbage collections.
  *
- * A small heap is allowed to reach four times its live size. V8 counts buffer allocations as growth, and a busy server
- * allocates many buffers compared with its heap of about 30 MB. With its default setting, V8 would run a full
- * collection several times a second.
+ * A small heap is allowed to reach four times its live size. V8 counts allocated buffers as heap growth. A busy server
+ * has a heap of only about 30 MB, so its buffers quickly use up the allowed growth. With its default setting, V8 would
+ * run a full collection several times a second.
  *
  * A large heap is allowed to grow by only a fifth, to save memory. For a large heap, V8's default would allow up to
  * four times the live size.

@@ -9,7 +9,8 @@
  *          └──────────── body complete ──────────┘
  * ```
  *
- * An invalid header or body, an offset gap or a short payload ends the stream. The rest is ignored.
+ * The stream ends early if a header or body is invalid, if offsets are missing, or if the payload stops in the middle
+ * of a batch. Any remaining bytes are then ignored.
  */
 import { type BatchHeader, bodyIsIntact, headerBytes, readHeader } from '../batch/header.js';
 

@@ -90,8 +90,8 @@ export function argumentsOf(job: Job): Pick<JobDefinition, 'arguments' | 'argume
 /**
  * Returns the complete new definition of `job`: its current settings with `change` applied.
  *
- * Jobs from taskd's first release have the legacy dialect `format-1`. They keep it unless `change` gives a dialect, or
- * a different cron expression or time zone.
+ * Jobs from taskd's first release have the legacy dialect `format-1`. Such a job keeps that dialect unless `change`
+ * sets `dialect`, or changes the cron expression or the time zone.
  */
 export function changedJob(job: Job, change: DefinitionChange): JobDefinition {
   const { attemptsMax, delaysMs } = job;

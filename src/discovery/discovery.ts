@@ -66,9 +66,9 @@ export interface ServiceOptions extends BalancerOptions {
    */
   readonly selector?: string;
   /**
-   * The service name under which all processes of the calling program register, including this one. The `zone-first`
-   * picker counts these processes per zone to decide how much traffic to send to other zones. Without this option, the
-   * picker assumes that they are spread evenly over the zones.
+   * The service name under which this program itself is registered. All processes of this program must register under
+   * that name. The `zone-first` picker counts these processes per zone to decide how much traffic to send to other
+   * zones. Without this option, the picker assumes that they are spread evenly over the zones.
    */
   readonly callers?: string;
 }

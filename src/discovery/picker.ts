@@ -24,9 +24,10 @@ export interface Candidate {
 }
 
 /**
- * A load-balancing strategy. Create one picker per service that is called. Neither the caller nor the picker may modify
- * a list that was passed to `pick`. So if a picker gets the same array again, it can reuse its earlier computations.
- * `checkPicker` tests whether a picker follows the rules in this file.
+ * A load-balancing strategy. Create one picker per service that is called. A list that was passed to `pick` must never
+ * be modified, by the caller or by the picker. So if a picker gets the same array again, the content is the same too,
+ * and the picker can reuse what it computed before. `checkPicker` tests whether a picker follows the rules in this
+ * file.
  */
 export interface Picker {
   /**
@@ -34,7 +35,10 @@ export interface Picker {
    * that treats `key` as a candidate id also returns undefined for an unknown id. Many strategies ignore `key`.
    */
   pick<C extends Candidate>(key: string | undefined, candidates: readonly C[]): C | undefined;
-  /** Returns all candidates that get the call. Only for strategies that send a call to more than one. */
+  /**
+   * Returns all candidates that get the call. Only for strategies that send each call to several candidates, such as
+   * `broadcast`.
+   */
   pickAll?<C extends Candidate>(key: string | undefined, candidates: readonly C[]): readonly C[];
   /**
    * Reports that the call to a picked candidate has ended. Invoke `done` at most once for each pick. Strategies that
@@ -61,7 +65,7 @@ export function isEnabled({ weight, isDisabled }: Candidate): boolean {
 
 /**
  * Returns the candidates that may be chosen, in the order of the list. These are the enabled candidates that aren't
- * suspect. If all enabled candidates are suspect, returns all of them.
+ * suspect. If every enabled candidate is suspect, returns the enabled candidates anyway.
  */
 export function usable<C extends Candidate>(candidates: readonly C[]): readonly C[] {
   let open = 0;

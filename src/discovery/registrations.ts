@@ -1,6 +1,7 @@
 /**
  * Keeps the instances of this process registered at a name server, and registers them again on each new connection. A
- * registration is *superseded* if the name server reports a competing version of the same instance (see claim.ts).
+ * registration is *superseded* if the name server reports that the same instance was also registered with another
+ * version, usually a higher one (see claim.ts).
  *
  *   WANTED ──registered──▶ CONFIRMED ──superseded, or a new connection──▶ WANTED, with a higher version
  *   WANTED, CONFIRMED ──superseded more than 3 times in a minute──▶ refused with DUPLICATE_ID
@@ -28,8 +29,8 @@ const againMs = 1_000;
 /** How long `close` waits for a deregistration. Also the deadline of each deregister request. */
 const closeMs = 2_000;
 /**
- * Pending deregistrations are dropped after this long without a connection. By then, the name servers have removed the
- * instances themselves.
+ * Pending deregistrations are dropped after this long without a connection. They are no longer needed then, because
+ * name servers remove the instances of a client that stays disconnected.
  */
 const endingMs = 15_000;
 
@@ -42,7 +43,7 @@ export interface Registration {
   readonly registered: Promise<void>;
   /**
    * Changes the registration, for example its tags, metadata or weight. Resolves when a name server has accepted the
-   * changes. If they are refused, logs an error and rejects, and the instance stays registered as it was.
+   * changes. If the changes are refused, logs an error and rejects, and the instance stays registered as it was.
    */
   update(changes: InstanceChanges): Promise<void>;
   /** Removes the instance. Resolves when a name server has answered, or after 2 s. */
@@ -76,6 +77,7 @@ interface RegistrationEntry {
   readonly onRefused: (error: TaskdError) => void;
   /** See `Registry.registerChecked`. */
   readonly mayReturn: (() => Promise<boolean>) | undefined;
+  /** True once a register request for the instance has been sent, on any connection. */
   wasSent: boolean;
   isSending: boolean;
   /** True if the instance must be registered again after the request that is in flight. */
@@ -108,7 +110,10 @@ export class Registrations {
   #connection: OwnConnection | undefined;
   #isClosed = false;
 
-  /** `session` returns the name server session. Its events arrive here through `up`, `down` and `beatAnswered`. */
+  /**
+   * `session` returns the name server session. Call `up` when that session has a new connection, `down` when it has
+   * lost the connection, and `beatAnswered` when a heartbeat was answered.
+   */
   constructor(runtime: Runtime, session: () => NameServerSession) {
     this.#runtime = runtime;
     this.#session = session;
@@ -167,8 +172,9 @@ export class Registrations {
     const connection = this.#connection;
     if (connection === undefined) return;
     for (const report of superseded) this.#superseded(report);
-    // `held` is the name server's count of our instances. Skip the comparison with our own count while a registration
-    // or deregistration is unconfirmed, because the name server may or may not have applied it.
+    // `held` is the name server's count of our instances. If it differs from our own count, we leave this connection,
+    // and register everything again on the next one. Don't compare the counts while a registration or deregistration is
+    // unconfirmed, because `held` may or may not include that change.
     const isSettled = this.#ending.size === 0 && [...this.#wanted.values()].every(({ isConfirmed }) => isConfirmed);
     const expected = this.#wanted.size;
     if (!isSettled || !this.#held.isWrong(held, expected, sentMs, this.#runtime.clock.monotonicMs())) return;
@@ -201,7 +207,7 @@ export class Registrations {
     this.#warnOfUnknown(changes, 'registration.update');
     try {
       const updated = entry.content.update(changes);
-      // The program need not wait for the result: errors are logged.
+      // Avoid an unhandled rejection if the program ignores this promise. A refused update is logged anyway.
       updated.catch(() => {});
       this.#sendAgain(entry);
       return updated;
@@ -304,7 +310,7 @@ export class Registrations {
 
   /**
    * Retries after a random delay between `waitMs` and twice `waitMs`. Does nothing if the connection was replaced in
-   * the meantime, because `up` has registered all instances again.
+   * the meantime, because `up` registers all instances on the new connection.
    */
   #sendLater(entry: RegistrationEntry, connection: OwnConnection, waitMs: number): void {
     const { clock, random } = this.#runtime;

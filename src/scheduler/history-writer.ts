@@ -38,7 +38,7 @@ const startMsMax = 60_000;
 /** The runs of one shard that must still be written. */
 interface Queue {
   readonly driver: ShardDriver;
-  /** The last run that was written, or is being written. */
+  /** Position of the last run that was put into a batch. That batch may still be in flight. */
   taken: EndPosition;
   /** The last run that was written. */
   written: EndPosition;
@@ -56,7 +56,7 @@ interface Queue {
 }
 
 /**
- * Runs whose details, such as arguments and result, must be read from their shard's log.
+ * The runs of one shard in a `Batch` whose details, such as arguments and result, must be read from the shard's log.
  *
  * `indexes[i]` is the position of `runs[i]` in `Batch.records`.
  */
@@ -115,8 +115,8 @@ export class HistoryWriter {
   }
 
   /**
-   * Called when a shard has sent runs to its workers. The scheduler tends to be idle while they execute those runs. So
-   * if many ended runs wait to be written, the next round starts now.
+   * Called when a shard has sent runs to its workers. While the workers execute those runs, the scheduler tends to be
+   * idle, so this is a good time to write. If many ended runs are waiting, starts the next round now.
    */
   #dispatched({ core }: ShardDriver): void {
     if (this.#timer === undefined || this.#hasFailed || core.unwritten.payloads.size < earlyBatchMin) return;
@@ -188,8 +188,10 @@ export class HistoryWriter {
 
   /**
    * False while the app directory or a shard is still loading at startup. The wait for shards ends after `startMsMax`.
-   * The writer waits because it writes the runs of all shards in order of end time, and a shard that is still loading
-   * may have the oldest ones. This matters after an upgrade, when a data folder may hold many unwritten runs.
+   *
+   * The writer merges the runs of all shards in order of end time. A shard that is still loading could have the oldest
+   * runs, so starting without that shard would break the order. This matters after an upgrade, when a data folder may
+   * hold many unwritten runs.
    */
   #mayStart(): boolean {
     if (!this.#apps.isCaughtUp) return false;
@@ -219,7 +221,8 @@ export class HistoryWriter {
 
   /**
    * Creates a backlog for each shard that has evicted unwritten runs, and removes backlogs that are no longer needed.
-   * Returns a queue that is empty and must be refilled from its backlog, or undefined if there is none.
+   * Stops at the first queue that is empty and must be refilled from its backlog, and returns that queue. Returns
+   * undefined if no queue needs a refill.
    */
   #behind(active: readonly ShardDriver[]): Queue | undefined {
     for (const driver of active) {
@@ -245,8 +248,8 @@ export class HistoryWriter {
     const ids = await queue.backlog!.next(queue.taken);
     queue.ids = ids ?? [];
     queue.next = 0;
-    // Skip the evicted runs if they aren't in the log either. That happens if the log was cleaned while the
-    // history was disabled.
+    // If the evicted runs are no longer in the log, they can't be recovered, so treat them as written. That happens if
+    // the log was cleaned while the history was disabled.
     if (ids === undefined) queue.taken = queue.written = evicted;
   }
 
@@ -276,7 +279,7 @@ export class HistoryWriter {
       first.taken = { cause: run.causeAt, run: run.run };
       first.head = undefined;
       // This queue must be refilled from its backlog, so end the batch. Continuing with the other shards could break
-      // the order of end times, because the backlog's next runs may have ended earlier than theirs.
+      // the order of end times, because the backlog's next runs may have ended before the next runs of those shards.
       if (first.backlog !== undefined && isEmpty(first)) break;
     }
     return batch;
@@ -298,8 +301,8 @@ export class HistoryWriter {
     if (this.#topicId === undefined) {
       const config = { retentionBytes: historyTopicBytes };
       this.#topicId = (await this.#deps.ensureTopic(historyTopicName, 1, config)).topicId;
-      // The broker starts reading a new history topic only when it gets the first query about the history. This call is
-      // such a query. Its answer isn't needed.
+      // The broker starts reading a new history topic only when it gets the first query about the history. So send a
+      // query now, and ignore its answer.
       await this.#deps.historyEnds();
     }
     return this.#topicId;

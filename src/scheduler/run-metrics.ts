@@ -29,8 +29,8 @@ export function addRunMetrics(
 ): void {
   const isExtra = (shard: number, appId: number): boolean => (apps().withId(appId)?.shard ?? shard) !== shard;
   /**
-   * Returns an app's labels. An extra shard of a split app also gets a `shard` label. It needs its own time series,
-   * because it can change owner independently of the app's other shards.
+   * Returns an app's labels. For an extra shard of a split app, adds a `shard` label. Each shard needs its own time
+   * series, because the app's shards can move between schedulers independently.
    */
   const appLabels = (shard: number, appId: number): Record<string, string> => {
     const app = apps().nameOf(appId);

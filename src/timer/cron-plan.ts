@@ -31,8 +31,8 @@ const plans = new Map<string, CronPlan>();
  *
  * When the zone's clocks change:
  * - If second, minute and hour are numbers or lists of numbers, the expression specifies fixed times of day. Each of
- *   these times fires once a day. If the clocks go forward, the skipped times share one fire, right after the jump. If
- *   the clocks go back and a time occurs twice, only its first occurrence fires.
+ *   these times fires once a day. If the clocks go forward and skip some of these times, the job fires once for all of
+ *   them, right after the jump. If the clocks go back and a time occurs twice, only its first occurrence fires.
  * - Any other expression (with `*`, a range or a step in one of these three fields) fires at every instant whose wall
  *   time matches. So `0/15 * * * *` fires in both copies of a repeated hour, and not in a skipped hour.
  */
@@ -120,9 +120,10 @@ class EveryMatchPlan implements CronPlan {
       const sec = wall - segment.offsetSec;
       if (sec < segment.endSec) return sec > lastSec ? undefined : sec * 1_000;
       // A segment is a period with a constant UTC offset. The match is past the end of this segment, so search again
-      // from the start of the next one: if the clocks go back there, an earlier wall time may match. If two searches in
-      // a row find the same wall time, no earlier one matches. Then jump to `offsetSecMax` before that time, instead of
-      // visiting each segment on the way.
+      // from the start of the next one: if the clocks go back there, an earlier wall time may match.
+      //
+      // If two searches in a row find the same wall time, no earlier wall time matches. In that case, skip the segments
+      // in between. Continue at `wall - offsetSecMax`, the earliest instant at which any zone can show that wall time.
       after = segment.endSec - 1;
       if (wall === before) after = Math.max(after, wall - offsetSecMax);
       before = wall;

@@ -44,8 +44,10 @@ export async function loadProcessor(url: string, name: string): Promise<Processo
 
 /**
  * Returns the processor called `name` in `holder`, or undefined. Ignores built-in properties, such as a function's
- * `apply`. If `holder` is itself a `BytesProcessor`, the name `run` returns the whole of it, and `bytes` returns
- * undefined.
+ * `apply`.
+ *
+ * `holder` can itself be a `BytesProcessor`, that is, `{ bytes: true, run }`. Its two properties are then not
+ * processors of their own: for the name `run`, the result is `holder`, and for the name `bytes`, it is undefined.
  */
 function named(holder: Record<string, unknown> | undefined, name: string): unknown {
   if (holder?.[name] === undefined) return undefined;

@@ -51,7 +51,7 @@ export type { AttemptInfo, WorkerEvents } from './worker-events.js';
 export const capacityMax = 4_096;
 const slotsDefault = 64;
 const prefetchDefault = 256;
-/** Minimum for `offlineMs`. Covers three pings, which the worker sends once a second. */
+/** Minimum for `offlineMs`. The worker pings once a second, so this is the time for three pings. */
 const offlineMsMin = 3_000;
 const processorsMax = 1_000;
 
@@ -72,8 +72,8 @@ export interface WorkerOptions<T extends TaskMap<T> = AnyTasks> {
    */
   readonly prefetch?: number;
   /**
-   * If no scheduler has answered for this long, the signals of all attempts are aborted, because their runs may have
-   * moved to other workers. At least 3,000. Default: no limit, so attempts survive a server outage.
+   * If no scheduler has answered for this long, the worker aborts the `AbortSignal` of each running attempt, because
+   * the runs may have moved to other workers. At least 3,000. Default: no limit, so attempts survive a server outage.
    */
   readonly offlineMs?: number;
   /** A name that identifies the worker, even after a restart. Default: a random name. */
@@ -196,8 +196,8 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Starts the managed processors. Then connects to the app's scheduler, and keeps retrying if the connection fails.
-   * Resolves when the worker is connected or has been stopped.
+   * Calls `start` on each `ManagedProcessor`. Then connects to the app's scheduler, and keeps retrying if the
+   * connection fails. Resolves when the worker is connected or has been stopped.
    *
    * Rejects with UNAUTHENTICATED if the worker's token is invalid, and with FORBIDDEN if the token lacks the right
    * `work:APP`. Rejects with NOT_READY if a processor can't start. In these cases, the worker stops.
@@ -221,9 +221,9 @@ export class Worker<T extends TaskMap<T> = AnyTasks> {
   }
 
   /**
-   * Aborts the `AbortSignal` of each running attempt, and disconnects without waiting for the attempts to end. They
-   * count as lost, not as failed, and other workers try these runs again. A run becomes a dead letter instead if it
-   * allows only one attempt, or has been lost too often.
+   * Aborts the `AbortSignal` of each running attempt, and disconnects without waiting for the attempts to end. These
+   * attempts count as lost, not as failed, and other workers try their runs again. Exception: a run that allows only
+   * one attempt, or has been lost too often, becomes a dead letter.
    */
   stop(): Promise<void> {
     return this.#driver.stop();

@@ -11,8 +11,9 @@ import { eachDelayed } from './delayed-record.js';
  * the target is unknown. Returns undefined if there is nothing to cancel.
  *
  * A client with a token needs the right to produce to the target topic. If the target is unknown or was deleted, the
- * client needs the right to produce to all topics. Rejects with FORBIDDEN if the right is missing. Exception: if the
- * target is unknown and the record is already due, such a client gets undefined, whatever its rights.
+ * client needs the right to produce to all topics. Rejects with FORBIDDEN if the right is missing. There is one
+ * exception for a client with a token: if the target is unknown and the record is already due, no right is checked, and
+ * the result is undefined.
  *
  * `stored` is the partition to which the record was first written. The target is read from the record there. If the
  * record was trimmed or is damaged, the target is taken from `id`. The client supplies `id`, so it could name a false
@@ -57,8 +58,8 @@ async function storedTarget(
     const header = bytes === undefined ? 'short' : readHeader(bytes, 0);
     if (bytes === undefined || typeof header === 'string') return 'trimmed';
     eachDelayed({ header, bytes: bytes.subarray(0, header.length) }, offset, ({ offset: at, record }) => {
-      // Skip records that were moved here from another delay level (`origin` is set). The id of such a record contains
-      // its offset in the level where it was first stored, not its offset here.
+      // An id names the offset at which its record was first stored. So a record that was moved here from another delay
+      // level (`origin` is set) can't be the right one, even if its offset here matches.
       const isIt = at === offset && record.origin === 0 && record.deliverAtMs === deliverAtMs;
       if (isIt) target = record.targetTopicId;
     });

@@ -49,14 +49,18 @@ export function eachDelayed({ header, bytes }: ReadBatch, from: number, each: (d
 }
 
 /**
- * Returns a number that identifies a delayed record in every level, so that the record can be cancelled. The number
- * combines the level and the offset at which the record was first stored, and is never 0.
+ * Returns the *origin* of a delayed record: a number that stays the same when the record moves to another level.
+ * Cancellations identify the record by this number. The number combines the level and the offset at which the record
+ * was first stored, and is never 0.
  */
 export function originOf(level: number, offset: number): number {
   return offset * 16 + level + 1;
 }
 
-/** The header fields by which a destination detects a mover's duplicate batches (see ../mover-table.ts). */
+/**
+ * The header fields by which the receiving partition detects that a mover has sent a batch twice (see
+ * ../mover-table.ts).
+ */
 export interface MoverFields {
   readonly producerId: number;
   readonly baseSequence: number;

@@ -16,8 +16,9 @@ import type { taskd } from '../../wire/generated/messages.js';
 /** Limit on the groups of one coordinator, that is, of one partition of `__groups`. */
 export const groupsMax = 2_000;
 /**
- * Once a coordinator has this many groups, with or without members, commits and offset resets can no longer create
- * groups. Only a join can. This reserves the rest of `groupsMax` for groups with members.
+ * A commit or an offset reset can create a group without members, but only while the coordinator has fewer than this
+ * many groups in total. Beyond that, only a joining member can create a group. This reserves the rest of `groupsMax`
+ * for groups with members.
  */
 export const memberlessGroupsMax = 1_500;
 /** Limit on the groups without members that one client may create at one coordinator. */

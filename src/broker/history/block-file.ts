@@ -23,7 +23,8 @@ const headBytesUsual = 16 * 1024;
 const namePattern = /^(\d{16})-(\d{16})-(\d+)\.runs$/;
 
 /**
- * Each shard's latest run in the history. `cause` is the offset, in the shard's log, of the record that ended the run.
+ * For each shard, its latest run in the history. `run` is the run's id. `cause` is the offset, in the shard's log, of
+ * the record that ended the run.
  */
 export type Ends = readonly (readonly [shard: number, cause: number, run: number])[];
 
@@ -82,8 +83,8 @@ export interface BlockRange {
 }
 
 /**
- * Returns a block's file name. When retention rewrites a block, the new block spans more offsets or has fewer runs. So
- * the new name always differs from the old one.
+ * Returns a block's file name. The name consists of the block's range and its number of runs. When retention rewrites a
+ * block, the new block spans more offsets or has fewer runs, so its name always differs from the old one.
  */
 export function blockName({ base, end, count }: BlockRange): string {
   return `${String(base).padStart(16, '0')}-${String(end).padStart(16, '0')}-${count}.runs`;
@@ -96,9 +97,9 @@ export function parseBlockName(name: string): BlockRange | undefined {
 }
 
 /**
- * Returns the blocks that no other block covers, oldest first. A block covers another if its range includes the
- * other's. If two blocks have the same range, the one with fewer runs covers the other: it is the newer copy, from
- * which retention has removed runs.
+ * Returns the blocks that no other block covers, oldest first. Block A *covers* block B if A's range includes B's
+ * range. If two blocks have the same range, the one with fewer runs covers the other: it is the newer copy, from which
+ * retention has removed runs.
  */
 export function uncovered<T>(blocks: readonly T[], rangeOf: (block: T) => BlockRange): T[] {
   const sorted = blocks.map((block) => [block, rangeOf(block)] as const);

@@ -48,6 +48,7 @@ export interface Ended {
 export type CommandEnd = NotStarted | Ended;
 
 export interface CommandListener {
+  /** Called when the command has started. `group` is the id of its process group. */
   started(group: number): void;
   lines(lines: OutputLines): void;
 }
@@ -66,8 +67,8 @@ const outputGraceMs = 1_000;
 const temporaryErrors = ['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE', 'ETXTBSY', 'EIO', 'ESTALE'];
 
 /**
- * Runs the command. Resolves once its process group has ended, except for processes that can't be killed. Never
- * rejects.
+ * Runs the command. Resolves once the processes of its group have ended. Doesn't wait for processes that can't be
+ * killed. Never rejects.
  */
 export async function execute(spec: CommandSpec, listener: CommandListener, stop: AbortSignal): Promise<CommandEnd> {
   const problem = scriptProblem(spec.path);
@@ -172,7 +173,10 @@ function firstLine(path: string): string {
   }
 }
 
-/** Detects a byte-order mark or CRLF. Both make a script fail with an obscure error, or use the wrong interpreter. */
+/**
+ * Returns an error message if a script's `#!` line begins with a byte-order mark or ends with CRLF. Such a script would
+ * fail with an obscure error, or would be run by the wrong interpreter.
+ */
 function scriptProblem(path: string): string | undefined {
   const line = firstLine(path);
   if (line.startsWith('\ufeff#!')) return 'it begins with a byte-order mark: remove it, for example with dos2unix';

@@ -14,9 +14,9 @@ import { SecurityFolder } from './security-folder.js';
 const probeMs = 2_000;
 
 /**
- * Adds the other brokers to the server list from the `--join` string, because that string may be older than those
- * brokers. Adds nothing unless the string has the hash of the cluster's certificate authority: without the hash, the
- * brokers can't be verified.
+ * Adds the other brokers to the server list from the `--join` string, because they may have been added to the cluster
+ * after that string was issued. Adds nothing unless the string has the hash of the cluster's certificate authority:
+ * without the hash, the brokers can't be verified.
  */
 export function withOtherBrokers(join: ClusterEntry, others: readonly Address[]): ClusterEntry {
   if (!join.credentials?.authority?.startsWith('sha256:')) return join;
@@ -35,8 +35,8 @@ export async function refuseSecondKeys(
   others: readonly Address[],
 ): Promise<void> {
   if (others.length === 0 || (await new SecurityFolder(dataFolder).read('authority.pem')) !== undefined) return;
-  // Connect with an authority hash that matches no certificate. A verification error then shows that the broker has a
-  // certificate.
+  // Connect with an authority hash that matches no certificate. If the other broker presents a certificate,
+  // verification fails. So a verification error shows that it has one.
   const credentials = { token: '', authority: `sha256:${'0'.repeat(64)}` };
   const hasCertificate = await Promise.all(
     others.map((address) =>

@@ -45,8 +45,8 @@ export class LeaderCaller {
   }
 
   /**
-   * Like `look`, but keeps asking. Rejects with NOT_FOUND if the topic is still unknown after `looksMax` lookups, which
-   * take up to a second each.
+   * Returns the metadata of the topic with this id. Unlike `look`, asks the brokers repeatedly. Rejects with NOT_FOUND
+   * if the topic is still unknown after `looksMax` lookups, which take up to a second each.
    */
   async topic(topicId: number): Promise<TopicMetadata> {
     for (let looks = 0; looks < looksMax; looks++) {

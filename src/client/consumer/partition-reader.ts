@@ -25,7 +25,10 @@ export interface ReaderEvents {
    * is true if an operator has accepted the loss with `taskctl log repair`.
    */
   dataLost(from: number, to: number, error: TaskdError, isGivenUp: boolean): void;
-  /** The log was restored from a backup that has all records read so far. Reading can resume at `offset`. */
+  /**
+   * The log was restored from an older copy, but that copy still has every record that this reader has delivered.
+   * `offset` is the offset after those records. Reading can resume there.
+   */
   rewound(offset: number): void;
   /** The topic or partition no longer exists. No callbacks follow. */
   gone(): void;
@@ -44,8 +47,9 @@ export interface ReaderOptions {
    */
   readonly retryOf: string | undefined;
   /**
-   * If true, each record gets its own copy of its bytes. Otherwise records share their batch's buffer, so one waiting
-   * record keeps the whole batch in memory, although only that record's bytes count towards `bytesMax`.
+   * If true, each record gets its own copy of its bytes. Otherwise records share their batch's buffer. One waiting
+   * record then keeps the whole batch in memory, so the memory in use can be far more than the bytes that count towards
+   * `bytesMax`.
    */
   readonly copiesRecords: boolean;
   /**

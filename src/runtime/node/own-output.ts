@@ -11,8 +11,9 @@ const parentFds = { stdout: 4, stderr: 5 };
  * Passes everything written to `process.stdout` and `process.stderr` to `onText`, including `console` output. The text
  * still appears in the parent's output. Call this in a thread or child process that `SideScript` started.
  *
- * In a child process, the text is written to `parentFds` instead of descriptors 1 and 2. The parent captures those two
- * descriptors itself (see `SideScriptOptions.onOutput`), so text written there would be captured twice.
+ * In a child process, the text is written to `parentFds` instead of descriptors 1 and 2. The parent captures
+ * descriptors 1 and 2 itself (see `SideScriptOptions.onOutput`). Text written to them would be captured twice: once by
+ * the parent, and once by `onText`.
  */
 export function watchOutput(onText: OnOutput): void {
   for (const name of ['stdout', 'stderr'] as const) {

@@ -41,7 +41,7 @@ export interface SessionInfo {
   readonly tags?: readonly string[];
 }
 
-/** The leases that a worker still has when it connects. */
+/** A worker's request, on a new session, to keep the leases that it already has. */
 export interface Claim {
   readonly incarnation: number;
   /** Lease tokens of the attempts that are running. */
@@ -61,11 +61,13 @@ export type Report = taskd.RunReport | taskd.IRunReport;
 export interface Stall {
   /** Number of starts that the worker has announced on this session. */
   readonly starts: number;
-  /** Tokens of attempts that the worker has announced but not started. */
+  /**
+   * Lease tokens of attempts whose start the worker had already announced, but whose processor it hadn't called yet.
+   */
   readonly unstarted: ReadonlySet<number>;
 }
 
-/** Timeout of a session's first reservation. See `Session.isReserved` and `SessionTable.pickIdle`. */
+/** Initial value of `Session.reservationMs`. See `Session.isReserved` and `SessionTable.pickIdle`. */
 export const reservationMsMin = 5_000;
 
 /** A session numbers its dispatches (the messages that send runs to the worker). The numbers wrap at this value. */
@@ -99,7 +101,10 @@ export class Session {
   isDraining = false;
   isClosed = false;
   isSuperseded = false;
-  /** True if the worker closed the connection itself. In that case, all of the worker's messages have arrived. */
+  /**
+   * True if the worker closed the connection itself. In that case, all of the worker's messages have arrived, so a
+   * missing start announcement shows that the run never started.
+   */
   isClosedByWorker = false;
   /**
    * Set when the worker's event loop is blocked. From then on, the worker starts no more runs of this session. It opens
@@ -108,22 +113,23 @@ export class Session {
   stall: Stall | undefined;
   /** Number of start announcements received from the worker. */
   startsTotal = 0;
-  /** Number of leases that the owner has decided for this session but not read back. */
+  /** Number of RunLeased records for this session that the owner has created, but not yet read back from the log. */
   leasing = 0;
   /**
-   * True if the session is reserved for a run suspected of crashing workers. The session gets no new leases until it is
-   * idle, so that the run can be tried alone.
+   * A *suspect* is a run that is possibly crashing its workers. It must be tried alone, on an idle worker. This field
+   * is true if the session is reserved for a suspect: it gets no ordinary runs, so it becomes idle when its attempts
+   * end.
    */
   isReserved = false;
-  /** True while the worker executes a run suspected of crashing workers. The session gets no other runs meanwhile. */
+  /** True while the worker executes a suspect. The session gets no other runs meanwhile. */
   isAlone = false;
-  /** True if the session's last run was suspected of crashing workers, and so ran alone. Cleared by the next lease. */
+  /** True if the session's last run was a suspect. Cleared by the next lease. */
   wasAlone = false;
   /** When the last reservation began. Monotonic clock. */
   reservedMs: number = Number.NEGATIVE_INFINITY;
-  /** Timeout of a reservation. Doubles each time a reservation times out. */
+  /** How long a reservation waits for the session to become idle. Doubles each time a reservation times out. */
   reservationMs: number = reservationMsMin;
-  /** The session isn't reserved again before this time. */
+  /** Set when a reservation times out. The session isn't reserved again before this time. */
   pausedUntilMs: number = Number.NEGATIVE_INFINITY;
   /** Set when a lease expires or the worker hangs. The session's pings and claims are never answered again. */
   isFenced = false;
@@ -143,7 +149,11 @@ export class Session {
    */
   readonly #dispatched: Uint32Array;
   #dispatchedTotal = 0;
-  /** The session's virtual finish time in weighted fair queuing. Each lease adds 1 / weight. See `rank`. */
+  /**
+   * The sort key by which workers take turns (the virtual finish time of weighted fair queuing). Each lease adds
+   * 1/weight, and the session with the lowest key gets the next run. So a worker with twice the weight gets twice as
+   * many runs. See `rank`.
+   */
   key = 0;
   /** True if the worker serves several shards and has no free slot. See `SessionPingRequest.is_full`. */
   #isFull = false;
@@ -198,8 +208,8 @@ export class Session {
   }
 
   /**
-   * Counts a lease against the limits of the worker and of `queue`'s processor. The lease is new or was moved here from
-   * another session.
+   * Counts a lease against the lease limits (the *credit*) of the worker and of `queue`'s processor. The lease is new
+   * or was moved here from another session.
    */
   useCredit(queue: ReadyQueue): void {
     this.wasAlone = false;
@@ -246,8 +256,8 @@ export class Session {
     }
     const number = this.#dispatchedTotal++ % numbersMax;
     const at = number & (this.#dispatched.length - 1);
-    // This entry may still hold an older dispatch. Once overwritten, that dispatch can't be matched to its
-    // announcement, so assume that its run has started.
+    // This entry may still hold an older dispatch whose start hasn't been announced. Once the entry is overwritten, the
+    // announcement can't be matched to that run. So mark the run as started now.
     this.#markStarted(runs, this.#dispatched[at]!);
     this.#dispatched[at] = row;
     return number + 1;

@@ -21,7 +21,8 @@ export interface AssignQuestion {
   readonly partitionCount: number;
   /**
    * For each partition: the member that the previous assignment chose. The entry is -1 if there is no such member, or
-   * if that member no longer subscribes to the topic.
+   * if that member no longer subscribes to the topic. It can differ from `holder` while the partition is being handed
+   * over.
    */
   readonly former: Int32Array;
   /**

@@ -100,9 +100,11 @@ export const bulkRoutes: readonly Route[] = [
     handle: async ({ client, path, body, gone }) => {
       const app = path['app']!;
       const { action, states, job, processor, key, since } = body;
-      // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise replayed runs that
-      // die again would be replayed forever. Creation times come from the broker's clock, which can be ahead of ours,
-      // so make sure that `nowMs` is after the creation of the newest run.
+      // Pin `until` to a fixed time, so that later steps exclude runs created from now on. Otherwise a bulk replay
+      // might never end: each replay creates a new run, and if that run fails too, the next step would replay it.
+      //
+      // Creation times come from the broker's clock, which can be ahead of ours, so make sure that `nowMs` is after the
+      // creation of the newest run.
       const [newest] = await client.runs.list(app, { limit: 1 });
       const nowMs = Math.max(Date.now(), (newest?.createdMs ?? 0) + 1);
       const untilMs = Math.min(nowMs, body.until === undefined ? nowMs : Date.parse(body.until));
