@@ -8,9 +8,14 @@ import type { LineSink } from '../follow/follower.js';
 import type { Loss } from '../follow/sources.js';
 import type { OutgoingBatch } from './agent-state.js';
 
-/** Header for text that has no line break at its end: a piece of a long line, or the end of a file. */
+/**
+ * Name of the record header that marks text without a final line break: a piece of a long line, or the end of a file.
+ */
 export const partialHeader = 'partial';
-/** Header for a record that reports lost bytes instead of a line. The header's value is the number of lost bytes. */
+/**
+ * Name of the header that marks a record as a report of lost bytes, not a log line. The header's value is the number of
+ * lost bytes.
+ */
 export const lostHeader = 'lost';
 
 const roundBytes = 4 * 1024 * 1024;

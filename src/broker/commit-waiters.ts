@@ -14,8 +14,8 @@ export class CommitWaiters {
   #waiters: CommitWaiter[] = [];
 
   /**
-   * Queues a waiter. `reached` is the offset that the log has reached so far. If the queue was empty and `endOffset` is
-   * at most `reached`, the waiter is answered synchronously.
+   * Queues a waiter. `reached` is the offset that the log has reached so far. If no other waiter is queued and the log
+   * has already reached the waiter's `endOffset`, the waiter is answered before this method returns.
    */
   add(waiter: CommitWaiter, reached: number): void {
     this.#waiters.push(waiter);

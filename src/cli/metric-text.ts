@@ -1,7 +1,7 @@
 /**
- * Writes metric families in the Prometheus text format. We don't use prom-client for this, because it would block the
- * event loop several times as long. That matters for large outputs: a scheduler with 2,000 apps has more than 50,000
- * rows.
+ * Writes metric families in the Prometheus text format. We don't use prom-client for this, because it is several times
+ * slower, and the event loop is blocked meanwhile. That matters for large outputs: a scheduler with 2,000 apps has more
+ * than 50,000 rows.
  */
 import type { MetricFamily, MetricRow } from '../base/counters.js';
 

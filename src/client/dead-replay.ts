@@ -1,6 +1,7 @@
 /**
- * Replays dead letters: copies them to their group's retry topic, where they are due immediately. Each dead letter is
- * replayed once. These are the steps for dead letters of one partition:
+ * Replays dead letters: copies them to their group's retry topic, where they are due immediately. No dead letter is
+ * copied twice, even if replays run concurrently or are interrupted. These are the steps for dead letters of one
+ * partition:
  *
  * 1. Claim the dead letters by writing a *replaying* mark, a record that lists their offsets (see `dead-mark.ts`).
  * 2. Read all earlier marks, and skip any dead letter that another replay claimed first.
@@ -51,8 +52,8 @@ export class DeadReplay {
     this.#clock = network.runtime.clock;
     this.#topic = topic;
     this.#perSecond = perSecond;
-    // Use a short delivery timeout, so that sending stops before this replay's marks expire. Once they expire, another
-    // replay may copy the same dead letters.
+    // Use a short delivery timeout, so that sending stops before this replay's *replaying* marks expire (after
+    // `replayMs`). Once they expire, another replay can claim and copy the same dead letters.
     this.#producer = new TopicProducer(network, { deliveryTimeoutMs: replayMs / 4 });
     this.#retries = new RetryTopics(network, this.#producer, group);
     this.#leaders = new LeaderCaller(network);
@@ -65,8 +66,8 @@ export class DeadReplay {
       this.skipped.push({ id: letter.dead.id, why });
       return;
     }
-    // Skip a dead letter that another replay has claimed. If we wrote our own *replaying* mark anyway, the dead letter
-    // would stay blocked until that newer mark expired.
+    // Skip a dead letter that another replay has claimed. Writing our own *replaying* mark wouldn't give us the claim.
+    // It would only block the dead letter for longer, until our mark expired too.
     const { clock } = this.#network.topics;
     const blockedMs = this.#topic.marks(letter.partition).blockedMs(letter.offset, clock.at(clock.now()));
     if (blockedMs > 0) {

@@ -1,7 +1,7 @@
 /**
  * Arguments and results of runs are stored as bytes. Clients and workers convert values by the same rule: a
- * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else becomes JSON in UTF-8,
- * or is encoded by the user's codec.
+ * `Uint8Array` is stored unchanged, `undefined` becomes an empty payload, and anything else is encoded by the user's
+ * codec. Without a codec, it becomes JSON in UTF-8.
  */
 
 import { payloadBytesMax } from '../base/artifact-limits.js';

@@ -13,7 +13,7 @@ export class ReaderMarks {
   readonly #partition: number;
   /**
    * The mark of the last record delivered to the reader. Unlike `last`, it doesn't advance for control batches, which
-   * are never delivered. Its first value is the first value of `last`, even if nothing was delivered.
+   * are never delivered. It is initialised together with `last`, so it can be set before any record was delivered.
    */
   #lastDelivered: LogMark | undefined;
   /** The random id that the broker picks each time it starts. Taken from the latest fetch response. */

@@ -76,7 +76,8 @@ export function layOut(edges: Edges): Layout {
 
   const heightOf = (slots: readonly Slot[]): number => slots.reduce((sum, slot) => sum + slot.height + rowGap, -rowGap);
   const height = Math.max(...columns.map(heightOf));
-  // Order the slots of each column by `pull`, the mean `y` of a slot's sources. This avoids most crossed arrows.
+  // Order the slots of each column by `pull`, the mean `y` of a slot's `sources`. This keeps connected slots at a
+  // similar height, which avoids most crossed arrows.
   const pull = ({ sources }: Slot): number => sources.reduce((sum, { y }) => sum + y / sources.length, 0);
   for (const slots of columns) {
     let top = (height - heightOf(slots)) / 2;

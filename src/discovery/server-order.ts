@@ -4,11 +4,11 @@ import type { Random } from '../runtime/random.js';
 export const firstWaitMs = 500;
 export const waitMsMax = 2_000;
 /**
- * A session (a connection to a name server) that ends within this time counts as short. Each consecutive short session
- * after the first doubles the upper bound of the backoff.
+ * A session (a connection to a name server) that ends within this time counts as short. One short session has no
+ * effect. Each further short session in a row doubles the upper bound of the backoff.
  */
 const shortSessionMs = 10_000;
-/** A server that has failed within this time is tried after the others. */
+/** For this long after a server has failed, it is tried after the other servers. */
 const failedMs = 30_000;
 
 export interface ServerTry {
@@ -25,7 +25,7 @@ export interface ServerTry {
  *   next ─▶ failed ─▶ next ─▶ … ─▶ failed    all servers have failed; a new round begins, with longer waits
  *   next ─▶ reached ─▶ lost                  a session was opened and has ended; a new round begins
  *
- * Each round has a random order, so that clients spread over the servers when the clients start and when a server
+ * Each round has a random order, so that clients spread evenly over the servers, both at startup and after a server
  * fails. Servers that failed recently come later in the round, and the server whose session has just ended comes last.
  * Each wait is a random time between 0 and an upper bound (full jitter), so that the clients of a failed server don't
  * all reconnect at once.

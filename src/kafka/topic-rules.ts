@@ -9,8 +9,8 @@ export interface Retention {
 export interface TopicRule {
   readonly partitions: number;
   /**
-   * When Kafka may delete old records. Undefined if it must never do so: the records are cluster state, which only
-   * taskd may delete.
+   * When Kafka may delete old records. Undefined if Kafka must never delete any, because the records hold the cluster's
+   * state. Only taskd may delete such records.
    */
   readonly retention?: Retention;
 }

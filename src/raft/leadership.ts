@@ -2,7 +2,7 @@
  * A leader's replication state for one term. Tracks each follower's progress and sends it entries.
  *
  * ```
- *  probing ──an append is accepted──▶ streaming ──an append is rejected, or the follower has restarted──▶ probing
+ *  probing ──an append is accepted──▶ streaming ──an append is rejected, or the next entry was trimmed──▶ probing
  * ```
  *
  * Each follower is in one of these two states. An *append* is Raft's AppendEntries message.
@@ -17,8 +17,8 @@ import type { RaftLog } from './raft-log.js';
 const inFlightMax = 8;
 
 /**
- * Returns some entries from `offset` on, including unsynced ones. The result can be empty if the entries must first be
- * read from disk.
+ * Returns consecutive entries that start at `offset`, including unsynced ones, but not necessarily all of them. The
+ * result can be empty if the entries must first be read from disk.
  */
 export type ReadEntries<T> = (offset: number) => readonly Entry<T>[];
 
@@ -33,7 +33,8 @@ interface Follower {
   /** True if the follower has replied since the last quorum check. */
   hasReplied: boolean;
   /**
-   * The highest `boot` in the follower's replies. It increases when the follower restarts. -1 until the first reply.
+   * The highest `boot` in the follower's replies. `boot` is a number that grows each time the follower starts. -1 until
+   * the first reply.
    */
   boot: number;
   /** The leader's log end when it first saw this `boot` (see `Append.endAtBoot`). */
@@ -120,7 +121,8 @@ export class Leadership<T> {
     else {
       follower.hasReplied = true;
       if (reply.boot > follower.boot) {
-        // The follower has restarted and may have truncated a damaged log, so reset `matchedEnd`.
+        // The follower has restarted and may have truncated a damaged log, so it may have lost entries that it had
+        // acknowledged. Reset `matchedEnd`.
         Object.assign(follower, { boot: reply.boot, endAtBoot: this.#log.end, matchedEnd: 0 });
       }
       if (reply.kind === 'accepted') accept(follower, reply.end);
@@ -132,6 +134,7 @@ export class Leadership<T> {
     this.#commit();
   }
 
+  /** Counts the replica as having replied, for `checkQuorum`. Call this if it is known to be alive by other means. */
   heard(replica: number): void {
     const follower = this.#followers.get(replica);
     if (follower !== undefined) follower.hasReplied = true;
@@ -152,8 +155,9 @@ export class Leadership<T> {
     const { voters } = this.#log.membership;
     const ends = voters.map((replica) => this.matchedEnd(replica)).sort((a, b) => b - a);
     const majorityEnd = ends[Math.floor(ends.length / 2)]!;
-    // Commit only if the last entry that a majority has is from the current term. An entry of an earlier term can be
-    // overwritten even if a majority has it. Such an entry is committed only together with an entry of this term.
+    // A majority has the log up to `majorityEnd`. Commit only if the entry that ends there is from the current term. An
+    // entry of an earlier term can still be overwritten even if a majority has it. Such an entry becomes committed when
+    // a later entry of the current term does.
     if (this.#log.termAt(majorityEnd) === this.#term) this.#log.commit(majorityEnd);
   }
 

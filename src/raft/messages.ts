@@ -2,7 +2,8 @@
  * The messages and the persistent state of a Raft group's replicas.
  *
  * The Raft log is a partition's log. An *entry* is a batch, so it takes up one or more offsets. Log positions are given
- * as *ends*: an end is the offset just past an entry. `T` is the content of a batch, which Raft never looks at.
+ * as *ends*: an end is the offset just past an entry. For example, an entry with the offsets 5 to 7 has the end 8. `T`
+ * is the content of a batch, which Raft never looks at.
  */
 
 /**
@@ -37,11 +38,17 @@ export interface HardState {
   readonly term: number;
   /** The candidate that this replica voted for in this term. */
   readonly vote: number | undefined;
-  /** True if this replica has lost synced entries. It doesn't vote until a leader has sent them again. */
+  /**
+   * True if this replica has lost synced entries. The replica doesn't vote until a leader has sent it those entries
+   * again.
+   */
   readonly isDamaged: boolean;
 }
 
-/** A disk write for the driver to perform. A crash may lose the last writes, but must not reorder them. */
+/**
+ * A disk write for the driver to perform. The driver must make writes durable in order: if a crash loses a write, it
+ * must lose all later ones too.
+ */
 export type Write<T> =
   | { readonly kind: 'state'; readonly state: HardState }
   | { readonly kind: 'append'; readonly entry: Entry<T> }
@@ -49,12 +56,18 @@ export type Write<T> =
   /** Replaces the whole log by an empty one. */
   | { readonly kind: 'restart'; readonly start: LogStart };
 
-/** Asks for a vote. A pre-vote changes no state, and carries the term that the sender would use in a real election. */
+/**
+ * Asks for a vote. A *pre-vote* only asks whether the receiver would vote for the sender. It changes no state, and
+ * carries the term that the sender would use in a real election.
+ */
 export interface VoteRequest {
   readonly kind: 'vote' | 'preVote';
   readonly lastTerm: number;
   readonly logEnd: number;
-  /** True for a forced election, such as a leadership transfer. Replicas then vote even if the leader is alive. */
+  /**
+   * True for a forced election, such as a leadership transfer. Replicas then grant votes even if they still hear from
+   * the current leader.
+   */
   readonly isTransfer: boolean;
 }
 
@@ -97,8 +110,8 @@ export interface Accepted {
 }
 
 /**
- * Reports that the sender's log doesn't match the leader's at `prevEnd`. The last matching position is at most
- * `hintEnd`, and its term is at most `hintTerm`.
+ * Reports that the sender's log doesn't match the leader's at `prevEnd`. The hints tell the leader where to probe next:
+ * the last position at which the logs match is at most `hintEnd`, and the term at that position is at most `hintTerm`.
  */
 export interface Rejected {
   readonly kind: 'rejected';

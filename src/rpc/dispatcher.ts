@@ -31,17 +31,18 @@ import type { RpcStats } from './stats.js';
  * running after its call was cancelled.
  */
 const runningMax = 2 * inFlightCallsMax;
-/** Number of calls that a peer may cancel in a burst. If it exceeds this or the rate below, it is disconnected. */
+/** Size of the token bucket for cancelled calls. A peer that empties the bucket is disconnected. */
 const cancelBurst = 20_000;
 const cancelsPerSecond = 2_000;
-/** A peer may send one CREDIT frame per pushed message, plus this many extra. */
-const spareCredits = 1_000;
 /**
- * Number of invalid requests that a peer may send in a burst. If it exceeds this or the rate below, it is disconnected.
+ * A CREDIT frame allows us to push more messages on a stream. A peer may send one such frame for each message that we
+ * have pushed, plus this many. If it sends more, it is disconnected.
  */
+const spareCredits = 1_000;
+/** Size of the token bucket for invalid requests. A peer that empties the bucket is disconnected. */
 const faultBurst = 200;
 const faultsPerSecond = 7;
-/** Reading the clock is slow, so it is read only once per this many requests, and for each new chunk of input. */
+/** Reading the clock is slow, so it is read only once per this many requests, and once for each new chunk of input. */
 const requestsPerClockRead = 32;
 const busyRetryMs = 100;
 const tooMuchUnread =
@@ -57,6 +58,7 @@ export class Dispatcher extends Handler {
   /** Undefined unless this server checks tokens. */
   readonly #audit: AuditLog | undefined;
   readonly #out = new OutboundFrame();
+  /** The open calls and streams, indexed by the slot number in their correlation id (see `slotOf`). */
   readonly #slots: (InboundCall | InboundStream | undefined)[] = [];
   readonly #streams = new Set<InboundStream>();
   readonly #cancels = new TokenBucket(cancelBurst, cancelsPerSecond);
@@ -418,8 +420,8 @@ export class Dispatcher extends Handler {
   }
 
   /**
-   * Writes an answer, limiting how much is queued for a peer that isn't reading. Answers with a payload are exempt,
-   * because they all come from fetches, which have their own limits.
+   * Writes an answer. Limits the bytes that are queued for a peer that doesn't read its answers. The limit doesn't
+   * apply to answers with a payload: only fetches have one, and fetches have their own limits.
    */
   #writeAnswer(call: InboundCall, message: unknown, payload: readonly Piece[] | undefined): void {
     const { method, correlation } = call;
@@ -427,8 +429,9 @@ export class Dispatcher extends Handler {
       this.#write(Kind.RES, method.id, correlation, method.answer, message, payload);
       return;
     }
-    // If too many answers are queued, replace this one with BUSY, so that the caller repeats the call later. That is
-    // safe only for idempotent methods. Other methods always get their real answer.
+    // If too many answers are queued, replace this one with BUSY, so that the caller repeats the call later. The
+    // handler has already run, so repeating the call is safe only if the method is idempotent. Other methods always get
+    // their real answer.
     if (this.#unreadBytes > unreadAnswerBytesMax && method.idempotent) {
       this.#busy(method, correlation, tooMuchUnread);
       return;

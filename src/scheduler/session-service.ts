@@ -70,9 +70,11 @@ export class SessionService {
   }
 
   /**
-   * Sends the buffered messages of the sessions marked by `touch`. Skips a session that has only acknowledgements to
-   * send while new leases for it are being written. Those acknowledgements go out later, with the dispatches of the new
-   * leases, because a separate socket write would delay the dispatches.
+   * Sends the buffered messages of the sessions marked by `touch`.
+   *
+   * Skips a session if it has only acknowledgements to send, and new leases for it are being written to the log. The
+   * acknowledgements are sent later, together with the dispatches of those leases. Sending them now would take an extra
+   * socket write, which would delay the dispatches.
    */
   flush(): void {
     for (const session of this.#touched) {
@@ -108,7 +110,8 @@ export class SessionService {
       stream.end(new TaskdError(ErrorCode.INVALID, problem));
       return;
     }
-    // Use 48 random bits, which are too many to guess and still fit in a safe integer.
+    // The key lets the worker's watchdog thread refer to this session (see `#sessionOf`). It has 48 random bits, which
+    // are too many to guess and still fit in a safe integer.
     const key = 1 + Buffer.from(this.#runtime.random.bytes(6)).readUIntBE(0, 6);
     const session = new SessionStream(this.#deps.nextSessionId(), key, stream, this.lastRead);
     if (request.followsSplits) session.extraShards = extraShards;
@@ -248,7 +251,7 @@ export class SessionService {
     for (const session of [...this.#byId.values()]) this.end(session, reason);
   }
 
-  /** Ends the session. The worker then asks again which scheduler owns the shard. */
+  /** Ends the session. The worker then looks up the shard's owner again. */
   end(session: SessionStream, reason: TaskdError): void {
     if (!this.#remove(session)) return;
     session.end(reason);

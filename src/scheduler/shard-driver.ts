@@ -7,7 +7,7 @@
  * STOPPED when `stop` is called, and LOST if the log can't be read any further.
  *
  * Inputs (log batches, `caughtUp` notifications and worker messages) go to the core as they arrive. Each input
- * schedules a turn, which has these steps:
+ * schedules a *turn*, a deferred call that handles all inputs so far. A turn has these steps:
  * 1. Perform the effects that the input caused. Messages to workers are collected by session.
  * 2. Append the workers' reports and the core's decisions to the log, in one append.
  * 3. Perform the effects that the decisions caused.
@@ -81,7 +81,7 @@ export class ShardDriver {
   #logReadMs = 0;
   /** The shard's epoch at the last call of `#mayAcquire`. */
   #seenEpoch = -1;
-  /** When this process first saw `#seenEpoch`. */
+  /** When this process first saw `#seenEpoch`, that is, when it learned of the shard's current owner. */
   #seenMs: number;
   /** Counters for metrics. */
   dispatchesTotal = 0;
@@ -163,7 +163,7 @@ export class ShardDriver {
     if (this.#state === 'following') this.#subscription?.poke();
   }
 
-  /** Like `stop`, but writes nothing. Used when the shard's log has been replaced, for example by a backup. */
+  /** Like `stop`, but writes nothing. Used when the shard's log was replaced, for example restored from a backup. */
   discard(): void {
     this.core.abandon();
     this.#reports = [];
@@ -401,7 +401,7 @@ export class ShardDriver {
     );
   }
 
-  /** Sets the timer for the next turn, in case no new input arrives. A turn that comes too early does no harm. */
+  /** Sets a timer for the next turn, in case no input arrives. Keeps an earlier timer: early turns are harmless. */
   #arm(): void {
     if (this.#appendsInFlight >= appendsMax) return;
     const { clock } = this.#runtime;
@@ -450,7 +450,8 @@ export class ShardDriver {
         this.#runtime.logger.debug({ shard: this.shard, epoch: effect.epoch }, 'shard acquired');
         break;
       case 'notAcquired':
-        // Another Acquire reached the log before ours. If this node's previous process wrote it, try again.
+        // Another Acquire reached the log before ours. If it has our node id, this node wrote it before a restart, so
+        // try again.
         if (this.core.owner?.owner === this.#scheduler.nodeId) void this.#acquire();
         else this.#deposed();
         break;

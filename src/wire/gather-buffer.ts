@@ -2,8 +2,8 @@ import { freeGatherBytes, type GatherBudget } from './gather-budget.js';
 
 const firstBytesMin = 256;
 /**
- * A buffer grows by doubling up to this size. Larger frames get additional blocks of this size, which avoids copying at
- * each step.
+ * A buffer grows by doubling up to this size. Each doubling copies the bytes. To avoid more copying, a larger frame is
+ * collected in several blocks of this size.
  */
 export const gatherBlockBytes: number = 256 * 1024;
 
@@ -89,13 +89,15 @@ export class GatherBuffer {
   }
 
   /**
-   * Makes room for at least one more byte. `count` bytes are waiting; if they don't all fit, `add` calls this again.
+   * Makes room for at least one more byte. `count` is the number of bytes that `add` still has to append. If they don't
+   * all fit, `add` calls this again.
    */
   #grow(count: number, lengthMax: number): void {
     const old = this.#last;
     const length = this.#length + count;
     const isFirst = this.#full.length === 0;
-    // Prefer a pooled buffer that fits the whole frame. Allocate new memory only as bytes actually arrive.
+    // Prefer a pooled buffer that is large enough for the whole frame. If there is none, allocate in steps as the bytes
+    // arrive.
     const spare = isFirst && length > freeGatherBytes ? this.#budget?.spare(lengthMax) : undefined;
     const mustCopy = isFirst && (spare !== undefined || this.#length < gatherBlockBytes);
     const size = mustCopy

@@ -13,7 +13,9 @@ import type { DiskProblem, DiskReading, SyncReading } from './readings.js';
  */
 const writeBytes = 4_096;
 const writesMax = 50;
-/** Minimum number of writes, needed for a median. On a slow disk, they are made even if they overrun `sampleMs`. */
+/**
+ * Minimum number of writes, needed for a median. The probe makes this many even if that takes longer than `sampleMs`.
+ */
 const writesMin = 5;
 /** The file system counts as stalled if the probe overruns its planned duration (`sampleMs`) by this much. */
 const stallMs = 15_000;
@@ -37,8 +39,9 @@ const fileSystems: ReadonlyMap<number, string> = new Map([
  */
 const O_TMPFILE = 0o20_000_000 | fs.constants.O_DIRECTORY;
 /**
- * File systems on which the probe uses an unnamed file. The others get a named file: btrfs, for example, skips most of
- * a sync for an unnamed file, and would look too fast.
+ * File systems on which the probe uses an unnamed file. On other file systems, it uses a named file, because an unnamed
+ * one can distort the result. For example, btrfs skips most of the work of a sync for an unnamed file, so the disk
+ * would look faster than it is.
  */
 const withUnnamedFile: ReadonlySet<string | undefined> = new Set(['ext2/3/4', 'xfs']);
 /** O_DSYNC makes each write wait until its data is durable. taskd's logs use the same flag. */

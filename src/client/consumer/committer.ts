@@ -1,6 +1,7 @@
 /**
  * Commits a group member's offsets. `commit` starts a *round*, which sends the offsets of all partitions that have
- * advanced. Only one round runs at a time. All calls to `commit` during a round share the next round.
+ * advanced. Only one round runs at a time. Calls to `commit` during a round wait for it to end, and are then served
+ * together by one further round.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
 import { commitPartitionsMax } from '../../base/limits.js';
@@ -24,7 +25,10 @@ export interface CommitterEvents {
   epoch(): number;
   /** The coordinator does not know this member. */
   unknown(): void;
-  /** The coordinator has refused the commit, because the partition belongs to another member or no longer exists. */
+  /**
+   * The coordinator has refused the commit, for example because the partition belongs to another member or no longer
+   * exists, or because the offset is beyond the end of the log.
+   */
   refused(partition: OpenPartition, error: TaskdError): void;
 }
 

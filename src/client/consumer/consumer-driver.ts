@@ -6,16 +6,16 @@
  *
  * A partition is released in this order:
  *
- * 1. Reading stops, and the partition's work queue is *stopped* (see `work-queue.ts`).
- * 2. The driver waits for running handlers. It aborts their signals after 80 % of `releaseTimeoutMs`, or of
- *    `closeTimeoutMs` if the consumer is closing.
+ * 1. Reading stops. A queued record is still handled only if a later record has already started (see `work-queue.ts`).
+ * 2. The driver waits for running handlers. It aborts their signals after 80 % of the time limit. The limit is
+ *    `releaseTimeoutMs`, or `closeTimeoutMs` if the consumer is closing.
  * 3. `onRevoked` is called.
  * 4. The progress is committed durably.
  * 5. The member reports to the coordinator that it has released the partition.
  *
  * A partition is *lost* if it might already belong to another member, for example after missed heartbeats. The driver
- * skips these steps for a lost partition, and aborts the signals of its handlers immediately. It commits no more
- * progress for the partition, and moves no more of its records to a retry topic.
+ * skips these steps for a lost partition, and aborts the signals of its handlers immediately. The driver commits no
+ * more progress for the partition, and moves no more of its records to a retry topic.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Timer } from '../../runtime/clock.js';
@@ -227,7 +227,7 @@ export class ConsumerDriver {
     });
   }
 
-  /** Commits all progress so far, or exactly `offsets`. The commit is on disk when this resolves. */
+  /** Commits `offsets`, or all progress so far if `offsets` is omitted. The commit is on disk when this resolves. */
   async commit(offsets?: readonly Progress[]): Promise<void> {
     const { releaseTimeoutMs } = this.#settings;
     if (offsets === undefined) await this.#committer?.commit(releaseTimeoutMs);
@@ -254,8 +254,9 @@ export class ConsumerDriver {
   // ---- taking partitions
 
   /**
-   * Starts to consume newly assigned partitions, once the names of their topics have been looked up. If a topic isn't
-   * found, the other topics' partitions start anyway, and `#takeLater` retries the lookup in the background.
+   * Starts to consume newly assigned partitions (`holdings`), once the names of their topics have been looked up. If a
+   * topic isn't found, the other topics' partitions start anyway, and `#takeLater` retries the lookup in the
+   * background.
    */
   async #take(holdings: readonly Holding<OpenPartition>[]): Promise<void> {
     const ids = [...new Set(holdings.map(({ topicId }) => topicId))];
@@ -285,6 +286,7 @@ export class ConsumerDriver {
     }
   }
 
+  /** Calls `onAssigned` and starts reading. Skips partitions whose topic is not in `names` (topic names by id). */
   async #consume(holdings: readonly Holding<OpenPartition>[], names: ReadonlyMap<number, string>): Promise<void> {
     const taken: OpenPartition[] = [];
     for (const holding of holdings) {
@@ -392,7 +394,7 @@ export class ConsumerDriver {
     this.#callbacks.trouble(error, partition);
     const { holding } = partition;
     // OFFSET_OUT_OF_RANGE means that the log was truncated, not that the partition was reassigned. Keep the partition.
-    // The reader gets the same error and applies the `outOfRange` option.
+    // Its `PartitionReader` gets the same error from a fetch, and the consumer then applies the `outOfRange` option.
     if (error.code === ErrorCode.OFFSET_OUT_OF_RANGE) return;
     if (holding === undefined || holding.isGone) return;
     this.#core.refused(holding, this.#network.runtime.clock.monotonicMs());

@@ -28,8 +28,9 @@ export function deadTopicName(group: string, topic: string): string {
 /**
  * Returns the names of all topics that may hold the group's retries for `topic`. New retries go to the first one.
  *
- * If the group name contains dots, the list also includes the name that taskd's first release used. Two groups can have
- * the same topic under that older naming, so consumers skip records that belong to a different group.
+ * If the group name contains dots, the list also includes the name that taskd's first release used. Under that older
+ * naming, two groups can end up sharing a retry topic (see `namePart`). Consumers therefore skip records that belong to
+ * a different group.
  */
 export function retryTopicNames(group: string, topic: string): readonly string[] {
   const name = retryTopicName(group, topic);

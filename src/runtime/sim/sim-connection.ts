@@ -41,9 +41,9 @@ export class SimConnection implements Connection, ResourceHolder {
   lastArrivalMs = 0;
   /** Segments in transit to the other end, oldest first. */
   readonly underWay: Segment[] = [];
-  /** Segments in transit are delayed until this time because the link was blocked. */
+  /** If the link was blocked, segments in transit are delayed until this time. */
   heldUntilMs = 0;
-  /** This end's host has lost power, so it retransmits nothing. */
+  /** True if this end's host has lost power. It can't retransmit, so segments that meet a blocked link are lost. */
   isHostLost = false;
   readonly #loop: EventLoop;
   readonly #carrier: Carrier;
@@ -171,11 +171,11 @@ export class SimConnection implements Connection, ResourceHolder {
     this.#over(new NetError('ECONNRESET', `connection with ${this.remote.host}:${this.remote.port}: ${why}`));
   }
 
-  /** Call this when the process has died. Its kernel closes the connection, except after a power loss. */
+  /** Call this when the process has died. Its kernel then sends FIN or RST. After a power loss, nothing is sent. */
   abandon(powerLoss: boolean): void {
     if (this.#isOver) return;
-    // A kernel sends RST when it closes a socket with unread bytes. If there are none, the simulation chooses between
-    // RST and FIN at random. If this end has already sent a FIN, it always sends RST.
+    // A kernel sends RST when it closes a socket with unread bytes. The simulation also sends RST if this end has
+    // already sent its FIN. Otherwise it chooses between RST and FIN at random.
     const isRude = this.#receivedBytes > 0 || this.#random.below(2) === 0;
     if (!powerLoss) this.#carrier.carry(this, isRude || this.#finSent ? 'rst' : 'fin');
     this.#isOver = true;

@@ -1,11 +1,13 @@
 /**
  * Decides when a job with `after` fires. That job is *downstream*, and the jobs listed in `after` are *upstream*. The
- * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind* (still
- * missing the latest result of a shared ancestor; see rounds.ts).
+ * downstream job fires when every upstream job has succeeded since the last fire, and none of them is *behind*.
+ *
+ * For example, D runs after B and C, which both run after A. If A has succeeded again, and only B has followed so far,
+ * then C is behind: its last success is based on an older result of A. See rounds.ts.
  *
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner of the downstream job's
- * shard can look up the upstream job in a local copy. The fire's record lists the upstream successes that it consumed,
- * so replay doesn't depend on other shards.
+ * shard can look up the upstream job in a local copy. A fire *consumes* the upstream successes that trigger it, so that
+ * they trigger no second fire. The fire's record lists these successes, so replay doesn't depend on other shards.
  */
 
 import { formatRunId } from '../../client/run-id.js';
@@ -42,9 +44,10 @@ export class Dependencies {
 
   /**
    * Validates the dependencies of a new job version. Returns one of:
-   * - The upstream successes to mark as consumed. They predate this version, so they must not trigger a fire. If
-   *   `keepsInputs` is true, unconsumed successes of the job's existing upstream jobs stay unconsumed.
-   * - A problem, if the version must be refused.
+   * - The upstream successes to mark as consumed. They happened before this version was accepted, so they must not
+   *   trigger a fire. Exception: if `keepsInputs` is true, nothing new is marked for an upstream job that the previous
+   *   version listed too.
+   * - `{ problem }` with an error message, if the version must be refused.
    * - 'unknown', if the app list or an upstream shard is still being read.
    */
   judge(job: Job, put: taskd.JobPut, keepsInputs: boolean): taskd.Input[] | { problem: string } | 'unknown' {
@@ -60,8 +63,8 @@ export class Dependencies {
       if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
       const used = usedBy(job, reference);
       const latest = known.has(referenceName(reference)) ? undefined : inputOf(reference, upstream);
-      // Keep `used` unless `latest` is newer. `latest` can be older, because our copy of the upstream shard can lag
-      // behind the copy that was used for the job's last fire.
+      // `used` is the success that was consumed last. Keep it unless `latest` is newer. `latest` can be older if
+      // another scheduler decided the job's last fire, and had read more of the upstream shard than we have.
       const input = latest !== undefined && latest.cause > (used?.cause ?? -1) ? latest : used;
       if (input !== undefined) inputs.push(input);
     }
@@ -71,7 +74,8 @@ export class Dependencies {
 
   /**
    * If the job can fire now, returns the upstream successes that the fire consumes. Returns undefined if the job must
-   * wait for another success, and 'unknown' while an upstream shard is being read. `logMs` is the `LogClock` time.
+   * wait for another success, and 'unknown' while an upstream shard is being read. `logMs` is the broker's current
+   * time, as `LogClock` estimates it.
    */
   inputs(job: Job, logMs: number): taskd.Input[] | 'unknown' | undefined {
     const app = this.#directory.nameOf(job.appId);
@@ -109,8 +113,9 @@ export class Dependencies {
       if (!isShared(upstream, app)) return notShared(reference, app);
       const { success, newestRun } = upstream.job;
       const isUsed = !hasUnused(job, reference, upstream.job);
-      // If there are several upstream jobs, a success is stale once its job has created another run. Without this rule,
-      // the downstream job could combine yesterday's result of one job with today's result of another.
+      // If there are several upstream jobs, an upstream job's success no longer counts once that job has created a new
+      // run. Without this rule, the downstream job could combine yesterday's result of one job with today's result of
+      // another.
       const isStale = !isUsed && after.length > 1 && newestRun > success!.cause;
       const isOld = !isUsed && afterWithinMs > 0 && success!.endedMs < logMs - afterWithinMs;
       const isBehind = !isUsed && behind.has(upstream.job);
@@ -158,6 +163,7 @@ export class Dependencies {
   }
 }
 
+/** True if jobs of the app `reader` may depend on this upstream job. */
 const isShared = ({ app, job }: Upstream, reader: string): boolean =>
   app === reader || job.policy.sharedWith.includes(reader);
 

@@ -32,7 +32,7 @@ export class Job {
   readonly name: string;
   /** Offset of the JobPut that created the job, or -1 if none has been accepted yet. */
   generation: number;
-  /** Offset of the JobPut in force, or -1. */
+  /** Offset of the JobPut in force, which is the latest one that was accepted. -1 if there is none. */
   version: number;
   /**
    * The JobPut in force, without app, name, arguments and expected version. Jobs with equal settings can share this
@@ -43,7 +43,9 @@ export class Job {
   #arguments = '';
   /** The `jobPolicy` of `put`. */
   policy: taskd.JobPolicy = noJobPolicy;
+  /** Index of the ready queue of its runs in `ShardState.queues`. */
   queue = 0;
+  /** Index of the retry settings and timeout of its runs in `ShardState.specs`. */
   spec = 0;
   /** Index of the policy of its runs in `RunTable.policies`, or 0. */
   runPolicy = 0;
@@ -51,8 +53,8 @@ export class Job {
   dialect: taskd.CronDialect = taskd.CronDialect.CRON_DIALECT_FORMAT_1;
   paused = false;
   /**
-   * True if the job was paused by a JobPause, as opposed to the field `paused` of a JobPut. A later JobPut doesn't
-   * resume such a job.
+   * True if the job was paused by a JobPause, as opposed to the field `paused` of a JobPut. Such a job stays paused
+   * even if a later JobPut has `paused: false`.
    */
   isHeld = false;
   nextFireMs: number | undefined;
@@ -70,17 +72,23 @@ export class Job {
   /** The id of the run that was created last, or -1. */
   newestRun: number;
   /**
-   * For a job with `after`: the last consumed success of each upstream job. Only newer successes can trigger a fire.
+   * Only for a job with `after`. For each upstream job (a job listed in `after`), this holds the last successful run
+   * that is *consumed*: it has already triggered a fire, or it ended before the dependency took effect. Only a newer
+   * success can trigger a fire.
    */
   inputs: readonly taskd.Input[] = none;
   /** The ids of unfinished backfills, by the time of their fire. */
   backfills: Map<number, number> | undefined;
   /**
-   * Number of times that `JobTable.replan` has requested a new plan for this job. A FirePlanned includes this count, so
-   * replay can tell whether another request came after the owner had made the plan.
+   * Number of times that `JobTable.replan` has requested a new plan for this job. The owner copies this count into its
+   * FirePlanned record. If the count has grown by the time that record is replayed, the plan is outdated, and the job
+   * stays in `JobTable.unplanned`.
    */
   events = 0;
-  /** Planned time of the latest fire, if that fire was skipped or had missed fires merged into it. Otherwise 0. */
+  /**
+   * Normally 0. If the latest fire was skipped, or created one run that also stands in for missed fires, this is the
+   * planned time of that fire.
+   */
   missedMs: number;
   refusal = '';
   refusedVersion: number | undefined;
@@ -90,7 +98,7 @@ export class Job {
   turn: number;
   /** Runs that are due but are waiting their turn. Undefined until a run first has to wait. */
   parked: RunList | undefined;
-  /** Like `parked`, for backfills. They get the turn only if `parked` is empty. */
+  /** Like `parked`, for backfills. A backfill gets the turn only if `parked` is empty. */
   parkedBackfills: RunList | undefined;
   /**
    * Number of the job's leased runs, plus its runs that are waiting for their first attempt. Used by the overlap rule
@@ -112,8 +120,8 @@ export class Job {
     this.index = index;
     this.appId = appId;
     this.name = name;
-    // Assign these fields here so that V8 doesn't type them as small integers. They may hold doubles later, and V8
-    // would then have to migrate every existing job object.
+    // Assign these fields here, not in their declarations, so that V8 doesn't type them as small integers. If it did,
+    // then the first double stored in such a field would make V8 change the layout of every existing job object.
     this.generation = this.version = this.newestRun = this.turn = -1;
     this.timer = this.missedMs = 0;
   }
@@ -155,7 +163,10 @@ export class Job {
     return isFound;
   }
 
-  /** When the next fire is due, including its jitter. The jitter is a hash, so it is equal in all processes. */
+  /**
+   * When the next fire is due, including its jitter. The jitter is a hash of the app, the job's name and the fire time,
+   * so all processes compute the same value.
+   */
   get nextDueMs(): number {
     const fireMs = this.nextFireMs!;
     const { jitterMs, endMs } = this.policy;
@@ -297,7 +308,7 @@ export class JobTable {
     this.#freeIfUnused(job);
   }
 
-  /** Records a fire. `missedMs` is the planned time of a skipped or missed fire, and 0 for a normal fire. */
+  /** Call this after each fire. Sets `Job.missedMs`, which is 0 for a normal fire, and updates the set `missed`. */
   fired(job: Job, missedMs: number): void {
     job.missedMs = missedMs;
     if (missedMs === 0) this.missed.delete(job);

@@ -3,8 +3,8 @@ import type { Assignor, AssignQuestion } from './assignor.js';
 /** Move partitions only if the busiest member's load exceeds the mean by more than this fraction. */
 const tolerance = 0.1;
 /**
- * Each partition counts as having at least this fraction of the mean load per partition. Otherwise idle partitions
- * would weigh nothing, and could all go to one member.
+ * Minimum weight of a partition, as a fraction of the mean load per partition. Without a minimum, idle partitions would
+ * weigh nothing, and could all go to one member.
  */
 const idleShare = 0.25;
 
@@ -13,8 +13,8 @@ const idleShare = 0.25;
  * load. It works in two steps:
  * 1. Give each unassigned partition to the least busy member, heaviest partition first.
  * 2. Repeatedly move one partition away from the busiest member. Stop when that member's load is within `tolerance` of
- *    the mean, or when no move helps enough. After a move, both members involved must be below the previous peak by
- *    more than `mean * tolerance / 2`.
+ *    the mean, or when no move helps enough. A move helps enough if it leaves both the giving and the receiving member
+ *    with a load below `peak - mean * tolerance / 2`, where `peak` is the busiest member's load before the move.
  */
 export class LeastDispatchedAssignor implements Assignor {
   readonly name = 'least-dispatched';
