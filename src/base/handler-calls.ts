@@ -1,11 +1,12 @@
 /**
  * Finds out whether the current code was called by a user's handler, and by which one. `close()` and `drain()` need
- * this, because they wait for all running handlers. If a handler awaits `close()`, and `close()` waits for that
- * handler, they deadlock.
+ * this, because they wait for all running handlers. If a handler awaited `close()`, and `close()` waited for that
+ * handler, they would deadlock. So `close()` must know which handler has called it.
  *
  * `callingHandler` relies on async stack traces, which list the functions that await the current one. For each running
- * handler, it creates a function that awaits the handler and has a numbered name, such as "taskd handler 3". Then it
- * takes a stack trace. If the trace contains such a name, the number identifies the calling handler.
+ * handler, `callingHandler` starts an async function that awaits the handler's result. The function's name contains a
+ * number, as in "taskd handler 3". Then `callingHandler` takes a stack trace. If the trace contains such a name, the
+ * number identifies the calling handler.
  *
  * `AsyncLocalStorage` would be simpler, but would more than double a worker's overhead per run.
  */
@@ -33,8 +34,8 @@ class Wait {
   handler = noHandler;
   #kind = noKind;
   /**
-   * Resolves after the handler's result was passed to its `HandlerKind`. Undefined while this `Wait` is unused, and
-   * once `awaitByName` has started to await the promise.
+   * Resolves after the handler's result was passed to its `HandlerKind`. Undefined while this `Wait` is unused.
+   * `awaitByName` also clears this field when it starts to await the promise.
    */
   reported: Promise<void> | undefined;
 

@@ -38,7 +38,7 @@ export interface BrokerOptions {
   readonly mirror?: FileMirror;
 }
 
-/** Opens the data folder. Also makes the process exit if, at any later time, the folder can't be written safely. */
+/** Opens the data folder. Also installs a handler that exits the process if records can no longer be stored safely. */
 export async function openStore(
   runtime: Runtime,
   options: BrokerOptions,

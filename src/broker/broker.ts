@@ -87,8 +87,8 @@ interface Parts {
 /** Maximum number of topics opened concurrently at startup. */
 const topicsOpeningMax = 8;
 /**
- * With replicas, a new leader waits at most this long for all partitions to open. Then it starts serving the partitions
- * that are ready.
+ * With replicated brokers, a new leader waits at most this long for all partitions to open. Then it starts serving the
+ * partitions that are ready.
  */
 const sharedOpeningMs = 3_000;
 
@@ -153,7 +153,10 @@ export class Broker {
     return broker;
   }
 
-  /** Starts serving as the leader of replicated brokers. After `stop`, the promise rejects or never settles. */
+  /**
+   * Starts serving as the leader of replicated brokers. If `stop` is called while this is in progress, the promise
+   * rejects or never settles.
+   */
   openShared(shared: SharedStore): Promise<void> {
     this.#shared = shared;
     return this.#open(shared.store);
@@ -349,8 +352,8 @@ export class Broker {
       mirrorTerm: this.#mirrorTerm,
       hasLog: () => cluster.shard.topicNamed(artifactsTopic) !== undefined,
       openLog: async () => this.#trimmable(await this.ensureTopic(artifactsTopic, 1), 0),
-      // As the disk fills, refuse artifacts earlier than records. Then topics keep working, and so do runs whose
-      // payloads are small enough to need no artifact.
+      // Artifacts must leave twice as much disk space free as records must. So as the disk fills, artifacts are refused
+      // first. Topics keep working for longer, and so do runs whose payloads are small enough to need no artifact.
       room: {
         bytes: () => space.leftBytes - 2 * space.minFreeBytes,
         inodes: () => space.spareInodes,

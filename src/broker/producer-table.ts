@@ -26,13 +26,15 @@
  * differences. First, a duplicate that is older than the window counts as a success. Second, the expiry of idle
  * producers depends only on append timestamps, so that all replicas make the same decisions.
  *
- * Idle time is measured in _log time_, which follows the append timestamps but advances by at most 12 hours per batch.
- * This cap keeps a clock jump from expiring all producers at once.
+ * A producer expires when it has been idle for a day. Idle time is measured in _log time_. Each appended batch advances
+ * the log time by the difference between its timestamp and that of the previous batch, but by at most 12 hours. This
+ * cap keeps a clock jump from expiring all producers at once.
  *
- * The table is *full* when it has the maximum number of producers. A refused batch doesn't advance the log time, so if
- * all batches came from new producers, no producer would ever expire. Therefore a full table still accepts a new
- * producer if, at the time of its batch, the least recently used producer has been idle for a day. That idle producer
- * is evicted when the new batch is committed or replayed.
+ * The table is *full* when it has the maximum number of producers. It then refuses new producers. A refused batch
+ * doesn't advance the log time. So if only new producers were writing, no producer would ever expire, and the table
+ * would stay full forever. To prevent that, a full table compares the current time with the last batch of the least
+ * recently used producer. If that producer has been idle for a day, the new producer is accepted. That idle producer is
+ * evicted when the new batch is committed or replayed.
  */
 import { assert, ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import { partitionProducersMax, producerWindowBatches } from '../base/limits.js';
@@ -230,7 +232,7 @@ export class ProducerTable {
     return { kind: 'refuse', error };
   }
 
-  /** True if one more producer fits, after evicting idle ones if necessary. */
+  /** True if one more producer fits, counting idle producers as free places. Evicts nothing itself. */
   #hasRoom(nowMs: number): boolean {
     let size = this.size;
     for (const [id, state] of this.#committed) {
@@ -240,12 +242,16 @@ export class ProducerTable {
     return size < this.#producersMax;
   }
 
-  /** True if the producer's last batch is over a day old at `nowMs`, by its timestamp or by the log time. */
+  /**
+   * True if the producer's last batch is over a day old at `nowMs`. The age is measured in two ways, and the greater
+   * one counts: from the batch's append timestamp, and in log time.
+   */
   #isIdle({ window, seenMs }: KnownProducer, nowMs: number): boolean {
     const logTimeMs = this.#logTimeMs + Math.max(0, nowMs - this.#lastMs);
     return Math.max(nowMs - window.at(-1)!.appendTimestamp, logTimeMs - seenMs) > producerExpiryMs;
   }
 
+  /** Advances the log time to account for a batch with this timestamp. */
   #passed(appendTimestamp: number): void {
     // `#lastMs` is 0 before the first batch, so the log time starts at that batch's timestamp.
     const advanceMs = this.#lastMs === 0 ? appendTimestamp : Math.min(appendTimestamp - this.#lastMs, advanceMsMax);

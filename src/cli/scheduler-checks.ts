@@ -65,11 +65,13 @@ export class SchedulerChecks {
   }
 
   /**
-   * Called while this scheduler can't read its logs. Probes the other schedulers to decide whether this one is
-   * *cut off*. That means that another scheduler might have newer state, so this one must reject calls.
+   * Called while this scheduler can't read its logs. Probes the other schedulers to decide whether this one is cut off.
+   * *Cut off* means that another scheduler might have newer state, so this one must reject calls. There are three
+   * cases:
    * - Another scheduler can read the logs: cut off, because that scheduler takes over the shards.
    * - There are other schedulers, but none can be reached: assume that this one is cut off.
-   * - Otherwise: not cut off. The broker is down or this is the only scheduler, so no scheduler has newer state.
+   * - Otherwise: not cut off. Either this is the only scheduler, or the others can't reach the broker either, so the
+   *   broker is presumably down. No scheduler has newer state.
    */
   async #probeOthers(): Promise<void> {
     this.#isProbing = true;
@@ -91,8 +93,9 @@ export class SchedulerChecks {
   }
 
   /**
-   * The check for the alarm `unregistered`. Starts a lookup of the brokers at the name servers, and returns the result
-   * of the previous lookup without waiting. 'bad' means that the name servers can't be reached, or list no broker.
+   * The check for the alarm `unregistered`. Asks the name servers for the list of brokers, but doesn't wait for the
+   * answer. Returns the result of the previous lookup instead. 'bad' means that the name servers can't be reached, or
+   * list no broker.
    */
   #findRegistration(): Finding {
     this.#registry.list(brokerService).then(

@@ -46,7 +46,7 @@ export function linksOf(shard: number, message: taskd.RunLinks.$Properties | nul
   };
 }
 
-/** Maps each upstream run (see the job setting `after`) through `of`. The result is keyed by job name. @internal */
+/** Calls `of` for each upstream run (see the job setting `after`), and returns the results by job name. @internal */
 export function byInput<T>(
   message: taskd.RunLinks.$Properties,
   of: (runId: string, result: Uint8Array) => T,

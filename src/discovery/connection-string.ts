@@ -9,7 +9,7 @@
  * - `system` (the default): the authorities that Node.js trusts
  *
  * A file path or `system` is for operators who supply their own server certificates. With these two forms, a server's
- * certificate must match its host name.
+ * certificate must match the server's host name.
  */
 import { withoutTokens } from '../base/secrets.js';
 import type { Credentials } from '../runtime/net.js';

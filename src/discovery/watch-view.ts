@@ -16,16 +16,18 @@ interface Entry {
  * seen. An incomplete list only adds and changes instances. A complete list also removes the instances that are missing
  * from it (rule `complete` of src/nameserver/README.md).
  *
- * After the list, the name server sends events with changed and removed instances. While the server is behind, the
- * watch ignores the removals in these events, because a removed instance could have registered again since. While
- * the server is behind, the watch also ignores a changed instance if the list already has a newer version of it.
+ * After the list, the name server sends events with changed and removed instances. If the server is behind, its events
+ * can be outdated, so the watch ignores two things:
+ * - All removals, because a removed instance could have registered again since.
+ * - A change to an instance, if the watch already has a newer version of that instance.
  */
 export class WatchView {
   readonly #entries = new Map<string, Entry>();
   readonly #revision = new Revision();
   /**
-   * Collects the parts of a list that the server sends in several events. The first of these events has `full` set. A
-   * `full` list is not necessarily complete.
+   * Collects the parts of a list that the server sends in several events. The first of these events has `full` set.
+   * `full` only means that a list begins, as opposed to changes. The list can still be incomplete in the sense
+   * described above.
    */
   #incoming: { readonly entries: Map<string, Entry>; isComplete: boolean } | undefined;
   /** Keys of the instances that were added, changed or removed since `#list` was built. */

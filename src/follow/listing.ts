@@ -20,7 +20,7 @@ export interface Selection {
 export interface Found extends FileInfo {
   /** The path of the group's live file. */
   readonly group: string;
-  /** The path under which this file's lines are reported. */
+  /** The path under which this file's lines are reported. Usually it equals `group`, even for a rotated file. */
   readonly name: string;
   /** False for a rotated file. */
   readonly isLive: boolean;
@@ -105,7 +105,8 @@ export function listFiles(
     const info = guarded(path, fileInfo);
     if (info === undefined && path.includes('\ufffd')) failed(path, 'its name is not UTF-8: rename it');
     if (info === undefined) return;
-    // A pattern may also match a file in `oldFolder`. Keep that file in the group of the log that it was rotated from.
+    // A file in `oldFolder` can be found twice: as a rotated file of a log, and because the selection matches its own
+    // path. Keep such a file in the group of the log that it was rotated from.
     const other = found.get(path);
     if (other !== undefined && parentOf(group) === parentOf(path)) found.set(path, { ...other, isSelected });
     else
@@ -176,7 +177,8 @@ function logsOf(name: string): Set<string> {
 }
 
 /**
- * Treats `name` as a rotated file, and returns the possible names of its log, shortest first. Considers only suffixes.
+ * Treats `name` as a rotated file, and returns the possible names of its log, shortest first. Recognises only a
+ * rotation suffix, as in app.log.1, and not a number or date before the extension, as in app.1.log.
  */
 function basesOf(name: string): string[] {
   const match = suffix.exec(name);

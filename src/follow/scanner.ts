@@ -3,9 +3,10 @@
  * *group* is a live log file together with its rotated files (listing.ts). A *scan* has these steps:
  *
  * 1. List the files. If a file's device, inode and content match a known source, the file still holds that source.
- * 2. If a source's file is truncated or missing, look for a rotated file with the same content, and continue there.
- * 3. Classify the remaining files. A rotated file whose content is a prefix of a source is a copy. Any other file,
- *    rotated or live, holds a new source.
+ * 2. If a source's file is truncated or missing, look for a rotated file with the same content. If there is one,
+ *    continue reading the source from that file.
+ * 3. Classify the remaining files. A rotated file whose content is a prefix of a source is a *copy*, and isn't read.
+ *    Any other file, rotated or live, holds a new source.
  * 4. List the files again. If a group has changed since step 1, a rotation is in progress. Discard that group's new
  *    sources, and retry in the next scan.
  */
@@ -19,7 +20,9 @@ import type { Sources } from './sources.js';
 
 /** How long to look for a copy of a truncated or missing file. Meanwhile, newer sources of the group aren't read. */
 const soughtMs = 1_000;
-/** A gzip file that ends early is assumed to be still being written, until it has not changed for this long. */
+/**
+ * If a gzip file is incomplete, assume that it is still being written. Give up once it hasn't changed for this long.
+ */
 const incompleteMs = 10_000;
 const goneMsMax = 24 * 3_600_000;
 const groupGoneMax = 16;
@@ -27,9 +30,11 @@ const groupGoneMax = 16;
 /** When the follower was first started, and whether to skip the content that existed at that time. */
 export interface Beginning {
   /**
-   * When the follower was first started, on the wall clock. Rotated files older than this are ignored, unless they are
-   * selected themselves and `skipsOld` is false. The value is lowered if the clock is set back, because newly rotated
-   * files would otherwise look too old.
+   * When the follower was first started, on the wall clock. A rotated file that was last modified before this time is
+   * ignored. Exception: it is read if the selection matches its own path and `skipsOld` is false.
+   *
+   * If the clock is set back to before this time, the value is lowered too. Otherwise newly rotated files would look
+   * too old.
    */
   sinceMs: number;
   readonly skipsOld: boolean;
@@ -38,13 +43,14 @@ export interface Beginning {
 /** The result of steps 2 and 3 for one group. */
 interface Proposal {
   readonly added: Source[];
+  /** False if the result is unreliable, for example because a file changed meanwhile. The next scan tries again. */
   isSettled: boolean;
 }
 
 interface Opened {
   readonly found: Found;
   readonly file: LogFile;
-  /** If an earlier scan classified this file as a copy: the source that was created for it, which has `isCopy` set. */
+  /** Set if an earlier scan classified this file as a copy. That scan created this source for it, with `isCopy` set. */
   readonly copy: Source | undefined;
 }
 
@@ -127,14 +133,16 @@ export class Scanner {
       const found = byId.get(idOf(source.saved));
       try {
         const isMoved = found !== undefined && found.group !== source.saved.group;
-        // If only the folder differs, the same log is now listed under another path, so move the source to the new
-        // group. Do so even if the file was truncated, because its copy will be listed in the new group.
+        // If the old and the new group have the same file name in different folders, they are the same log, now listed
+        // under another path. So move the source to the new group. Do so even if the file was truncated, because its
+        // copy will be listed in the new group.
         const isAlias = isMoved && nameOf(found.group) === nameOf(source.saved.group);
         if (isAlias && !isOtherBirth(found.bornMs, source.saved.bornMs)) this.#sources.move(source, found.group);
         const info = found ?? (isFound(source) ? this.#lookFor(source) : undefined);
         if (info === undefined || !(await this.#isStillIn(source, info))) continue;
-        // If the file was renamed to the name of another followed log, move the source only once it is fully read. Its
-        // lines must come before those of the new file in its old group.
+        // If the file was renamed to the name of another followed log, move the source only once it is fully read.
+        // Until then, it must stay in its old group, so that its lines are read before those of the file that has
+        // replaced it.
         if (isMoved && !isAlias && source.unread === 0) {
           this.#sources.move(source, found.group);
           source.saved.name = found.name;
@@ -190,7 +198,8 @@ export class Scanner {
     source.isListed = true;
     if (wasFound && !isOther && !isChanged && info.path === saved.path) return true;
     if (saved.isCopy && wasFound && isChanged && !isOther && info.path === saved.path) {
-      // This copy has changed, so it was incomplete or isn't a copy at all. Forget it, so that it is classified again.
+      // This file was classified as a copy, but has changed since. Either copying hadn't finished, or it isn't a copy
+      // at all. Forget it, so that it is classified again.
       sources.forget(source);
       return false;
     }
@@ -200,7 +209,7 @@ export class Scanner {
       return false;
     }
     const file = source.file ?? (await sources.openFile(info));
-    // The file was renamed again. The next scan finds it.
+    // The file was renamed after it was listed, so it can't be checked now. The next scan finds it.
     if (file === undefined) return true;
     if (file !== 'incomplete') sources.keep(source, file);
     if (file === 'incomplete' || (await source.compare(file)) !== 'same') {
@@ -247,7 +256,8 @@ export class Scanner {
       for (const each of opened.filter(({ copy }) => copy === undefined)) {
         if (await this.#add(group, each, proposal)) opened.splice(opened.indexOf(each), 1);
       }
-      // Check that no live file was truncated since step 1. If one was, step 3 has mistaken its copy for a new source.
+      // Check that no live file was truncated since step 1. If one was, its rotated copy no longer matches it, so step
+      // 3 could have mistaken that copy for a new source.
       for (const source of [...own, ...proposal.added].filter(({ isLive }) => isLive)) {
         const file = await this.#sources.fileOf(source);
         if (file === undefined || (await source.compare(file)) !== 'same') proposal.isSettled = false;
@@ -277,9 +287,9 @@ export class Scanner {
   async #continueInCopies(own: readonly Source[], opened: Opened[]): Promise<void> {
     const withoutFile = own.filter((source) => !isFound(source)).reverse();
     withoutFile.sort((a, b) => Number(isCopy(a)) - Number(isCopy(b)));
-    // Look for a copy that reaches the read position (`same`) before accepting one that ends earlier (`shorter`). A
-    // shorter copy is possible because rotation copies a file and then truncates it. Lines written between those two
-    // steps are not in the copy, but we may have read them.
+    // First look for a copy that contains everything we have read (`same`). Only then accept one that ends before our
+    // read position (`shorter`). A shorter copy is possible if rotation copies a file and then truncates the original.
+    // Lines written between those two steps are not in the copy, but we may have read them.
     for (const wanted of ['same', 'shorter']) {
       for (const source of withoutFile) {
         const { saved } = source;
@@ -304,7 +314,7 @@ export class Scanner {
     }
   }
 
-  /** Step 3. Returns false if the file is not used. */
+  /** Step 3. Creates a source for the file. Returns false if it creates none: the file is empty or in UTF-16. */
   async #add(group: string, { found, file }: Opened, { added }: Proposal): Promise<boolean> {
     const source = await Source.of(file, found, this.#clock.monotonicMs());
     if (source === undefined) return false;
@@ -345,8 +355,8 @@ export class Scanner {
   #warnOfUnreadable({ saved }: Source): void {
     try {
       for (const { path, modifiedMs } of unreadableFiles(saved.group)) {
-        // Skip files that aren't newer than the source's last known change. The margin of 0.5 ms is there because some
-        // compressors round the mtime.
+        // Skip a file unless it was modified after the last change that we saw in the source. The margin of 0.5 ms is
+        // there because some compressors round the mtime.
         if (modifiedMs < saved.modifiedMs + 0.5 || this.#selection.isExcluded?.(path)) continue;
         this.#sources.warn(path, 'it may have unread lines, but only gzip is read: compress rotated files with gzip');
       }

@@ -1,7 +1,7 @@
 /**
  * Holds a follower's *sources*, by *group*. A source is the content of one log file, tracked across renames (see
- * source.ts). A group is a live log file together with its rotated files (see listing.ts). Also limits the number of
- * open files, and tracks which sources must be saved.
+ * source.ts). A group is a live log file together with its rotated files (see listing.ts). `Sources` also limits the
+ * number of open files, and tracks which sources must be saved.
  */
 import type { Logger } from '../base/logger.js';
 import type { Clock } from '../runtime/clock.js';
@@ -121,8 +121,8 @@ export class Sources {
   }
 
   /**
-   * Attaches an open file to a source. If too many files are open, closes another one, preferably one that is fully
-   * read. Never closes a file whose path is unknown, because it couldn't be opened again.
+   * Attaches an open file to a source. If too many files are open, closes the file of another source, preferably a file
+   * that is fully read. Never closes a file whose path is unknown, because it couldn't be opened again.
    */
   keep(source: Source, file: LogFile): void {
     source.file = file;
@@ -150,8 +150,9 @@ export class Sources {
     const key = `${place.inode} ${place.modifiedMs}`;
     const summary = this.#summaries.get(key) ?? (await summarizeGzip(place));
     if (summary === undefined) return undefined;
-    // Don't cache 'incomplete' for a file that was modified in the last second. The writer could finish the file so
-    // quickly that its mtime, and therefore the cache key, stays the same.
+    // Don't cache 'incomplete' for a file that was modified in the last second. The cache key contains the mtime. If
+    // the writer finishes the file very quickly, the mtime could stay the same, and the cache would keep calling the
+    // file incomplete.
     if (summary !== 'incomplete' || this.#clock.wallMs() - place.modifiedMs > 1_000) this.#summaries.set(key, summary);
     if (this.#summaries.size > summariesMax) this.#summaries.delete(this.#summaries.keys().next().value!);
     return summary === 'incomplete' ? summary : openGzip(place, summary);

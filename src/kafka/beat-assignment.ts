@@ -13,8 +13,9 @@ import { jsonOf, jsonRecord } from './cluster-record.js';
 import { type Beat, beatMs, type Plan, ShardPlanner } from './shard-plan.js';
 
 /**
- * A scheduler confirms its view of the plan by reading back its own beats. If the last beat that it has read back was
- * sent more than this long ago, `isMine` returns undefined.
+ * When a scheduler reads back one of its own beats, it has also read every plan that was written before it sent that
+ * beat. If the last such beat was sent more than this long ago, the plan could be outdated, so `isMine` returns
+ * undefined.
  */
 const unknownMs = 5_000;
 /**
@@ -74,8 +75,8 @@ export class BeatAssignment implements ShardAssignment {
   #subscription: LogSubscription | undefined;
   #changed: () => void = () => {};
   /**
-   * When this scheduler sent the latest of its own beats that it has read back. The plan is known to be current as of
-   * that time.
+   * This scheduler reads back its own beats. This is the send time of the last one that it has read. The plan is known
+   * to be current as of that time.
    */
   #confirmedMs = Number.NEGATIVE_INFINITY;
   /** True after a new plan was read, until this scheduler reads back its next beat. */

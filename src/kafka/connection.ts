@@ -30,8 +30,9 @@ export interface KafkaAccess {
 /** Pause before a failed request is repeated. */
 export const retryMs = 100;
 /**
- * The library's timeouts and request limit, set so high that they are never reached. Reaching one would leave the
- * connection in an unknown state.
+ * The library's timeouts and request limit, set so high that they are never reached. If the library hit one of these
+ * limits, the connection would be in an unknown state. `KafkaConnection` applies its own timeouts instead, and drops
+ * the connection when one expires.
  */
 const libraryLimits = { connectTimeout: 3_600_000, requestTimeout: 3_600_000, maxInflights: 65_536 };
 

@@ -3,7 +3,8 @@
  *
  * Each scheduler appends a *beat* (heartbeat) several times a second, and reads all beats back. A scheduler measures a
  * peer's silence by counting its own beats in the log, not by a clock. If it reads several of its own beats and none
- * from the peer, it considers the peer dead. So a Kafka outage, or a pause of the counting scheduler, removes no peer.
+ * from the peer, it considers the peer dead. During a Kafka outage, or while the scheduler itself is paused, it reads
+ * none of its own beats. So neither event makes a peer look dead.
  *
  * A *plan* says which scheduler should own which shard. A scheduler proposes a plan in its beat when it notices that
  * the set of schedulers has changed. The proposal with the highest offset is in force. All other beats repeat the plan
@@ -22,7 +23,7 @@ const extraBeats = 8;
 const listeningBeats = 3;
 /** Rebalance when the changes in the shards' loads add up to more than this fraction of the total load. */
 const changedShare = 0.25;
-/** Minimum number of our own beats between the last plan or rebalance check and the next rebalance. */
+/** After a new plan or an attempt to rebalance, don't rebalance until we have read this many of our own beats. */
 const balanceBeats = 120;
 
 export interface Plan {
@@ -52,7 +53,7 @@ export class ShardPlanner {
   /** The schedulers whose beats were read since the last call of `next`. */
   readonly #heard = new Set<string>();
   readonly #loads: Float64Array;
-  /** The loads at the time of the last plan or rebalance check. */
+  /** The shards' loads when the last plan was read, or when we last tried to rebalance. */
   #plannedLoads: Float64Array;
   #plannedBeats = 0;
   #ownBeats = 0;
@@ -89,8 +90,9 @@ export class ShardPlanner {
   /** Returns the plan for this scheduler's next beat: a proposal, or the plan in force. */
   next(): Plan | undefined {
     if (this.#ownBeats < listeningBeats) return this.plan;
-    // Add a scheduler to the plan only after reading a new beat from it. Otherwise a scheduler that hasn't yet noticed
-    // a peer's death would add that peer back.
+    // Add a scheduler to the plan only after reading a new beat from it. Suppose that a peer has died, and another
+    // scheduler has already removed it from the plan. Without this rule, we would add the peer back if we hadn't
+    // noticed its death yet.
     const present = [...(this.plan?.members ?? []), ...this.#heard].filter((member) => this.#silence.has(member));
     this.#heard.clear();
     const members = [...new Set([this.#self, ...present])].sort();
@@ -113,8 +115,9 @@ export class ShardPlanner {
     this.#ownBeatMs = nowMs;
     this.#ownBeats++;
     for (const [member, silence] of this.#silence) {
-      // Grant only one grace period until the peer's next beat. Otherwise a slow Kafka would keep a dead scheduler in
-      // the plan forever.
+      // A peer gets a second grace period only if it has sent a beat since the first. If Kafka is slow, each of our
+      // beats looks like the end of an outage, and repeated grace periods would keep a dead scheduler in the plan
+      // forever.
       const isGranted = wasAway && !this.#granted.has(member);
       if (isGranted) this.#granted.add(member);
       const next = isGranted ? -extraBeats : silence + 1;

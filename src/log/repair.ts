@@ -1,7 +1,7 @@
 /**
- * Repairs a log that has lost records. A repair records the lost offsets as gaps, as the operator's `Decision` says. It
- * deletes no data from disk. If it removes a whole segment from the log, it renames the segment's file with the suffix
- * `.cut`.
+ * Repairs a log that has lost records. A repair marks the lost offsets as gaps. The operator's `Decision` says whether
+ * the records after the first gap stay in the log. A repair deletes no data from disk: if it removes a whole segment
+ * from the log, it only adds the suffix `.cut` to the name of the segment's file.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Files } from '../runtime/files.js';

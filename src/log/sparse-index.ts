@@ -57,10 +57,11 @@ export class SparseIndex {
   }
 
   /**
-   * Returns a range of whole batches, starting at the last index entry at or before `offset`. The range has at most
-   * `bytesMax` bytes, unless the next entry is further away than that: the range then ends at that entry. It never
-   * extends beyond `limit`, the position at which the last readable batch ends. If there is no next entry, it ends at
-   * `limit`.
+   * Returns a range of whole batches, starting at the last index entry at or before `offset`. `limit` is the position
+   * at which the last readable batch ends.
+   *
+   * The range ends at an index entry or at `limit`, and never beyond `limit`. It is as long as possible within
+   * `bytesMax` bytes. If even the shortest such range is longer than `bytesMax`, that range is returned anyway.
    */
   range(offset: number, bytesMax: number, limit: number): BatchRange {
     const positions = this.#positions;

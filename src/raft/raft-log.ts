@@ -43,7 +43,10 @@ export class RaftLog {
     return (this.#memberships.at(-1)?.end ?? 0) > this.#committedEnd;
   }
 
-  /** The membership before the latest change. Equals the current membership if that change was trimmed. */
+  /**
+   * The membership before the latest change. If the entry with that change was trimmed from the log, returns the
+   * current membership.
+   */
   get formerMembership(): Membership {
     return this.#memberships.at(-2)?.membership ?? this.#start.membership;
   }
@@ -60,7 +63,8 @@ export class RaftLog {
 
   /**
    * Returns the highest offset `x <= end` for which `termAt(x) <= term`. Returns undefined if `x` would be below the
-   * start of the log, in the trimmed part.
+   * start of the log, in the trimmed part. The leader uses this to decide where to probe after a follower has rejected
+   * an append (see `Rejected`).
    */
   lastUpTo(end: number, term: number): number | undefined {
     if (end < this.#start.offset || term < this.#start.term) return undefined;

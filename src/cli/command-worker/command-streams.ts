@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 export interface CommandStreams {
   /** The descriptors 0, 1 and 2 of the command. */
   readonly theirs: readonly number[];
-  /** The worker's descriptors for reading the command's stdout and stderr. */
+  /** The descriptors from which this process reads the command's stdout and stderr. */
   readonly ours: readonly number[];
 }
 

@@ -13,8 +13,8 @@ const unavailable = [
 ] as const;
 
 /**
- * One answer for each app, in the order of `apps.list`. If some shards did not answer, their apps are missing, and
- * `exitCode` is set.
+ * One answer for each app, in the order of `apps.list`. If a shard did not answer, some or all of its apps are missing
+ * from `found`, and `exitCode` is set.
  */
 export interface AppByApp<T> {
   readonly found: readonly T[];

@@ -121,7 +121,7 @@ export async function purgeDeadRecords(
 
 /**
  * Called when no dead letters matched. If the user gave ids, rejects with CONFLICT, because those dead letters were
- * already replayed or purged. Otherwise checks that the group exists.
+ * already replayed or purged. Otherwise rejects only if the group doesn't exist.
  */
 async function explainNothing(client: CommandContext['client'], group: string, { ids }: DeadFilter): Promise<void> {
   if (ids === undefined) await client.groups.describe(group);

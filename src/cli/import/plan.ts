@@ -1,4 +1,6 @@
-/** Turns an export into valid job definitions, in an order in which they can be created. */
+/**
+ * Turns the jobs exported from another scheduler into valid job definitions, in an order in which they can be created.
+ */
 import { checkNewProcessor, jobPut } from '../../client/job-definition.js';
 import { isoInstant } from '../shown-instants.js';
 import type { Conversion, Draft, ImportOptions } from './draft.js';
@@ -11,8 +13,9 @@ export type System = 'xxl-job' | 'powerjob' | 'quartz';
 const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz: convertQuartz };
 
 /**
- * Converts an export to drafts, in an order in which the jobs can be created. A draft without a `refusal` has a valid
- * job definition. Throws InvalidArgumentError if the file as a whole can't be read.
+ * Converts the exported file to drafts, the jobs that are being imported (see draft.ts). A job comes after the jobs
+ * that it depends on. A draft without a `refusal` has a valid job definition. Throws InvalidArgumentError if the file
+ * as a whole can't be read.
  */
 export function planImport(system: System, bytes: Buffer, options: ImportOptions): Conversion {
   return planConversion(converters[system](bytes, options), options.active);
@@ -53,7 +56,10 @@ function makeNamesUnique(drafts: readonly Draft[]): void {
   }
 }
 
-/** Sorts topologically. Refuses the jobs that are in a dependency cycle or downstream of one. */
+/**
+ * Sorts the drafts so that each job comes after the jobs that it depends on. Sets `refusal` for the jobs that are in a
+ * dependency cycle or downstream of one.
+ */
 function parentsFirst(drafts: readonly Draft[]): Draft[] {
   const children = new Map<Draft, Draft[]>(drafts.map((draft) => [draft, []]));
   for (const draft of drafts) for (const parent of draft.after) children.get(parent)!.push(draft);

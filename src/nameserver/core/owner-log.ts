@@ -36,7 +36,7 @@ export class OwnerLog {
   hashB = 0;
   readonly entries: Map<KnownInstance, LogEntry> = new Map();
   /**
-   * The owner's previous incarnation: how far this copy had replicated it, and when it ended.
+   * Describes the owner's previous incarnation: the last sequence number that this copy had of it, and when it ended.
    * `endedMs` is in live time, which excludes pauses of this process (see live-time.ts).
    */
   former: { readonly incarnation: number; readonly sequence: number; readonly endedMs: number } | undefined;
@@ -67,7 +67,7 @@ export class OwnerLog {
     if (this.#history.length >= 2 * historyMax) this.#history.splice(0, historyMax);
   }
 
-  /** True if clients don't see this entry because its owner is hidden. */
+  /** True if clients don't see this entry because its owner was down for too long (see `isHidden`). */
   hides(entry: LogEntry): boolean {
     return this.isHidden && entry.sequence <= this.hiddenSequence;
   }
@@ -131,7 +131,7 @@ export class OwnerLog {
   }
 }
 
-/** The finalizer of MurmurHash3 (Appleby), over two words. */
+/** Hashes two 32-bit words into one. Uses the finalizer of Austin Appleby's MurmurHash3. */
 function mix(a: number, b: number): number {
   let hash = Math.imul(a ^ Math.imul(b, 0xcc9e_2d51), 0x1b87_3593);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85eb_ca6b);

@@ -7,7 +7,7 @@ import type { Tombstone } from './instance-table.js';
 import type { ReceivedTombstone } from './log-table.js';
 import type { Change } from './owner-log.js';
 
-/** Target size of a frame to another name server. A sender stops adding entries once the frame has reached it. */
+/** Target size of a frame to another name server. A sender stops adding entries once the frame is this large. */
 export const frameBytesAim: number = 256 * 1_024;
 export const frameChangesMax = 2_000;
 const endBytes = 64;

@@ -20,8 +20,9 @@ import { SnapshotSender } from './snapshot-sender.js';
 import type { Tombstones } from './tombstones.js';
 
 /**
- * If a tombstone has hidden a claim for this long, the claim's owner might not know of the tombstone. This node then
- * sends it to the owner, if the owner is reachable (rule `tombSend`).
+ * A *claim* is one registration of an instance. A *tombstone* records that an instance has ended, and hides its claims.
+ * If a hidden claim is still in its owner's log after this long, the owner might not know of the tombstone. This node
+ * then sends the tombstone to the owner, if the owner is reachable (rule `tombSend`).
  */
 const sendTombstoneAfterMs = 3_000;
 const sentTombstonesMax = 256;
@@ -130,9 +131,11 @@ export class PeerExchange {
   }
 
   /**
-   * Asks a peer for the "remains": the claims that this node held before it restarted, plus the peer's ghosts and
-   * tombstones. Normally called when the peer reports this node's previous incarnation (`incarnationTold`). That frame
-   * can be lost, so this method is also called when the peer's digest lists the wrong incarnation for this node.
+   * Asks a peer for the *remains*: the claims that this node held before it restarted, plus the peer's tombstones and
+   * ghosts. A *ghost* is a claim that is no longer in any log, but is still shown for a short time.
+   *
+   * Normally called when the peer reports this node's previous incarnation (`incarnationTold`). That frame can be lost,
+   * so this method is also called when the peer's digest lists the wrong incarnation for this node.
    */
   #pullRemains(from: Owner): void {
     if (this.#receiver.mayPull(remainsOf(from), from.id, this.#parts.time.nowMs, 0)) {
@@ -142,7 +145,8 @@ export class PeerExchange {
 
   /**
    * Call this when the connection to a peer is new, or when a frame to the peer couldn't be sent. Pulls that were sent
-   * to this peer may then be lost. This method forgets them, so that they can be retried with any peer.
+   * to this peer may have been lost. This method stops waiting for their answers, so that they can be sent again, to
+   * any peer.
    */
   relinked(to: string): void {
     this.#receiver.forget(to);
@@ -161,7 +165,10 @@ export class PeerExchange {
     }
   }
 
-  /** Sends each tombstone to the owner of the claim that it hides (rule `tombSend`). */
+  /**
+   * `contested` are instances that have both a tombstone and a claim. Sends each instance's tombstone to the owner of
+   * the hidden claim (rule `tombSend`). See `sendTombstoneAfterMs`.
+   */
   sendTombstones(contested: Iterable<KnownInstance>): void {
     const { owners, time } = this.#parts;
     const byOwner = new Map<string, taskd.InstanceEnd.$Properties[]>();
@@ -189,9 +196,9 @@ export class PeerExchange {
 
   #onDigest(from: Owner, digest: taskd.Digest.$Properties, incarnation: number): void {
     const { digests, owners } = this.#parts;
-    // `floor` is the highest incarnation that the peer is known to have used. If the peer now uses a lower one, its log
-    // is refused. It probably lost its disk and didn't learn its previous incarnation at startup. Send it `floor`, so
-    // that it chooses a higher incarnation (rule `floorSend`).
+    // `floor` is the highest incarnation that the peer is known to have used. If the peer now uses a lower one, this
+    // node refuses the peer's log. The peer probably lost its disk and didn't learn its previous incarnation at
+    // startup. Send `floor` to the peer, so that it chooses a higher incarnation (rule `floorSend`).
     const { floor } = from;
     if (incarnation > 0 && incarnation < floor) this.#send(from.id, { incarnationTold: { incarnation: floor } });
     for (const { owner, isWhole } of digests.takeDigest(from, digest)) this.#pull(owner, from, isWhole);
@@ -212,8 +219,9 @@ export class PeerExchange {
       return;
     }
     if (incarnation > log.incarnation) {
-      // Keep the claims of the old incarnation until a snapshot of the new one has arrived. Changes alone are not
-      // enough, because only a snapshot contains the tombstones of earlier incarnations (rule `keptShip`).
+      // Keep the claims of the old incarnation until a snapshot of the new one has arrived. Only a snapshot contains
+      // the tombstones of earlier incarnations. If this node applied the new changes without one, it could miss
+      // removals from before the owner's restart (rule `keptShip`).
       this.#pull(owner, from, true);
       return;
     }
@@ -264,7 +272,8 @@ export class PeerExchange {
 
   /**
    * A claim in `changes` may be hidden by a tombstone from a different log. Returns those tombstones, so that they can
-   * be sent along with the changes (rule `hideShip`).
+   * be sent along with the changes. Otherwise the receiver would show the claim until that other log arrives (rule
+   * `hideShip`).
    */
   #hiding(changes: readonly Change[], log: OwnerLog): taskd.InstanceEnd.$Properties[] {
     const found = new Map<KnownInstance, taskd.InstanceEnd.$Properties>();
@@ -357,8 +366,9 @@ export class PeerExchange {
   }
 
   /**
-   * Pulls a log directly from its owner (rule `hidMark`). Called after rejecting a copy from the peer `from`. That copy
-   * was marked as hidden, but this node knows that the owner is alive.
+   * Pulls a log directly from its owner (rule `hidMark`). Called after rejecting a copy of the log from the peer
+   * `from`. That peer considers the owner dead, and has marked the log's claims as hidden. But this node knows that the
+   * owner is alive, so it must not hide them.
    */
   #askOwner(owner: Owner, from: Owner): void {
     this.#receiver.answered(owner.id, from.id);

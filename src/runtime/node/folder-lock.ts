@@ -8,11 +8,13 @@
  *
  * The second socket is therefore a file in the folder, `lock.<random>`. Every process on this machine that sees the
  * folder can connect to this file. If nothing listens on the file, its creator is dead, and the next process that locks
- * the folder removes the file. Names are never reused, so no live process can have a lock under the removed name.
+ * the folder removes the file. Removing it is safe because names are never reused: no live process can have created a
+ * new lock file with the same name in the meantime.
  *
- * A new socket file looks stale until its owner starts listening, so another process could remove it. To avoid this
- * race, the file is created as `lock.<random>.new`, and renamed once the process listens. If another process has
- * removed the file before the rename, locking fails.
+ * A new socket file looks stale until its creator starts listening, so another process could remove it. The creator
+ * must notice that, or it would hold a lock that no other process can see. So it creates the file as
+ * `lock.<random>.new`, starts listening, and then renames the file. If the file was removed, the rename fails, and so
+ * does locking.
  *
  * A process checks for other lock files only after its own rename. So if two processes start at the same time, at least
  * one sees the other's file. It is possible that both fail, but not that both succeed.
@@ -67,8 +69,8 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
 }
 
 /**
- * The second socket, which is a file. Exported for tests. They can't make two locks compete for the file through
- * `lockFolder`, because the second attempt would already fail on the abstract socket.
+ * The second socket, which is a file. Exported so that tests can make two locks compete for the file. With `lockFolder`
+ * they can't, because the second call would already fail on the abstract socket.
  */
 export class LockFile {
   readonly #path: string;

@@ -20,8 +20,8 @@ export class NodeProcess implements Process {
   }
 
   exit(code: number): never {
-    // At exit, koffi (the library for native calls) syncs stdout and stderr. It hangs if the sync fails, for example on
-    // a broken disk. To prevent that, redirect each of them to the null device if it is a file. This exit listener runs
+    // At exit, koffi (the library for native calls) syncs stdout and stderr. koffi hangs if the sync fails, for example
+    // on a broken disk. So if stdout or stderr is a file, redirect it to the null device first. This exit listener runs
     // last, after all log lines have been written.
     process.once('exit', () => {
       for (const fd of [1, 2]) discard(fd);

@@ -28,8 +28,9 @@ export interface RunFact {
 }
 
 /**
- * A summary of one ready queue. It also counts the runs that have left the queue but haven't started (see
- * `Starts.eachUnstarted`). An app has one or more ready queues for each processor in use.
+ * A summary of one ready queue. `ready` and `oldestDueMs` also include the runs that have left the queue but haven't
+ * started, such as leased runs that wait at a worker (see `Starts.eachUnstarted`). An app has one or more ready queues
+ * for each processor in use.
  */
 export interface QueueFact {
   readonly appId: number;
@@ -102,8 +103,8 @@ export class AlarmFacts {
   }
 
   /**
-   * Yields the jobs whose latest fire was skipped or had missed fires merged into it. Omits jobs without a next fire,
-   * such as paused jobs.
+   * Yields the jobs whose latest fire was skipped, or created one run that also stands in for missed fires. Omits jobs
+   * without a next fire, such as paused jobs.
    */
   *missedJobs(): IterableIterator<Job> {
     for (const job of this.#state.jobs.missed) if (job.nextFireMs !== undefined) yield job;

@@ -1,6 +1,6 @@
 /**
  * A run with `parts`, `broadcast` or `map` is a *parent*. The parent doesn't do the work itself. It is split into
- * *parts*, which are separate runs. The parent's `PartGroup` records the outcome of each part.
+ * *parts*, and each part is executed as a separate run. The parent's `PartGroup` records the outcome of each part.
  *
  * ```
  * parent is due ─RunSplit─▶ RunPart for each part ─┐
@@ -20,7 +20,7 @@ import type { RunTable } from './run-table.js';
 export interface Part {
   readonly group: PartGroup;
   readonly index: number;
-  /** The id of the part's latest run, or -1 while the part waits for its RunPart record. */
+  /** The id of the part's latest run, or -1 while the part waits for the RunPart record that creates its run. */
   run: number;
   /** The final state of the part's latest run, or 0 if it hasn't ended. */
   state: number;
@@ -56,7 +56,7 @@ export class PartGroup {
     this.workers = workers;
   }
 
-  /** True if the parent has nothing more to wait for. */
+  /** True if all parts have ended. After a cancellation, parts that never got a run don't count. */
   get isComplete(): boolean {
     return this.succeeded + this.failed === (this.isCancelled ? this.created : this.total);
   }
@@ -95,7 +95,10 @@ export class PartGroup {
   }
 }
 
-/** Relations between runs, such as parents, parts and inputs. All keys are rows of the run table. */
+/**
+ * Relations between runs, such as parents, parts and inputs. The maps and sets identify a run by its row in the run
+ * table, not by its id.
+ */
 export class RunRelations {
   /** The group of each parent that has been split. */
   readonly groups: Map<number, PartGroup> = new Map<number, PartGroup>();
@@ -107,7 +110,10 @@ export class RunRelations {
   /** For each run of a job with `after`: the upstream runs that triggered it. */
   readonly inputs: Map<number, readonly taskd.Input[]> = new Map<number, readonly taskd.Input[]>();
 
-  /** For each scheduled run: the time of its fire. Stored separately, because the due time changes with each retry. */
+  /**
+   * For each run that was created for a fire of a job: the planned time of that fire. The run's due time can't serve
+   * for this, because it changes with each retry.
+   */
   readonly fireMs: OptionalColumn = new OptionalColumn();
 
   /** Sets the part's current run, given by its `row` and `id`. */
