@@ -5,8 +5,9 @@ import type { Address, Connection, Listener, Net, ServerIdentity } from '../runt
  * startup then fails before anything on disk changes. With port 0, binding early also tells the roles which port the
  * system assigned.
  *
- * The server must listen through the field `net`. The first `net.listen` on this address takes over the socket that is
- * already open. Connections that arrive before this call are reset, and their clients connect again.
+ * The server must use the `Net` in this object's field `net`. The first call of `net.listen` for this address takes
+ * over the socket that is already open. Connections that arrive before this call are reset, and their clients connect
+ * again.
  */
 export interface ReservedPort {
   readonly address: Address;

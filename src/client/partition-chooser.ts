@@ -8,8 +8,9 @@
  * full batch's worth of bytes. The next partition is then chosen at random, from those that have a leader and are not
  * slow. A partition with a short queue is more likely to be chosen.
  *
- * The chooser switches after a number of bytes, not after each batch. Batches for a slow broker wait longer, so they
- * collect more records. Switching after each batch would therefore send that broker more than its share.
+ * The chooser switches after a number of bytes, not after each batch. A batch for a slow broker waits longer before it
+ * is sent, so it collects more records. If the chooser switched after each batch, a slow broker would therefore get
+ * more records than a fast one.
  */
 import { keyPartition } from '../base/murmur2.js';
 import type { Random } from '../runtime/random.js';

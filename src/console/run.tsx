@@ -27,8 +27,10 @@ export function RunPage({ id, place }: { id: string; place: Place }): VNode {
 }
 
 /**
- * True if "Run again" is available. It isn't if the run's arguments are truncated or not JSON, if the run is a part of
- * another run, or if the run has parts but no job.
+ * True if "Run again" is available. It is unavailable in these cases:
+ * - The run's arguments are no longer stored, are truncated, or are not JSON.
+ * - The run is a part of another run.
+ * - The run has parts, but belongs to no job.
  */
 function canRunAgain(run: Run): boolean {
   if (run.warning !== undefined && run.arguments === null) return false;

@@ -14,8 +14,8 @@ export interface OwnerPosition {
  */
 const positionsMax = 256;
 /**
- * Maximum number of positions kept per owner. Normally one is enough. But while the connected name server lags behind
- * the watch, each restart of an owner adds a position (see `merge`).
+ * Maximum number of positions kept per owner. Normally one is enough. But while the connected name server lacks changes
+ * that the watch has already seen, one position is kept for each incarnation of an owner (see `merge`).
  */
 const incarnationsMax = 8;
 
@@ -23,8 +23,9 @@ const incarnationsMax = 8;
  * The position that a watch has seen in each owner's log. Pure.
  *
  * A *watch* is a client's subscription to changes in the registry. When the watch moves to another name server, it
- * sends these positions. The new name server waits briefly for its copies of the logs to reach them. If the copies
- * don't catch up in time, the server answers that it is *behind* the watch (rule `vector` in src/nameserver/README.md).
+ * sends these positions. The new name server waits briefly until its copies of the logs have reached these positions.
+ * If the copies don't catch up in time, the server answers that it is *behind* the watch (rule `vector` in
+ * src/nameserver/README.md).
  */
 export class Revision {
   /**

@@ -12,13 +12,16 @@ import { type Beginning, Scanner } from './scanner.js';
 import type { SavedSource, Source } from './source.js';
 import { Sources } from './sources.js';
 
-/** Minimum pause after a complete scan. The pause is longer if scanning would otherwise take over 10 % of the time. */
+/**
+ * Minimum pause between scans. It doesn't apply if a scan must be retried for some group. After a slow scan, the pause
+ * is longer, to keep scanning within 10 % of the time.
+ */
 const scanMsMin = 250;
 /** Maximum pause between scans. */
 const scanMsMax = 5_000;
 /** A multi-line record counts as complete once the file has not changed for this long. */
 const recordMs = 1_000;
-/** A rotated file's last line is emitted without its line break once the file has not changed for this long. */
+/** If a rotated file's last line has no line break, it is emitted once the file has not changed for this long. */
 const rotatedLineMs = 5_000;
 /** Like `rotatedLineMs`, but for the live file: the one that the program is still writing. */
 const liveLineMs = 3_600_000;
@@ -28,7 +31,8 @@ const quietMs = 30_000;
 const busyMs = 5_000;
 /**
  * Limit on the unread bytes in deleted files that are still open. Such files take up disk space until they are closed.
- * The newest ones are kept open until their unread bytes exceed this limit. Older ones are closed.
+ * Their unread bytes are added up, newest file first. Once the sum exceeds this limit, all older files with unread
+ * bytes are closed.
  */
 const deletedBytesMax = 1024 ** 3;
 
@@ -81,12 +85,13 @@ export class Follower {
 
   /**
    * Emits new records. The groups take turns, so that a busy log can't starve the others. Set `isLast` on the final
-   * call: it also emits a last record that is possibly incomplete.
+   * call. That call also emits the last record of each file, even if the record might be incomplete.
    */
   async read(sink: LineSink, isLast = false): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
     for (const { saved, changedMs } of this.sources.open) if (nowMs - changedMs < busyMs) this.#due.add(saved.group);
-    // A group that is added again gets another turn in this loop.
+    // Iterating over a Set also visits entries that are added meanwhile. So a group that is added again gets another
+    // turn in this loop.
     for (const group of this.#due) {
       if (sink.isFull) return;
       this.#due.delete(group);
@@ -124,7 +129,8 @@ export class Follower {
         this.#nextScanMs = Math.min(this.#nextScanMs, nowMs + (file === undefined ? scanMsMin : 0));
         return false;
       }
-      // Writing into preallocated space counts as a change, even if the file's mtime stays the same.
+      // `unused` counts the NULs that the writer has preallocated at the end of the file. If that count has changed,
+      // the file was written to, even if its mtime is the same.
       if (unused && saved.unused !== unused) source.changedMs = nowMs;
       if (saved.offset !== offset || saved.unused !== unused) this.sources.changed(source);
       if (source.isStale) return true;

@@ -11,8 +11,8 @@ import { refusal, unavailable } from './connection.js';
 const pollMs = 200;
 const answerMs = 10_000;
 /**
- * Soft limit on the bytes fetched from one partition. Kafka always returns the first batch of a response, even if it
- * exceeds the limits, so a large batch doesn't block a reader.
+ * Soft limit on the bytes fetched from one partition. Kafka always includes the first batch in its response, even if
+ * that batch exceeds the limits. So a reader never gets stuck at a large batch.
  */
 const partitionBytesMax = 1024 * 1024;
 /** Soft limit on the bytes of a whole response. */
@@ -109,9 +109,9 @@ export class Fetches {
   async #poll(leader: number): Promise<void> {
     const waiters = this.#waiters.get(leader)!;
     for (;;) {
-      // Yield, so that the readers that were just served can call `next` again and join the next request. They are
-      // added at the end of `waiters`, so their partitions come later in that request. This way, no partition is
-      // starved when responses hit the size limit.
+      // Yield, so that the readers that were just served can call `next` again and join the next request. Those readers
+      // are added at the end of `waiters`, so the request lists their partitions after the ones that got nothing. Kafka
+      // fills its response in that order. This way, no partition is starved when responses hit the size limit.
       await new Promise<void>((resolve) => this.#brokers.runtime.clock.defer(resolve));
       const positions = new Map<KafkaPartition, Position>();
       for (const waiter of waiters) {

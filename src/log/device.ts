@@ -2,7 +2,7 @@ import { PrioritySemaphore } from '../base/priority-semaphore.js';
 
 /**
  * Maximum number of concurrent syncs across all logs of a `LogStore`. Each sync occupies a thread of Node's thread
- * pool. `bin/taskd.cjs` gives the pool 32 threads, so 8 threads stay free for reads.
+ * pool. `bin/taskd.cjs` gives the pool 32 threads. With at most 24 syncs, 8 threads stay free for reads.
  */
 export const syncsMax = 24;
 

@@ -73,9 +73,9 @@ export class WatchService {
   }
 
   /**
-   * Sends the list of instances to watchers that have finished waiting. A watcher waits if its client has seen newer
-   * data than this node has. It gets its list when this node has caught up. If that takes longer than `behindMs`, it
-   * gets a list anyway, and a new list later. Call this method at every tick of the name server.
+   * Serves the watchers whose clients have already seen newer data than this name server has. Such a watcher gets its
+   * list of instances only when this server has caught up. If catching up takes longer than `behindMs`, the watcher
+   * gets the outdated list, and a new list later. Call this method at every tick of the name server.
    */
   catchUp(nowMs: number): void {
     if (!this.#watches.hasUncovered) return;

@@ -32,8 +32,9 @@ export interface CronRules {
 export class CronFields {
   readonly isFixedTime: boolean;
   /**
-   * Entry `n` is the lowest matching second that is at least `n`, or -1 if there is none. `#minutes`, `#hours` and
-   * `#months` work the same way.
+   * Entry `n` is the lowest matching second that is at least `n`, or -1 if there is none. For example, if the seconds 0
+   * and 30 match, entry 0 is 0, entries 1 to 30 are 30, and the others are -1. `#minutes`, `#hours` and `#months` work
+   * the same way.
    */
   readonly #seconds: Int8Array;
   readonly #minutes: Int8Array;

@@ -9,8 +9,9 @@ let isRefused = false;
 let lastId = 0;
 
 /**
- * Registers this thread's event loop with the watchdog thread, which keeps `loop.session` alive while the event loop is
- * blocked. Returns a function that ends the watch.
+ * Registers this thread's event loop with the watchdog thread. While the event loop is blocked, the watchdog sends
+ * heartbeats to the server, so that the worker's or consumer's session (`loop.session`) doesn't time out. Returns a
+ * function that ends the watch.
  */
 export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'id'>): () => void {
   // Start no thread under a simulated clock, because simulations must be single-threaded.

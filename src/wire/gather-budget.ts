@@ -1,9 +1,9 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 
 /**
- * Gather buffers up to this size don't count towards the budget, so that small frames can still be received when other
- * peers have used it up. A *gather buffer* is where a decoder collects an incomplete frame. Each connection has at most
- * one.
+ * A *gather buffer* is where a decoder collects an incomplete frame. Each connection has at most one. Buffers up to
+ * this size don't count towards the `GatherBudget`. So a connection can still receive small frames when other
+ * connections have used up the budget.
  */
 export const freeGatherBytes: number = 4 * 1024;
 
@@ -21,7 +21,7 @@ const spareBytesMax = 2 * 1024 * 1024;
 
 /**
  * Limits the memory that all decoders of one server hold for incomplete frames. Large buffers are reused, because
- * allocating them at the speed of the network keeps the garbage collector busy.
+ * allocating a new one for each incoming frame would keep the garbage collector busy.
  */
 export class GatherBudget {
   readonly #bytesMax: number;

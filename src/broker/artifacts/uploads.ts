@@ -2,8 +2,8 @@
  * Multipart uploads. Each upload has a file in `uploads/`, and resumes at the end of that file. Clients that upload the
  * same content to the same app share one upload, and its parts are handled one at a time.
  *
- * Parts are not synced when they are acknowledged. A power loss may shorten or damage the file. The upload then resumes
- * at an earlier offset, or fails its digest check and starts over.
+ * A part is acknowledged without waiting for a sync. A power loss may shorten or damage the file. The upload then
+ * resumes at an earlier offset, or fails its digest check and starts over.
  */
 import { formatDigest, type Hasher, hexOf, newHasher } from '../../base/digest.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
@@ -16,7 +16,10 @@ const abandonedMs = 24 * 3_600_000;
 /** For this long after an upload's latest part, the artifact's full size is reserved in the quota. */
 const activeMs = 60_000;
 const appUploadsMax = 256;
-/** Sync the file each time it has grown by this much. One large sync at the end would delay the logs' syncs. */
+/**
+ * Sync the file each time it has grown by this much. One large sync at the end would keep the disk busy, and delay the
+ * syncs of the partitions' logs.
+ */
 const syncStepBytes = 16 * 1024 * 1024;
 const namePattern = /^([\w-]+)\.[0-9a-f]{64}\.(\d{1,11})$/;
 
@@ -150,8 +153,8 @@ export class Uploads {
   }
 
   /**
-   * Runs `step` after all earlier steps of the upload. Then drops the upload if it has no stored bytes and no quota
-   * reservation.
+   * Runs `step` after all earlier steps of the upload. Afterwards, removes the upload from `#uploads` if it has no more
+   * steps, no stored bytes and no quota reservation.
    */
   #inTurn<T>(upload: Upload, step: (upload: Upload) => Promise<T>): Promise<T> {
     upload.steps++;
@@ -172,8 +175,9 @@ export class Uploads {
       await this.#discard(upload);
       return undefined;
     }
-    // Drop this upload's quota reservation first. `admit` adds the missing bytes to the app's usage, so the reservation
-    // would count them twice.
+    // Drop this upload's quota reservation first. `admit` checks whether the app's usage plus the bytes still to be
+    // uploaded fit into the quota. With the reservation, the usage would already include those bytes, so they would be
+    // counted twice.
     upload.isAdmitted = false;
     target.admit(upload.stored);
     upload.isAdmitted = true;

@@ -4,7 +4,7 @@
  * uses it to decide when to remove the member.
  *
  * States:
- * - waiting: known from the log, but has no stream here
+ * - waiting: the log lists the member, but the member has no stream to this coordinator
  * - connected: has a stream; returns to waiting if the stream closes
  * - removal pending: the record that removes the member is being written
  * - gone: removed
@@ -18,7 +18,7 @@ import { taskd } from '../../wire/generated/messages.js';
 import type { Member } from './core/member.js';
 import { topicPartitionsOf } from './core/topic-partitions.js';
 
-/** Remove a member this long after it has closed its connection. */
+/** After a member has closed its connection, it has this long to reconnect before it is removed. */
 const disconnectedMs = 1_000;
 
 export type MemberStream = Omit<ServerStream<taskd.GroupPush.$Properties>, 'flush'>;
@@ -102,8 +102,8 @@ export class MemberSession {
   }
 
   /**
-   * Notes a heartbeat and extends the member's lease. Confirms the heartbeat on the member's stream, but at most once
-   * per half heartbeat interval.
+   * Notes a heartbeat and extends the member's lease. Also confirms the heartbeat on the member's stream, unless the
+   * previous confirmation was sent less than half a heartbeat interval ago.
    */
   heard(number: number, nowMs: number): void {
     // Don't extend the lease of a member that is about to be removed.
@@ -115,7 +115,9 @@ export class MemberSession {
     this.#stream?.push({ memberEpoch: this.member.epoch, heard: number, unchanged: true });
   }
 
-  /** Stores the partitions and loads that the member reports in a heartbeat. */
+  /**
+   * Stores the partitions and loads that the member reports in a heartbeat. `keys` are the partition keys of `owned`.
+   */
   beat({ memberEpoch, owned, load }: taskd.GroupBeat, keys: ReadonlySet<number>): void {
     if (owned === undefined || memberEpoch < this.heldEpoch) return;
     this.heldEpoch = memberEpoch;
@@ -126,8 +128,8 @@ export class MemberSession {
   }
 
   /**
-   * Must be called when the member's partitions have changed. The release timeout runs separately for each partition,
-   * from the time of its revocation.
+   * Must be called when the member's partitions have changed. The member must release each revoked partition within the
+   * *release timeout*. This timeout starts separately for each partition, when that partition is revoked.
    */
   changed(nowMs: number): void {
     const { revoking, releaseTimeoutMs } = this.member;

@@ -21,7 +21,7 @@ const aheadMax = 16;
 
 export interface SearchedBlock {
   readonly base: number;
-  /** Runs at this offset or above are ignored, because the next block has them too. */
+  /** This block's runs at this offset or above are ignored, because the next newer block has them too. */
   readonly end: number;
   readonly fromMs: number;
   readonly untilMs: number;
@@ -41,8 +41,9 @@ export interface HistoryQuery {
   /** Lowercase search text; see `textOf`. If empty, any text matches. */
   readonly text: Buffer;
   /**
-   * The bits of `text` in a *signature*: a Bloom filter of the text of a group of runs (see run-text.ts). A group is
-   * skipped if its signature lacks any of these bits.
+   * The Bloom filter bits of the search text. The runs of a block are divided into groups, and each group has a
+   * *signature*: a Bloom filter of its runs' text (see run-text.ts). A group is skipped if its signature lacks any of
+   * these bits.
    */
   readonly bits: readonly number[];
   /** If set, only the run with this id matches. */
@@ -131,8 +132,9 @@ class Search {
   }
 
   /**
-   * Ends the page once `searchMsMax` has elapsed. The next page then has the runs below the offset `next`. Until then,
-   * yields to the event loop every `turnMs`.
+   * Call this between two steps of the search. If the search has taken more than `searchMsMax`, ends the page; the next
+   * page continues below the offset `next`. Otherwise, yields to the event loop if the last yield was more than
+   * `turnMs` ago.
    */
   async pause(next: number): Promise<void> {
     if (this.next !== undefined) return;
@@ -163,7 +165,10 @@ class Search {
     };
   }
 
-  /** Reads the entries of some runs, and adds the matches to the page. `found` lists these runs, newest first. */
+  /**
+   * Reads the entries of the runs in `found`, and adds those that match to the page. `found` holds the runs' indexes
+   * within the block, newest first.
+   */
   async #read({ positions, offsets }: BlockIndex, found: readonly number[], reader: EntryReader): Promise<void> {
     const { text, id, countMax } = this.#query;
     const start = positions[found.at(-1)!]!;

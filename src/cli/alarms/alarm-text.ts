@@ -6,8 +6,8 @@ import { duration } from '../quantities.js';
 import { isoInstant } from '../shown-instants.js';
 
 /**
- * The fields needed to describe an alarm. If `count` is above 0, this is a summary of that many dead runs, which have
- * no alarms of their own.
+ * The fields needed to describe an alarm. If `count` is above 0, the alarm is a summary: it stands for `count` dead
+ * runs that did not each get an alarm.
  */
 export type DescribedAlarm = Omit<Alarm, 'receivers'> & { readonly count?: number };
 

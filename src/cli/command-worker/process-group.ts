@@ -26,7 +26,10 @@ interface Member {
 let nextScan: Promise<Map<number, Member[]>> | undefined;
 let scanAllowedMs = 0;
 
-/** Returns the live processes by session id. Omits zombies, which are never reaped in a container without an init. */
+/**
+ * Returns the live processes by session id. Omits zombies: they have already ended, but in a container without an init
+ * process they stay in /proc forever.
+ */
 function scan(): Map<number, Member[]> {
   const found = new Map<number, Member[]>();
   for (const pid of readdirSync('/proc').filter((name) => /^\d+$/.test(name))) {
@@ -44,9 +47,9 @@ function scan(): Map<number, Member[]> {
 }
 
 /**
- * Returns a command's processes. Concurrent calls share one scan of /proc. Pauses between scans keep scanning to a
- * quarter of the elapsed time. However, the next scan never has to wait more than `pollMsMax` from the last one's
- * start.
+ * Returns a command's processes. Concurrent calls share one scan of /proc. To limit the CPU load, scans are spaced out:
+ * if a scan took 10 ms, the next one starts at least 40 ms after that scan began. This minimum spacing is capped at
+ * `pollMsMax`.
  */
 async function membersOf(leader: number): Promise<Member[]> {
   nextScan ??= delay(Math.max(0, scanAllowedMs - performance.now())).then(() => {
@@ -75,7 +78,8 @@ function signalGroup(group: number, signal: NodeJS.Signals | 0): boolean {
 
 /**
  * Sends the signals to the process groups of `members`. Also sends them to the command's own group, even if `members`
- * is empty, because a scan can miss the child of a process that forks and exits during the scan.
+ * is empty. That group may have a process that the scan missed: if a process forks and exits during a scan, the scan
+ * might see neither the parent nor the child.
  */
 function signalAll(leader: number, members: readonly Member[], ...signals: NodeJS.Signals[]): void {
   for (const group of new Set([leader, ...members.map(({ group }) => group)])) {

@@ -215,9 +215,9 @@ async function checkReplayable({ client }: CommandContext, id: string): Promise<
 }
 
 /**
- * Replays dead runs and prints the new runs, even if an error stops it partway. With --all, skips runs that are no
- * longer dead letters, for example because another client replayed them. `Selection.apply` is not used, because it
- * doesn't return the new runs.
+ * Replays dead runs and prints the new runs. If an error interrupts the replay, still prints the runs created so far.
+ * With --all, skips runs that are no longer dead letters, for example because another client replayed them.
+ * `Selection.apply` is not used, because it doesn't return the new runs.
  */
 async function replayRuns(
   session: CommandContext,
@@ -270,8 +270,8 @@ async function replayRuns(
 }
 
 /**
- * Checks that the user gave exactly one of two things: --group, or an app name or dead letter id (passed in `other`).
- * The usage error describes `other` with the text in `what`. Returns the value of --group, if given.
+ * Checks that the user gave either --group or `other`, but not both. `other` is an app's name or a dead letter's id.
+ * `what` is how the usage error refers to `other`, for example "<app>". Returns the value of --group, if given.
  */
 function oneOf(command: Command, other: string | undefined, flags: DeadFlags, what: string): string | undefined {
   if ((other === undefined) === (flags.group === undefined)) {

@@ -22,7 +22,8 @@ function periodsOf(name: string, nowMs: number): Period[] {
 }
 
 /**
- * Returns the hours of the day (0 to 23) that a clock change in the next two years skips or repeats, fully or partly.
+ * Returns the hours of the day (0 to 23) that are fully or partly skipped or repeated when the clocks change. Covers
+ * the next two years. For example, in Europe/Berlin this is the hour from 02:00 to 03:00, returned as 2.
  */
 export function changingHours(zone: string, nowMs: number): number[] {
   const periods = periodsOf(zone, nowMs);

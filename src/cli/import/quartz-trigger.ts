@@ -46,7 +46,10 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   draft.setPeriod(isStartNeeded ? period.startMs : 0, period.endMs, options.nowMs);
 }
 
-/** Converts a misfire instruction. It is a number in SQL and a name in XML. The numbers depend on the trigger type. */
+/**
+ * Converts Quartz's misfire instruction to taskd's `missed` setting. The instruction is a number in an SQL dump and a
+ * name in an XML file. The meaning of a number depends on the trigger's type.
+ */
 function missedOf(instruction: string, isSimple: boolean, schedule: Row): NonNullable<JobPolicy['missed']> {
   if (/^-1$|IGNORE_MISFIRE/.test(instruction)) return 'all';
   if (!isSimple) return /^2$|DO_NOTHING/.test(instruction) ? 'skip' : 'once';
@@ -74,7 +77,8 @@ function offsetMs(zone: string, atMs: number): number {
 
 function zoneOf(draft: Draft, id: string, options: ImportOptions): string {
   if (id === '') return serverZone(options);
-  // In Java, GMT+08:00 is east of Greenwich.
+  // In Java, GMT+08:00 is east of Greenwich, so it means +08:00. Remove the prefix, because `readZone` would reject it
+  // as ambiguous.
   const zone = id.replace(/^GMT(?=[+-])/, '');
   try {
     readZone(zone);
@@ -94,7 +98,8 @@ function zoneOf(draft: Draft, id: string, options: ImportOptions): string {
  */
 function setSimple(draft: Draft, row: Row, schedule: Row, period: Period): Period {
   const repeats = schedule.integer('repeat_count');
-  // Express a single fire as an interval whose end equals its start. The length of the interval doesn't matter.
+  // A trigger that fires only once becomes a repeating job whose end time equals its start time. Such a job fires only
+  // at its start, so the value of `everyMs` doesn't matter.
   const everyMs = repeats === 0 ? dayMs : schedule.integer('repeat_interval');
   if (repeats >= 0 && period.startMs === 0) {
     const reason = 'it fired when the application started, and now runs only on request';

@@ -129,7 +129,7 @@ export class Artifacts {
     return { digest: formatDigest(digest), kind: 'folder', files: files.length, size, sentBytes };
   }
 
-  /** Stores bytes. Don't change them before the call has ended. */
+  /** Stores `bytes` as a file artifact. Don't modify `bytes` until the returned promise has settled. */
   async putBytes(app: string, bytes: Uint8Array, options: KeepOptions = {}): Promise<StoredArtifact> {
     checkNewApp(app);
     checkOptions(options, 'artifacts.putBytes', keepNames);
@@ -149,8 +149,8 @@ export class Artifacts {
   /**
    * Downloads an artifact to `path`, and checks its digest. `path` appears only once the download is complete. If
    * `path` already has this content, nothing is fetched. An existing file with different content is replaced. Rejects
-   * with ALREADY_EXISTS if `path` is a non-empty folder with different content, or if only one of `path` and the
-   * artifact is a folder.
+   * with ALREADY_EXISTS if `path` is a non-empty folder with different content, or if `path` is a file and the artifact
+   * is a folder, or vice versa.
    */
   async get(app: string, digest: string, path: string, options: CacheOptions = {}): Promise<Artifact> {
     checkOptions(options, 'artifacts.get', cacheNames);
@@ -295,7 +295,8 @@ export class Artifacts {
       if (contents === undefined) await this.#getFile(app, group[0]!, staged);
       else for (const [i, { path, kind }] of group.entries()) staged.create(path, contents[i]!, kind === 'executable');
     });
-    // Create symbolic links last, so that no file is written through a link, even on a case-insensitive file system.
+    // Create symbolic links last, so that no file is written through a link. Otherwise, on a case-insensitive file
+    // system, the file `a/x` could be written through a link named `A`.
     for (const { path, kind, target } of entries) if (kind === 'link') staged.link(path, target);
   }
 

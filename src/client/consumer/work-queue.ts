@@ -13,15 +13,17 @@
  *   `'key'`, records with the same key start in offset order, `concurrencyPerKey` at a time; records without a key
  *   never wait. With `'none'`, no record waits. If the handler takes batches, `order` is ignored, and each partition
  *   runs one batch at a time.
- * - A record that is retried in place is *blocking* from its first failure until it is done: no other record with the
- *   same key starts. Between attempts, the blocking record is PARKED and doesn't count as a running handler.
+ * - A failed record can be retried *in place*: in this queue, instead of through a retry topic. Such a record is
+ *   *blocking* from its first failure until it is done. During that time, no other record with the same key starts.
+ *   Between attempts, the blocking record is PARKED and doesn't count as a running handler.
  * - The `doneEnd` of a partition is the offset to commit: all records below it are done. Records above `doneEnd` stay
- *   in the queue even if they are done, and the queue holds at most `aheadMax` records per partition. So if one handler
- *   never ends, its partition stalls `aheadMax` records later.
- * - A partition is *stopped* before it moves to another group member. It then hands out only records below
- *   `startedMax`, the highest offset started so far. Once all records up to `startedMax` are done, the commit covers
- *   every record that was started, so the other member processes no record a second time.
- * - A *dropped* partition hands out nothing.
+ *   in the queue even if they are done. The queue holds at most `aheadMax` records per partition. So if one handler
+ *   never ends, the queue fills up with the records after it, and the partition stalls.
+ * - A partition is *stopped* before it moves to another group member. `startedMax` is the highest offset that has
+ *   started. After the stop, the queue hands out only the unstarted records below that offset. Once all records up to
+ *   `startedMax` are done, the commit covers every record that was started, so the other member processes no record a
+ *   second time.
+ * - The queue hands out no records of a *dropped* partition.
  */
 import { assert } from '../../base/errors.js';
 
@@ -96,7 +98,7 @@ class Fifo<T> {
 export class PartitionWork<R> {
   readonly topicId: number;
   readonly partition: number;
-  /** The next offset to fetch. Every lower offset was either added or skipped. */
+  /** The next offset to fetch. Every lower offset was either passed to `add`, or skipped with `skipTo`. */
   fetchedEnd: number;
   /** Highest offset whose handling has started; -1 if there is none. */
   startedMax = -1;
@@ -201,8 +203,8 @@ export class WorkQueue<R> {
   }
 
   /**
-   * The records to handle now: one record, or a batch of one partition. Empty if nothing is ready or the maximum number
-   * of handlers is running.
+   * The records to handle now: one record, or a batch of one partition. Returns an empty array if no record is ready,
+   * or if `concurrency` handlers are already running.
    */
   next(): Task<R>[] {
     if (this.#isPaused || this.#reserving.size > 0 || this.#runningCount >= this.#concurrency) return [];
@@ -222,9 +224,9 @@ export class WorkQueue<R> {
   }
 
   /**
-   * Suspends normal dispatch for all partitions, so that `CrashGuard` can find the record that crashes the process.
-   * `CrashGuard` takes records one at a time with `nextOf`. `next` returns nothing until every reserved partition has
-   * been passed to `release`.
+   * Reserves all handler slots for the partition `work`, so that `CrashGuard` can find the record that crashes the
+   * process. `CrashGuard` takes that partition's records one at a time with `nextOf`. Meanwhile, `next` returns no
+   * records of any partition. This lasts until every reserved partition has been passed to `release`.
    */
   reserve(work: PartitionWork<R>): void {
     this.#reserving.add(work);
@@ -316,8 +318,9 @@ export class WorkQueue<R> {
   }
 
   /**
-   * From now on, hands out only the records below `startedMax`. If the partition is paused or has a parked record,
-   * `doneEnd` can't reach `startedMax`, so the partition is dropped instead.
+   * Stops a partition: from now on, only its records below `startedMax` are handed out. The aim is to finish all
+   * records up to `startedMax`. That is impossible if the partition is paused or has a parked record. Such a partition
+   * is dropped instead.
    */
   stop(work: PartitionWork<R>): void {
     if (work.isStopped) return;

@@ -8,11 +8,11 @@ export type PeerMessage = taskd.PeerFrame.$Properties;
  * be performed in the order in which the core returns them.
  *
  * - `changed`: an instance appeared, changed or disappeared in the clients' view. Tell the watchers of its service.
- * - `send`: send the frame to the peer named in `to`, or to every peer if `to` is `allPeers`. If a peer isn't
- *   connected, drop its frame: the peer will ask for the changes that it missed. If `to` named that single peer, also
+ * - `send`: send the frame to the peer named in `to`, or to every peer if `to` is `allPeers`. Skip a peer that isn't
+ *   connected: it will later ask for the changes that it missed. If the frame was addressed to that peer alone, also
  *   call the core's `unsent`.
- * - `store`: make the incarnation durable, and then call the core's `incarnationStored`. The core doesn't use the
- *   incarnation before this call.
+ * - `store`: make the incarnation durable, and then call the core's `incarnationStored`. If the disk is full, make that
+ *   call anyway. The core doesn't use the incarnation before the call.
  * - `end`: close the session's connection, so that its client registers again.
  * - `state`: one of the flags `isReady`, `isCold`, `isComplete` and `isFrozen` changed (see `viewState`). Tell all
  *   watchers.

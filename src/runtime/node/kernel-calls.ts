@@ -17,7 +17,9 @@ const RWF_NOWAIT = 8;
 const POSIX_FADV_RANDOM = 1;
 /** Without cachestat, `residentBytes` probes the page cache by reading single bytes this far apart. */
 const sampleBytes = 32 * 1024;
-/** If a range is not fully in the page cache, `residentBytes` tries again with a prefix of this size. */
+/**
+ * If a range is not fully in the page cache, `residentBytes` checks whether at least its first `beginningBytes` are.
+ */
 const beginningBytes = 128 * 1024;
 /** Maximum number of retries after EINTR. */
 const interruptsMax = 16;

@@ -13,9 +13,10 @@ import { SocketQueue } from './socket-queue.js';
 const joinBytesMax = 16 * 1024;
 
 /**
- * How long a TLS server delays its FIN, so that the client's FIN comes first. The side that sends FIN first keeps its
- * port in TIME_WAIT. A closing client sends close_notify, and its FIN a moment later. Node.js emits `end` as soon as
- * close_notify arrives, so without the delay, the server would send its FIN first.
+ * How long a TLS server delays its FIN, so that the client's FIN comes first. The side that sends FIN first keeps the
+ * connection in TIME_WAIT, and that should be the client. A closing client sends close_notify, and its FIN a moment
+ * later. Node.js emits `end` as soon as close_notify arrives, so without the delay, the server would send its FIN
+ * first.
  */
 const tlsEndMs = 100;
 
@@ -26,8 +27,8 @@ export type Receive = (chunk: Uint8Array) => boolean;
  * A connection over a Node.js socket.
  *
  * By default, the connection listens for `data` events. A socket that reads into a shared buffer (`onread`) doesn't
- * emit them. For such a socket, pass `receiveInto` to the constructor. `start` calls it once, with the callback that
- * must receive the data.
+ * emit them. For such a socket, pass `receiveInto` to the constructor. `start` calls `receiveInto` once, with a
+ * `Receive` callback. The code that reads the socket must pass all data to that callback.
  */
 export class NodeConnection implements Connection {
   readonly local: Address;

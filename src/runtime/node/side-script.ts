@@ -18,7 +18,10 @@ export interface SideScriptOptions {
   readonly arguments?: readonly string[];
   /** Run the script without the Node.js options of this program, for example --import. */
   readonly isPlain?: boolean;
-  /** For a process: gets the text written to its file descriptors 1 and 2, for example by programs that it starts. */
+  /**
+   * Only for a process. Called with the text written to the process's file descriptors 1 and 2, for example by programs
+   * that the script starts.
+   */
   readonly onOutput?: OnOutput;
   readonly onMessage?: (message: unknown) => void;
   /**
@@ -97,8 +100,8 @@ export class SideScript {
   /** Calls back once `onOutput` has received everything that the script has written so far. */
   afterOutput(then: () => void): void {
     if (this.#target instanceof Thread) then();
-    // Output and messages use different pipes, so a message can overtake earlier output. Wait for two immediates,
-    // because the event loop polls all pipes between them.
+    // Output and messages use different pipes, so a message can overtake earlier output. So call `setImmediate` twice:
+    // between the two callbacks, the event loop polls all pipes and reads that output.
     else setImmediate(() => setImmediate(then));
   }
 
@@ -135,7 +138,8 @@ function readOutput(child: ChildProcess, onOutput: OnOutput | undefined): void {
 }
 
 /**
- * Call this in the script. `last` is called when the script exits, unless the channel to the parent is already closed.
+ * Registers the callback `last`, which is called when the script exits, unless the channel to the parent is already
+ * closed. Call this function in the script.
  */
 export function onOwnExit(last: () => void): void {
   process.on('exit', () => {
@@ -182,9 +186,10 @@ export function listenToParent(onMessage: (message: unknown) => void): (message:
 
 function startThread(script: URL, args: readonly string[], isPlain: boolean): Thread {
   if (isPlain) return new Thread(script, { workerData: args, execArgv: [] });
-  // Omit `execArgv`, so that the thread inherits our options. If they were passed explicitly, Node.js would reject
-  // process-wide ones such as --max-old-space-size. But if the thread inherits --input-type, Node.js refuses a file as
-  // its entry point. The thread then starts from a data URL that imports the file.
+  // Omit `execArgv`, so that the thread inherits our options. Passing them explicitly would fail, because Node.js
+  // rejects process-wide options such as --max-old-space-size there. One inherited option is a problem: with
+  // --input-type, Node.js refuses a file as the thread's entry point. In that case, start the thread from a data URL
+  // that imports the file.
   const entry = process.execArgv.some((option) => option.startsWith('--input-type'))
     ? new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(script.href)}`)}`)
     : script;

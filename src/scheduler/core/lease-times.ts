@@ -5,7 +5,7 @@ export const leaseMs = 10_000;
 /**
  * If a shard's owner hasn't been able to read the shard's log for this long, it assumes that it was paused or is cut
  * off from the broker. In that state it doesn't answer pings, so it can't tell live workers from dead ones. It
- * therefore lets no lease expire. Once the log is readable again, each lease's expiry time is counted from then.
+ * therefore lets no lease expire. When the log is readable again, every lease lasts for at least another `leaseMs`.
  */
 export const cutOffMs = 3_000;
 /**

@@ -13,14 +13,20 @@ const { RunState } = taskd;
 export const priorityMax = 9;
 /** The highest value of RunState. */
 const statesMax = RunState.REFUSED;
-/** Maximum number of list entries to scan when reinserting a run whose lease was returned. */
+/**
+ * If a worker hands a run back unstarted, the run is inserted into its list in the order of run ids. The search for
+ * that position scans at most this many entries.
+ */
 const insertStepsMax = 1_024;
 const noCalendars: App['calendars'] = new Map();
 
 /**
  * True if the run is a *suspect*: it has lost its worker at least twice. The run itself might be crashing the workers,
- * so it gets a worker to itself. A worker that was stopped deliberately counts as half a loss. It counts less because
- * the cause is usually a deployment. It still counts because some programs stop their worker after an uncaught error.
+ * so it gets a worker to itself.
+ *
+ * If a worker was stopped deliberately during the run, that counts as half a loss. Such a stop is usually caused by a
+ * deployment, not by the run. But the run can be the cause, because some programs stop their worker after an uncaught
+ * error.
  */
 export function isSuspect(runs: RunTable, row: number): boolean {
   return runs.lost.get(row) - runs.abandoned.get(row) / 2 >= 2;
@@ -38,8 +44,8 @@ export class App {
   /** Queues with at least one ready run. Runs in `ReadyQueue.suspects` don't count. */
   readonly busy: ReadyQueue[] = [];
   /**
-   * The queues in `busy` for which the current `Decider.decide` can still try to find a worker. A queue is removed when
-   * it is empty, or when none of its workers has room.
+   * The queues in `busy` from which the current call of `Decider.decide` may still lease runs. A queue is removed from
+   * this list when it is empty, or when none of its workers has room for another run.
    */
   open: ReadyQueue[] = [];
   submittedTotal = 0;
@@ -58,14 +64,14 @@ export class App {
   /** True if one of this app's workers is reserved for a run from `suspects`. */
   hasReserved = false;
   /**
-   * When a suspect run was last given a worker to itself. `SessionTable.limitIsolation` clears this field once no run
-   * is isolated any more.
+   * The monotonic time at which a suspect run was last *isolated*, that is, given a worker to itself.
+   * `SessionTable.limitIsolation` clears this field once no run is isolated any more.
    */
   isolatedMs: number | undefined;
   /**
-   * The app's virtual time in weighted fair queuing, which divides the leases among workers. It is the value of
-   * `Session.key` from which the app's latest lease was counted. A session with a lower key is raised to this value
-   * when it gets a lease. See `SessionTable.useCredit`.
+   * The app's virtual time in weighted fair queuing, which divides the leases among workers. Each session has its own
+   * virtual time, `Session.key`. When a session gets a lease, its key and this field are both set to the higher of the
+   * two. Then 1 / weight is added to the session's key. See `SessionTable.useCredit`.
    */
   pickedKey = 0;
   /** See AppLimits. Undefined if the app has none. */
@@ -114,13 +120,14 @@ interface KeyLine {
 }
 
 /**
- * The ready runs of one combination of app, processor and route. Separate queues keep runs without a suitable worker
- * from blocking other runs. Suspects (see `isSuspect`) are in a separate list.
+ * The ready runs of one combination of app, processor and route. Each combination has its own queue, so that a run for
+ * which there is no suitable worker doesn't block other runs. Suspects (see `isSuspect`) are in a separate list.
  *
- * Each priority has two FIFO lists, which are served alternately: one for runs without a key, and the *keyed list* for
- * the runs of all keys. A key can have at most `policy.share` runs in the keyed list (default: 1). Its other runs wait
- * in `KeyLine.behind`. When a run leaves the keyed list, the next waiting run with the same key is appended to that
- * list. So keys are served round-robin, and a key with many runs doesn't delay the others.
+ * Each priority has two FIFO lists, which are served alternately. One holds the runs without a key. The other, the
+ * *keyed list*, holds the runs that have a key, and is shared by all keys. A key can have at most `policy.share` runs
+ * in the keyed list (default: 1). Its other runs wait in `KeyLine.behind`. When a run leaves the keyed list, the next
+ * waiting run with the same key is appended to that list. So keys are served round-robin, and a key with many runs
+ * doesn't delay the others.
  */
 export class ReadyQueue {
   readonly index: number;
@@ -213,7 +220,7 @@ export class ReadyQueue {
     }
   }
 
-  /** Returns the first run of the highest priority, or 0. */
+  /** Returns the row of the next run of the highest priority, or 0 if there is none. */
   first(): number {
     if (this.#mask === 0) return 0;
     const index = 2 * this.topPriority + (this.#wasKeyed ? 0 : 1);
@@ -229,7 +236,9 @@ export class ReadyQueue {
     return earliest;
   }
 
-  /** Returns the run with the lowest id among the heads of the priority lists, or 0. */
+  /**
+   * Compares the first run of each FIFO list, and returns the row of the one with the lowest id. 0 if there is none.
+   */
   oldest(runs: RunTable): number {
     let best = 0;
     for (let mask = this.#mask; mask !== 0; mask &= mask - 1) {
@@ -270,8 +279,9 @@ const toUtf8 = new TextEncoder();
 export class ReadyQueues {
   readonly apps: Map<number, App> = new Map<number, App>();
   /**
-   * Interns the queues. A plain queue is identified by its processor name (`bytes`) and app id (`key`). For a queue
-   * with a route or artifact arguments, `bytes` is JSON and `key` is `-appId - 1`.
+   * The reference-counted queues, each identified by `bytes` and `key`. Normally, `bytes` is the processor's name and
+   * `key` is the app's id. If a queue has a route or needs artifacts, `bytes` is a JSON object with the processor,
+   * `needsArtifacts` and the route, and `key` is `-appId - 1`. The negative key tells the two forms apart.
    */
   readonly table: ByteInterner<ReadyQueue> = new ByteInterner((bytes, key, index) => {
     const text = fromUtf8.decode(bytes);
