@@ -23,7 +23,8 @@ export class BufferedCall {
    */
   readonly mark: Marks | undefined;
   /**
-   * The calls that a flush waits for together with this one. Set by `SendBuffer`, and only while the call is pending.
+   * The group of calls to which this call belongs. A flush waits for all calls of a group. `SendBuffer` sets this field
+   * while the call is pending.
    */
   group: FlushGroup | undefined;
   /** Emptied once the records are in batches. */

@@ -1,10 +1,10 @@
 /**
  * Detects that the broker's data folder was restored from an older copy.
  *
- * App ids, lease tokens and reader positions are all offsets, and a restored log reuses offsets for different records.
- * A process that holds offsets therefore also keeps a mark: the offset and append time of a record it has seen. If that
- * record is still in the log, so are all earlier records. The folder can only be replaced while the broker is stopped,
- * so each mark needs to be checked only once per broker start.
+ * App ids, lease tokens and reader positions are all log offsets. After a restore, the log assigns the lost offsets
+ * again, to different records. So a process that remembers offsets also keeps a *mark*: the offset and append time of a
+ * record that it has seen. If that record is still in the log, so are all earlier records. The folder can only be
+ * replaced while the broker is stopped, so each mark needs to be checked only once per broker start.
  */
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { checkedMarksMax } from '../base/limits.js';

@@ -51,7 +51,10 @@ export interface Run extends RunLinks {
   readonly error: string;
   /** Id of the dead run that this run replays. */
   readonly replayOf?: string;
-  /** For a run of a job with `after`: maps the name of each job listed in `after` to the id of that job's run. */
+  /**
+   * Set if the run's job has the setting `after`, so that it runs after other jobs. Maps the name of each of those jobs
+   * to the id of the run that this run followed.
+   */
   readonly after?: Readonly<Record<string, string>>;
   /** What the run is waiting for, as text. */
   readonly waitsFor: string;
@@ -70,7 +73,7 @@ export interface Run extends RunLinks {
   readonly argumentsBytes?: number;
   /** The full size of the result. Set only if the history truncated it to 8 KiB. */
   readonly resultBytes?: number;
-  /** Set if `arguments` or `result` is empty only because its artifact is no longer stored. */
+  /** A message for the user. Set if `arguments` or `result` is empty because its artifact is no longer stored. */
   readonly warning?: string;
 }
 

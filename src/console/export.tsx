@@ -10,8 +10,9 @@ type Cell = string | number | null;
  * Matches each place where a spreadsheet could see the start of a formula. `csvCell` inserts an apostrophe there, to
  * prevent CSV formula injection.
  *
- * These places are at the beginning of a cell, and after a semicolon, tab or line break. A spreadsheet that expects a
- * separator other than the comma ignores our quotes, so it might start a new cell after one of those characters.
+ * These places are at the beginning of a cell, and after a semicolon, tab or line break. The last three matter if a
+ * spreadsheet expects a separator other than the comma. Such a spreadsheet ignores the quotes around our cells, and
+ * might start a new cell after one of these characters.
  */
 const formulas = /(^|[;\t\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 

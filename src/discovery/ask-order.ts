@@ -20,8 +20,9 @@ export class AskOrder {
   #lastList: readonly Instance[] | undefined;
 
   constructor(random: Random, clock: Clock) {
-    // Use round robin, because it doesn't count calls in flight. Such a count needs exactly one `report` per pick. But
-    // `order` picks only the first instance, while callers report on whichever instances they contact.
+    // Use round robin, because it doesn't need to know how many calls are in flight. That number would be wrong here.
+    // Counting calls needs exactly one `report` for each pick. But `order` counts as a pick of the first instance only,
+    // and the caller may contact and report several instances.
     this.#balancer = new Balancer(new RoundRobinPicker(random), clock);
   }
 

@@ -77,8 +77,8 @@ export async function* findBatches(
  * Looks for proof that the unreadable bytes at position `bad` were once synced.
  *
  * Batches are written in groups, and each group is synced before the next is written. So a batch whose group begins
- * after `bad` proves that the unreadable bytes were synced. Returns the first such batch. If there is none, the bytes
- * might just be a torn write.
+ * after `bad` proves that the unreadable bytes were synced, and were damaged later. Returns the first such batch. If
+ * there is none, the bytes might just be a torn write: one that a crash interrupted.
  */
 export async function findLaterGroup(
   handle: FileHandle,

@@ -31,8 +31,9 @@ export interface TruncationPoint {
 }
 
 /**
- * Finds the byte position of the batch boundary at offset `end`. Returns undefined if no batch ends at `end`.
- * `segments` must contain at least one segment, and all batches up to `end`.
+ * Finds the segment and the byte position at which to truncate a log, so that it ends just before the offset `end`.
+ * Returns undefined if no batch ends at `end`. `segments` must contain at least one segment, and all batches up to
+ * `end`.
  */
 export async function findTruncationPoint(
   files: Files,

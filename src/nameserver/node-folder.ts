@@ -67,8 +67,8 @@ export class NodeFolder {
       await syncParents(files, path);
       const incarnation = await openIncarnation(files, logger, path);
       const folder = new NodeFolder(files, path, lock, incarnation, await readOverrides(files, logger, path));
-      // Rewrite the stored incarnation, so that the start fails if the folder isn't writable. A full disk doesn't fail
-      // the start.
+      // Write the stored incarnation again, to test that the folder is writable. If it isn't, startup fails. The
+      // exception is a full disk, which is ignored here.
       await folder.storeIncarnation(incarnation.newest).catch((error: unknown) => {
         if (!isTaskdError(error, ErrorCode.STORAGE_FULL)) throw error;
       });

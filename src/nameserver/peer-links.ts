@@ -8,9 +8,10 @@
  *   UP ──closed by the peer within 3 s──▶ WAITING, longer each time
  *
  * Name servers send each other a heartbeat every second. If a peer has been silent for 3 s, the network may have
- * failed. After such a failure, TCP may wait a long time before it retransmits, but a new connection works immediately.
- * So this process replaces its link to a silent peer. It also replaces a link if the peer reports that no frames are
- * arriving. If this process was paused for a long time, it replaces all its links.
+ * failed. When the network recovers, the old connection can stay silent for a long time, because TCP backs off its
+ * retransmissions. A new connection works immediately. So this process replaces its link to a silent peer. It also
+ * replaces a link if the peer reports that it receives no frames from this process. If this process was paused for a
+ * long time, it replaces all its links.
  *
  * If a link isn't up, its frames are dropped. If a peer reads so slowly that too many bytes are queued, its link is
  * closed. In both cases the peer catches up later. Name servers regularly exchange digests (summaries of their logs),
@@ -43,11 +44,14 @@ const lastedMs = 3_000;
 const dialMs = 2_000;
 /** A link is replaced if its peer has been silent for this long. */
 const silentMs = 3_000;
-/** If two ticks are further apart than this, this process was paused, and `silentMs` is counted from zero again. */
+/**
+ * A gap of more than `lateMs` between two ticks means that this process was paused. The silence timeout (`silentMs`) of
+ * each link then restarts.
+ */
 const lateMs = 1_000;
 /**
- * If this process was paused for longer than this, all links are replaced. A peer closes a connection after 9 s without
- * a frame. So after such a pause, a link may look open although the peer has closed it.
+ * All links are replaced after a pause of this process that lasted longer than `forgottenMs`. A peer closes a
+ * connection after 9 s without a frame. So after such a pause, a link may look open although the peer has closed it.
  */
 const forgottenMs = 8_000;
 /**
@@ -161,9 +165,9 @@ export class PeerLinks {
   }
 
   /**
-   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If `forMs` is at least
-   * `silentMs`, and the link has been up for at least `silentMs`, the link is broken and gets replaced. A link can
-   * break in this way when the peer restarts.
+   * Call this when a peer reports that it has heard nothing from this node for `forMs`. If both `forMs` and the link's
+   * uptime are at least `silentMs`, the link only looks open, and is replaced. This can happen when the peer has
+   * restarted.
    */
   unheard(nodeId: string, forMs: number, nowMs: number): void {
     if (forMs < silentMs) return;
@@ -205,7 +209,7 @@ export class PeerLinks {
     return this.#links.some((link) => link.nodeId === nodeId);
   }
 
-  /** Sends a frame to every peer whose link is up. Returns the number of these peers. */
+  /** Sends a frame to every peer whose link is up. Returns the number of peers to which it was sent. */
   sendAll(frame: taskd.PeerFrame.$Properties): number {
     let sent = 0;
     for (const link of this.#links) if (!link.isSelf && this.#send(link, frame)) sent++;

@@ -3,8 +3,9 @@ import { TimingWheel } from './timing-wheel.js';
 
 /**
  * Multiplexes any number of timeouts onto a single `Clock` timer, using the monotonic clock. The timeouts are kept in a
- * `TimingWheel`, and the `Clock` timer fires only for the wheel's non-empty slots. So even a timeout far in the future
- * causes at most four wake-ups before it is due.
+ * `TimingWheel`, and the `Clock` timer fires only for the wheel's non-empty slots. The wheel has five levels, and a
+ * timeout causes one wake-up each time it moves to a lower level. So even a timeout far in the future causes at most
+ * four wake-ups before it is due.
  *
  * No timeout fires early. Due callbacks run in order of their due times. Callbacks with the same due time run in the
  * order in which they were set. If a callback throws, the others still run.

@@ -28,7 +28,10 @@ const stopGraceMs = 10_000;
 /** Minimum time between two warnings that the user's retry rule has failed. */
 const ruleWarningMs = 10_000;
 
-/** User overrides: `codec` replaces JSON, and `retryRule` replaces the run's own retry delays. */
+/**
+ * The user's options for attempts. `codec` encodes and decodes payloads instead of JSON. `retryRule` can override the
+ * run's own retry delays.
+ */
 export interface AttemptRules {
   readonly codec?: PayloadCodec | undefined;
   readonly retryRule?: RetryRule | undefined;
@@ -84,7 +87,7 @@ export class AttemptRunner {
    */
   stop(attempt: Attempt, cause: StopCause, reason?: string): void {
     if (attempt.phase !== LeasePhase.RUNNING || attempt.stopCause !== undefined) return;
-    // Ignore the timeout if the processor has already returned, and only its result is still being stored.
+    // Ignore the timeout if the processor has already returned, and its result is being uploaded as an artifact.
     if (cause === 'timed-out' && this.artifacts.isStoring(attempt)) return;
     attempt.stop(cause, reason);
     if (attempt.timeout !== undefined) this.#timers.cancel(attempt.timeout);

@@ -67,7 +67,8 @@ function checkValues(writer: PayloadCodec, reader: PayloadCodec, values: readonl
 
 function checkDigests(codec: PayloadCodec): void {
   const hex = '0123456789abcdef'.repeat(4);
-  // Some codecs compress only large payloads. The padding makes such a codec compress this one, which hides the digest.
+  // Compression hides digests, but some codecs compress only large payloads. Pad the payload, so that this check also
+  // catches such codecs.
   const bytes = encodePayload({ file: `sha256:${hex}`, padding: hex.repeat(100) }, 'a digest', codec);
   if ([...digestsIn(bytes)].includes(hex)) return;
   throw new Error(

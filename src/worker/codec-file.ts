@@ -1,6 +1,6 @@
 /**
- * Loads the worker's payload codec in a processor's thread or process. Functions can't be sent to another thread or
- * process, so each one imports the codec from its file.
+ * Loads the worker's payload codec in a processor's thread or process. A codec consists of functions, which can't be
+ * sent to another thread or process. So each thread or process imports the codec from the codec's file.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isCodec, type PayloadCodec } from '../client/payload.js';

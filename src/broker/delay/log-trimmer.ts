@@ -2,8 +2,8 @@ import type { Logger } from '../../base/logger.js';
 import type { Partition } from '../partition.js';
 
 /**
- * Trims the log of a delay level from time to time. A trim frees only whole segments and costs a few syncs, so frequent
- * trims would be wasteful. The trimmer waits until all of these hold:
+ * Deletes old records from the log of a delay level, a partition in which delayed records wait. A trim frees only whole
+ * segments and costs a few syncs, so frequent trims would be wasteful. The trimmer waits until all of these hold:
  * - the log's size is at least `trimBytes`
  * - `trimBytes / 4` bytes have been appended since the last trim
  * - at least half of the log's records can be removed

@@ -18,8 +18,8 @@ export interface PlannerHost {
 
 /**
  * Rebalances a group when its members or topics change. A *plan* gives each partition a *target*, the member that
- * should own it. Plans are made at the end of an event-loop turn. While a plan is being written, further changes of the
- * group wait for the next plan. So a hundred members that join at the same time need only a few plans.
+ * should own it. Plans are made at the end of an event-loop turn. If the group changes while a plan is being written,
+ * one later plan covers all these changes. So a hundred members that join at the same time need only a few plans.
  */
 export class TargetPlanner {
   readonly #runtime: Runtime;

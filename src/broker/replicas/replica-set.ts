@@ -1,10 +1,12 @@
 /**
- * Manages all replicas of this broker, and sends and receives their messages in frames.
+ * Manages all replicas of this broker: its copies of the partitions. Also sends and receives their Raft messages. A
+ * *frame* carries the messages of many replicas to one other broker.
  *
- * The *leading broker* is the leader of `__cluster`. It answers clients only while it has a *lease*. The lease lasts
- * for `leaseMs` from the sending of a heartbeat that a majority has accepted. A follower that accepts a heartbeat
- * refuses to vote for another broker for longer than `leaseMs`, so no new leader is elected during the lease. As a
- * result, a broker that was paused or cut off never reports an outdated end of a log.
+ * The *leading broker* is the leader of `__cluster`. It answers clients only while it has a *lease*. When a majority
+ * has accepted one of its heartbeats, the lease lasts until `leaseMs` after that heartbeat was sent. After a follower
+ * accepts a heartbeat, it ignores vote requests for a period that is longer than `leaseMs`. So no new leader can be
+ * elected during the lease. As a result, a former leader that was paused or cut off never gives clients an outdated log
+ * end offset.
  */
 import type { Logger } from '../../base/logger.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
@@ -32,11 +34,17 @@ const { ReplicaKind: Kind } = taskd;
 const leaseMs = 400;
 /** If a tick is late by more than this, assume that the process was paused. */
 const lateMs = 200;
-/** How often the broker looks for its own problems. */
+/** Number of ticks between two checks for reasons why this broker should not lead (see `ReplicaSet.problem`). */
 const checkTicks = 10;
-/** How often the logs are maintained. At the same interval, a follower asks the leader about deleted topics. */
+/**
+ * Number of ticks between two rounds of log maintenance. In each round, a follower also asks the leader which of the
+ * follower's topics were deleted.
+ */
 const maintainTicks = 200;
-/** A broker with a problem campaigns only after this long without a leader, so that a healthy one wins if it can. */
+/**
+ * A broker with a problem starts an election only after the cluster has had no leader for this long. This gives healthy
+ * brokers the first chance to be elected.
+ */
 const problemWaitMs = 2_000;
 /** Maximum disk reads per tick for followers that are catching up. Each reads 1 MiB, so the total is 80 MiB/s. */
 const readsPerTick = 4;
@@ -51,7 +59,7 @@ const clockErrorMsMax = 30_000;
 export interface ReplicaSetEvents {
   /** Called when the leading broker has changed, or when this broker has committed the first record of its term. */
   leaderChanged(): void;
-  /** This broker is about to stop leading a partition that it is serving. */
+  /** Called when this broker is about to lose the leadership of a partition that it is serving to clients. */
   lost(): void;
   /** Called after each check for problems, about twice a second. */
   checked(): void;
@@ -70,7 +78,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   peersUp: readonly number[] = [];
   /** Why this broker should not lead, or empty. */
   problem = '';
-  /** True if each replica has all committed records. */
+  /** True if none of this broker's replicas was damaged or catching up at the last check. */
   isComplete = false;
   /** True while the broker is stopping. */
   isLeaving = false;
@@ -84,7 +92,10 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   readonly #removed = new Map<number, Promise<void>>();
   readonly #awake = new Set<Replica>();
   readonly #changed = new Set<Replica>();
-  /** The replicas that `#check` must examine. A replica is added when it wakes, and removed once it has no problem. */
+  /**
+   * The replicas that `#check` must examine. A replica is added when it has new work (see `wake`). It is removed once
+   * it has no problem and its log is synced.
+   */
   readonly #unchecked = new Set<Replica>();
   #wakes = 0;
   #control!: Replica;
@@ -141,7 +152,10 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.#wakes + log.logEnd + log.keeper.state.term;
   }
 
-  /** The number of replicas that get ticks. The replica of `__cluster` always gets them. */
+  /**
+   * Number of *awake* replicas: those whose `tick` is called. An idle replica sleeps until it has new work. The replica
+   * of `__cluster` is always awake.
+   */
   get awakeCount(): number {
     return this.#awake.size;
   }
@@ -165,7 +179,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#ledMs = this.clock.monotonicMs();
     this.#check();
     this.#planTick();
-    // The only voter (the founder of a cluster) campaigns immediately, because there can be no other leader.
+    // If this broker is the only voter, as when it founds a cluster, start an election immediately. There can be no
+    // other leader.
     const voters = this.#control.raft?.log.membership.voters;
     if (voters?.length === 1 && voters[0] === this.members.self) this.#control.wake(true);
   }
@@ -258,7 +273,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {
     // Ignore vote requests for `leaseMs` after startup. Before its restart, this broker may have followed a leader
-    // whose lease is still valid. Don't ignore a request with `flag` set: it means that the leader is handing over.
+    // whose lease is still valid. The exception is a request with `flag` set, which means that the leader itself is
+    // transferring the leadership to the sender.
     const isVote = fields.kind === Kind.REPLICA_VOTE || fields.kind === Kind.REPLICA_PRE_VOTE;
     if (isVote && !fields.flag && this.clock.monotonicMs() - this.#startedMs < leaseMs) return;
     this.#control.receive(link.id, fields, payload);
@@ -317,8 +333,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.leader = leader;
     this.#isEstablished = isEstablished;
     if (isNew && leader !== undefined) {
-      // Send the messages of `__cluster` first. The followers must know the new leader before they get its vote
-      // requests for the other partitions.
+      // Send the messages of `__cluster` first. A new leading broker next asks for votes in all other partitions. The
+      // followers must already know that it leads `__cluster` when these requests arrive.
       this.#control.pump();
       for (const replica of this.#replicas.values()) replica.wake(leader === this.members.self);
     }

@@ -3,8 +3,8 @@
  *
  * A callback's URL contains the id of one attempt, and a signature: an HMAC-SHA-256 of that id and the app's name. The
  * worker needs only the signing key to verify a URL, and stores nothing else. It therefore accepts the same URLs after
- * a restart, and so does any other worker of the app with that key. The shard's log determines whether the attempt has
- * already ended.
+ * a restart, and so does any other worker of the app with that key. Whether the attempt has already ended is recorded
+ * in the shard's log, so the worker needn't remember that either.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { closeSync, existsSync, fsyncSync, linkSync, openSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ const keyLengthMin = 32;
 const connectionsMax = 512;
 /** How long a stopping worker waits for callbacks in progress. */
 const closeMsMax = 5_000;
-/** Not anchored at the start, because a proxy may add a path prefix. */
+/** Matches the path of a callback URL. It is not anchored at the start, because a proxy might add a prefix. */
 const callbackPath = /\/callback\/(\d{1,15}(?:\.\d{1,15}){4})\.([\w-]{43})$/;
 
 const schema = z.strictObject({

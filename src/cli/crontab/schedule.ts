@@ -34,9 +34,9 @@ export interface Translation {
 }
 
 /**
- * Translates five time fields, or a macro such as `@daily`. cronie (a cron implementation) picks a random value for
- * `a~b`; here that value is derived from `seed`. Throws a Refusal if the schedule is invalid, never fires, or is
- * `@reboot`.
+ * Translates five time fields, or a macro such as `@daily`. In cronie (a cron implementation), `a~b` means a random
+ * value from a to b. This function picks a fixed value in that range, derived from `seed`. Throws a Refusal if the
+ * schedule is invalid, never fires, or is `@reboot`.
  */
 export function translateSchedule(schedule: string, seed: string): Translation {
   if (macros.includes(schedule)) return { cron: schedule, differences: [] };
@@ -46,8 +46,9 @@ export function translateSchedule(schedule: string, seed: string): Translation {
   if (schedule.startsWith('@')) throw new WrongLine(`cron has no ${schedule}`, `write one of ${macros.join(' ')}`);
   const differences: Finding[] = [];
   const texts = schedule.split(' ').map((text, at) => translateField(fields[at]!, text, seed, differences));
-  // If neither the day of the month nor the weekday starts with `*`, cron fires when either one matches. If one of them
-  // matches nothing, only the other applies. Replacing the empty field with `*` has the same effect.
+  // If neither the day of the month (`texts[2]`) nor the weekday (`texts[4]`) starts with `*`, cron fires when either
+  // one matches. So if one of the two matches nothing, the other alone decides. taskd's syntax has no empty field, so
+  // write `*` instead. This also lets the other field decide alone.
   if (texts[2] === '' && /^\w/.test(texts[4]!)) texts[2] = '*';
   if (texts[4] === '' && /^\w/.test(texts[2]!)) texts[4] = '*';
   if (!texts.includes('')) return { cron: texts.join(' '), differences };
@@ -93,7 +94,8 @@ function numberOf({ name, min, max, names }: Field, word: string): number {
   const named = names.indexOf(word.toLowerCase());
   const value = named >= 0 ? min + named : /^\d+$/.test(word) ? Number(word) : Number.NaN;
   if (value >= min && value <= max) return value;
-  // Don't quote a long word. If a time field is missing, the word is part of the command, and may be secret.
+  // Leave a long word out of the message. If the line lacks a time field, this word is the start of the command, and
+  // could contain a secret.
   const shown = word.length <= 9 ? ` "${word}"` : '';
   const values = `${min} to ${max}${names.length > 0 ? ` or ${names[0]} to ${names.at(-1)}` : ''}`;
   throw new WrongLine(
@@ -112,7 +114,7 @@ function pick(field: Field, first: string, last: string, seed: string): number {
 
 /**
  * True if taskd and Debian's cron treat the expression `cron` differently when the clocks of `zone` change. Both have
- * special rules for fixed times of day, but define them differently:
+ * special rules for schedules with fixed times of day, but they disagree on which schedules those are:
  * - Debian's cron: neither the minute nor the hour begins with `*`.
  * - taskd: the minute and the hour are plain lists of numbers.
  */

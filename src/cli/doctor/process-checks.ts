@@ -6,7 +6,10 @@ import { type Check, count, counted, fix, note, ok, type Remedy, type Result, sy
 import type { Cgroup, CpuCgroup, Load, MemoryCgroup, PidsCgroup } from './readings.js';
 
 const MIB = 2 ** 20;
-/** Descriptors for everything except incoming connections: segment files, and connections to other servers. */
+/**
+ * Number of file descriptors that taskd needs besides those for incoming connections. They are for segment files, and
+ * for connections to other servers.
+ */
 const otherFiles = 4_000;
 /**
  * The kernel keeps an upper bound for the clock's error. If no time service corrects the clock, the bound grows until
@@ -14,8 +17,9 @@ const otherFiles = 4_000;
  */
 const unsynchronisedMs = 16_000;
 /**
- * Number of tasks (threads and processes) that must remain free below a cgroup's limit. Without --pid, the doctor's own
- * threads count as in use. They approximate the threads that taskd will need, so this margin doesn't include those.
+ * Number of tasks (threads and processes) that must remain free below a cgroup's limit. This margin needn't cover
+ * taskd's own threads. With --pid, they already count as in use. Without --pid, the doctor's threads count as in use
+ * instead, and there are about as many of them.
  */
 const spareTasks = 32;
 
@@ -35,7 +39,8 @@ const openFiles: Check = {
     const isEnough = (limit: number): boolean => limit >= needed && (open ?? 0) <= 0.8 * limit;
     if (isEnough(soft)) return ok(found);
     const ample = Math.max(65_536, 2 * soft);
-    // If the hard limit is high enough, stay within it. Raising it needs a capability that containers usually lack.
+    // If the hard limit is high enough, recommend a soft limit that doesn't exceed it. Raising the hard limit needs a
+    // capability that containers usually lack.
     const wanted = isEnough(hard) ? Math.min(ample, hard) : ample;
     // Don't lower the hard limit: only root could raise it again.
     const newHard = Number.isFinite(hard) ? Math.max(hard, wanted) : 'unlimited';
@@ -91,8 +96,8 @@ const clock: Check = {
 };
 
 /**
- * Checks each of `levels`, and combines the results that have the worst status. `levels` are the cgroups that limit the
- * process: its own cgroup and that cgroup's ancestors, if they have a limit.
+ * Checks each cgroup in `levels`. Finds the worst status among the results, and merges all results with that status
+ * into one. `levels` are taken from the process's own cgroup and its ancestors, but include only cgroups with a limit.
  */
 function checkLevels<T extends Cgroup>(levels: readonly T[] | undefined, check: (level: T) => Result): Result {
   if (levels === undefined) return unavailable();
@@ -170,8 +175,8 @@ function checkCpu(level: CpuCgroup, { sampleMs }: Load): Result {
   );
   if (cores < 1) return fix(`${found}; taskd needs at least 1`, remedy);
   if (periods === undefined || throttled === undefined) return ok(found);
-  // Require at least 3 throttled periods. The kernel counts only periods in which the cgroup ran, so one short burst in
-  // an idle cgroup would be a large share.
+  // Require at least 3 throttled periods. The kernel counts only periods in which the cgroup ran, and a mostly idle
+  // cgroup has few of those. Without this minimum, one short burst could exceed the 10 % threshold.
   if (throttled.recent >= 3 && throttled.recent > 0.1 * periods.recent) {
     const share = `${count(throttled.recent)} of ${counted(periods.recent, 'period')}`;
     return fix(`${found}; throttled in ${share} in ${duration(sampleMs)}`, remedy);

@@ -144,7 +144,7 @@ const parseNumber = (text: string): unknown => (isSafeNumber(text) ? Number(text
 
 /**
  * Preserves the original text of numbers in the body's `arguments`, `items` and `result`. Otherwise 10.0 would become
- * 10, which has a different type in most other languages.
+ * 10, and a program in most other languages would read it as an integer instead of a float.
  */
 function keepPayloadNumbers(body: unknown, text: string): void {
   if (typeof body !== 'object' || body === null) return;
@@ -154,8 +154,9 @@ function keepPayloadNumbers(body: unknown, text: string): void {
 }
 
 /**
- * If a body exceeds `bodyBytesMax`, the server still reads and discards it, up to this size, before it responds. Some
- * clients, such as Java's, don't read the response until they have sent the whole body.
+ * If a body exceeds `bodyBytesMax`, the server still reads and discards it, up to this size, before it responds with an
+ * error. Some HTTP clients, such as Java's, don't read the response until they have sent the whole body. They would
+ * miss the error if the server stopped reading earlier.
  */
 const discardedBytesMax = 64 * 1024 * 1024;
 

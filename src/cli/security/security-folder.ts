@@ -27,7 +27,10 @@ export class SecurityFolder {
   readonly #parent: string;
   readonly #path: string;
 
-  /** `name` is the subfolder's name. For the folder given by `--keys`, pass that folder's parent and its name. */
+  /**
+   * `name` is the subfolder's name. The folder given by `--keys` can be anywhere: for `--keys /a/b`, pass `/a` as
+   * `dataFolder` and `b` as `name`.
+   */
   constructor(dataFolder: string, name = 'security') {
     this.#parent = dataFolder;
     this.#path = join(dataFolder, name);
@@ -78,8 +81,8 @@ export class SecurityFolder {
   }
 
   /**
-   * Removes the file if it exists. ENOTDIR means that the data folder's path is invalid. That error is ignored here,
-   * because a later startup step reports it.
+   * Removes the file if it exists. Ignores the error ENOTDIR, which means that the data folder's path is invalid. A
+   * later startup step reports that problem.
    */
   async remove(name: SecretName): Promise<void> {
     try {

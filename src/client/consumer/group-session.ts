@@ -2,8 +2,9 @@
  * Maintains a member's session with the coordinator of its group: opens the stream, sends heartbeats, and rejoins after
  * interruptions. `member-core.ts` makes the decisions.
  *
- * The core's effects are performed in the order in which the core returns them, and a heartbeat always comes last. So
- * the consumer is asked to stop work on a lost partition before a heartbeat reports that the member no longer holds it.
+ * The core's effects are performed in the order in which the core returns them, and a heartbeat always comes last. This
+ * order matters when the member loses a partition: first the consumer is asked to stop working on it, and only then
+ * does a heartbeat report that the member no longer holds it.
  */
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
 import { isUnverifiedServer } from '../../base/unverified.js';
@@ -31,7 +32,10 @@ export interface MemberOptions {
   readonly credentials: Credentials | undefined;
   /** If true, another thread sends the heartbeats while this event loop is blocked. */
   readonly beatsWhileBlocked: boolean;
-  /** If true, other members get the partitions as soon as the connection closes. */
+  /**
+   * If true, the coordinator removes this member as soon as its connection closes, so that other members get its
+   * partitions at once. `#closed` in broker/groups/coordinator.ts lists the exceptions.
+   */
   readonly leavesOnClose?: boolean;
   /**
    * Returns the load of each partition that this member holds. Heartbeats carry it to the `least-dispatched` assignor.
@@ -62,8 +66,8 @@ const backoffMaxMs = 2_000;
 const reportMs = 500;
 const leaveMs = 3_000;
 /**
- * The event loop counts as blocked after this time (two heartbeat intervals), or after 40 % of the session timeout if
- * that is shorter.
+ * The event loop counts as blocked if it hasn't run for this long (two heartbeat intervals). If 40 % of the session
+ * timeout is shorter, that time is used instead.
  */
 const stallMs = 2_000;
 /**
@@ -287,8 +291,8 @@ export class GroupSession<W> {
 
   #isFinal(error: TaskdError): boolean {
     // If this member has joined before, keep retrying when the server's certificate can't be verified. The earlier join
-    // shows that the client is configured correctly. The cause must be the server or a wrong clock, and might be
-    // temporary.
+    // shows that the client is configured correctly. So verification must be failing because of the server or a wrong
+    // clock, and both can be temporary.
     if (this.#hasJoined && isUnverifiedServer(error)) return false;
     return finalCodes.includes(error.code) && error.retry === Retry.NEVER;
   }

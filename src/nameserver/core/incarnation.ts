@@ -3,7 +3,7 @@ import type { Random } from '../../runtime/random.js';
 /** How long a starting node (a name server) waits for its peers to report which incarnations it has used before. */
 export const askMs = 500;
 export const askAgainMs = 100;
-/** The highest valid incarnation. Real ones are close to the wall clock in milliseconds, which is far lower. */
+/** The highest valid incarnation. In practice, incarnations are far lower: about the milliseconds since 1970. */
 export const incarnationMax: number = 2 ** 48;
 /**
  * If a peer reports an incarnation above this limit, the report is ignored. The limit is well below `incarnationMax`,
@@ -16,8 +16,8 @@ export const hearsayMax: number = 2 ** 47;
  */
 const riseMax = 1_024;
 /**
- * Maximum number of times within `raiseWindowMs` that this node raises its incarnation because a peer reported a higher
- * one. If that happens more often, this node concludes that another process is using its id.
+ * When a peer reports a higher incarnation of this node, this node raises its own. It does so at most this many times
+ * within `raiseWindowMs`. After that, it concludes that another process is using its id.
  */
 const raisesMax = 8;
 const raiseWindowMs = 60_000;
@@ -25,7 +25,8 @@ const raiseWindowMs = 60_000;
 /**
  * This node's incarnation: a number that increases with each start. It is above the stored incarnation, above the
  * highest one that a peer knows, and above the wall clock in milliseconds (rules `incAsk`, `wallInc`). A new
- * incarnation is used only once it is on disk, which the caller reports by calling `stored()`.
+ * incarnation is not used until the caller calls `stored()`. The caller does so when the incarnation is on disk, or
+ * when the disk is too full to store it.
  *
  *   ASKING ──all peers answered, or 500 ms──▶ STORING ──stored──▶ CURRENT
  *                                                ▲───a peer knows a higher one───┘

@@ -21,7 +21,7 @@ export interface LogEntry {
   readonly atMs: number;
 }
 
-/** Records that an instance has ended. Hides every claim of the instance whose version is at most `version`. */
+/** A marker that an instance has ended. It hides those claims of the instance that have `version` or a lower one. */
 export interface Tombstone {
   readonly version: InstanceVersion;
   /** When this node received the tombstone, in live time. */
@@ -30,16 +30,20 @@ export interface Tombstone {
   readonly origin: OwnerPosition | undefined;
   /**
    * The log that contains the tombstone. Undefined if this node doesn't know that log, or if the log's owner has since
-   * started a new incarnation. The node then keeps the tombstone outside any log, as a *kept* tombstone.
+   * started a new incarnation. In both cases, this node stores the tombstone outside any log, and calls it a *kept*
+   * tombstone.
    */
   log: OwnerLog | undefined;
-  /** True once the tombstone has hidden the instance on this node (rule `waitOnce`). */
+  /**
+   * True once the tombstone has hidden the instance on this node. From then on, a late claim with `version` or a lower
+   * one can't make the instance visible again, even briefly (rule `waitOnce`).
+   */
   hasHidden: boolean;
 }
 
 /**
- * A claim that is no longer in any log. The instance is still shown for a while, as suspect, because its client is
- * probably moving to another node.
+ * A claim that is no longer in any log. Clients still see the instance for a while, with the health `suspect`. The
+ * process that registered it is probably about to register it again at another name server.
  */
 export interface Ghost {
   readonly claim: InstanceClaim;
@@ -147,7 +151,7 @@ export class KnownInstance implements InstanceKey {
     return compareVersions(ghost, version) > 0 ? ghost : version;
   }
 
-  /** The highest version of a claim or tombstone. */
+  /** The highest version among the instance's claims, its ghost and its tombstone. */
   highestVersion(): InstanceVersion | undefined {
     const claimed = this.claimedVersion();
     const ended = this.tombstone?.version;

@@ -172,7 +172,7 @@ export class SimFiles implements Files, ResourceHolder {
     return this.#random.below(2) === 0;
   }
 
-  /** Returns the first bytes of an interrupted write, up to a random length. */
+  /** Simulates an interrupted write: returns a prefix of `chunks` with a random number of bytes. */
   cutShort(chunks: readonly Uint8Array[]): Uint8Array[] {
     let left = this.#random.below(chunks.reduce((sum, chunk) => sum + chunk.length, 1));
     const kept: Uint8Array[] = [];

@@ -8,8 +8,8 @@ import type { RunTable } from './run-table.js';
  */
 export const idempotencyKeysMax = 2_000_000;
 /**
- * `Duplicates` remembers at least this many of the latest duplicate records, so that a client that wrote one can look
- * up the original run.
+ * Minimum number of recent duplicates that `Duplicates` remembers. A client whose request was a duplicate uses them to
+ * look up the original run.
  */
 const duplicatesMin = 200_000;
 /** Number of keys in one message of a checkpoint. */
@@ -18,8 +18,9 @@ const savedKeysMax = 8_192;
 interface Holder {
   readonly run: number;
   /**
-   * The run holds the key at least until this append time. It is the append time of the run's submit plus the *key's
-   * period*, `RunSubmit.idempotency_ms`. 0 if that period is 0.
+   * The run holds the key at least until this time, which is compared with the append times of records. It is the
+   * append time of the run's RunSubmit plus the key's *period* (`RunSubmit.idempotency_ms`). If the period is 0, this
+   * field is 0 too.
    */
   readonly untilMs: number;
 }
@@ -94,7 +95,8 @@ export class IdempotencyKeys {
 
 /**
  * Maps the offset of each recent duplicate record to the id of the original run. A *duplicate* is a request that
- * created no run, because an existing run has the same idempotency key or is a backfill of the same fire.
+ * created no run, because an equivalent run exists. Either that run has the same idempotency key, or both are backfills
+ * for the same fire of a job.
  */
 export class Duplicates {
   #newer = new Map<number, number>();

@@ -2,16 +2,16 @@
  * The in-memory state of a shard's owner: pending decisions, and worker sessions with their leases and credit (how many
  * leases a worker may hold). This state is dropped when this process loses the shard or acquires it again.
  *
- * When the shard gets a new owner, the old owner may not know it yet. The following rules keep the two from executing
- * the same run concurrently. test/scheduler/core/simulation.test.ts tests each rule.
+ * When the shard gets a new owner, the old owner may not know it yet. The following rules ensure that a run never
+ * executes under both owners at the same time. test/scheduler/core/simulation.test.ts tests each rule.
  * - A worker's ping is answered only after a check of the log has shown that no other process has acquired the shard.
  *   The check must have begun after the ping arrived.
  * - A lease expires 10 s after the last answered ping of any session that held it. After this process has acquired the
  *   shard, or was paused, no lease expires for 10 s. Once a lease has expired, the pings of its session are no longer
  *   answered.
  * - When a worker connects, it sends a claim: the list of leases that it wants to keep. The claim is handled only after
- *   the worker's last acknowledged report has been replayed. If the claim omits one of the worker's leases, the run is
- *   dispatched again, with the same token. A restarted worker can't keep the leases of its previous process.
+ *   the worker's last acknowledged report has been replayed. If the worker has a lease that its claim omits, the run is
+ *   sent to it again, with the same token. A restarted worker can't keep its previous process's leases.
  * - A worker can hand back an unstarted run only on its newest session, and only while no report on the run is pending.
  * - All sessions end when the shard gets a new owner, or when the same owner acquires it again.
  */
@@ -35,9 +35,9 @@ import { WorkerHeartbeats } from './worker-heartbeats.js';
 
 const { RunState } = taskd;
 
-/** How long a claim waits for replay to reach `Claim.acknowledgedOffset`. If the offset exists, this is enough. */
+/** Maximum time that a claim waits for replay to reach `Claim.acknowledgedOffset`. Replay normally needs far less. */
 const behindMsMax = 5_000;
-/** The queue of pings that wait for a check of the log holds about this many times the number of sessions. */
+/** Limits `#pings` to an average of about this many pings per session. Beyond that, the oldest ping is dropped. */
 const pingsMax = 16;
 /** The time that workers need to reconnect after a takeover or an outage. */
 const reconnectMs = 3_000;
@@ -75,7 +75,7 @@ export class Owner implements Observer {
   #pings: WaitingPing[] = [];
   #claims: WaitingClaim[] = [];
   readonly #watchedProposals: Set<number> = new Set<number>();
-  /** The session whose lease was ended by the record being replayed, if any. */
+  /** If the record that is being replayed has ended a lease, this is the session that held the lease. */
   lastHolder: Session | undefined;
 
   constructor(state: ShardState, effects: EffectQueue, pickers: PickerSource) {
@@ -114,7 +114,7 @@ export class Owner implements Observer {
 
   #resume(monoMs: number): void {
     this.activeSinceMs = monoMs;
-    // Give workers time to reconnect, unless this is the shard's first owner and no worker has connected yet.
+    // Give workers time to reconnect. Skip that for a new shard: it has had no earlier owner and no worker.
     this.router.settledMs =
       this.#state.ownership.generation === 1 && this.sessions.version === 0 ? 0 : monoMs + reconnectMs;
   }
@@ -257,7 +257,7 @@ export class Owner implements Observer {
     this.#claims.push({ session, claim, arrivedMs });
   }
 
-  /** A check of the log, begun at `beganMs`, shows that we still own the shard. Answers earlier pings and claims. */
+  /** Call this when a log check begun at `beganMs` confirms our ownership. Answers older pings and claims. */
   logChecked(beganMs: number, nowMs: number): void {
     if (this.#pings.length > 0) {
       const later: WaitingPing[] = [];
@@ -339,15 +339,15 @@ export class Owner implements Observer {
   }
 
   /**
-   * A worker reports the end of an attempt. Returns true if the report must be written to the log. Also frees the
-   * attempt's credit, without waiting for the write. A report that can't change anything any more is only acknowledged.
+   * Handles a worker's report of an ended attempt. Returns true if the caller must write it to the log. The attempt's
+   * credit is freed before that write. A report that comes too late to have an effect is acknowledged, but not written.
    */
   takeReport(session: Session, report: Report): boolean {
     const { runs } = this.#state;
     const token = report.token ?? -1;
     const row = runs.find(report.run ?? 0);
     if (!this.#isInApp(row, session)) return false;
-    // The lease hasn't been replayed here yet, and might come from another owner. Write the report: replay checks it.
+    // We haven't replayed this lease yet; another owner might have granted it. Write the report, and let replay decide.
     if (token >= this.#state.nextOffset) return true;
     const isCurrent = row !== 0 && runs.lease.get(row) === token;
     if (isCurrent && runs.isLeased(row) && !this.#state.detached.has(row)) {
@@ -425,7 +425,7 @@ export class Owner implements Observer {
     return run;
   }
 
-  /** Ends the leases that a blocked worker hasn't started. Does nothing until all its start announcements arrive. */
+  /** Takes back a blocked worker's unstarted leases. Does nothing while a start announcement is still in transit. */
   #returnUnstarted(session: Session, { starts, unstarted }: Stall): void {
     const { runs } = this.#state;
     if (session.startsTotal < starts) return;
@@ -444,7 +444,7 @@ export class Owner implements Observer {
   /** Moves the lease to this session. The move never shortens the lease. */
   #assign(row: number, session: Session): void {
     const { runs, workers } = this.#state;
-    // The worker is now allowed to start the run, so cancel any planned LeaseReturned.
+    // From now on the worker could start the run, so its lease must not be returned. Cancel any queued LeaseReturned.
     if (this.toReturn.size > 0) this.toReturn.delete(runs.id.get(row));
     const holder = runs.holder.get(row);
     if (holder === session.index) return;

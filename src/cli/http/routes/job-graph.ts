@@ -31,8 +31,8 @@ async function loadNode(client: ControlClient, { app, job }: Reference): Promise
 }
 
 /**
- * Collects `job` and the jobs that are connected to it through `after`, nearest first. Without `job`, does this for
- * each job of the app that has `after`. Stops at `jobsMax` jobs.
+ * Collects `job` and the jobs that are connected to it through `after`, nearest first. If `job` is undefined, starts
+ * from every job of the app that has an `after` setting. Stops at `jobsMax` jobs.
  */
 async function graphOf(client: ControlClient, app: string, job: string | undefined): Promise<object> {
   const own = new Map((await client.jobs.list(app)).map(nodeOf).map((each) => [keyOf(each), each]));
