@@ -6,8 +6,9 @@
  * 3. Send the batches until the broker has stored them.
  *
  * After a restart, the agent begins with step 3. The broker detects duplicate batches by their producer id and sequence
- * numbers. Each process takes a new producer id for new batches. So even if the agent starts from an old copy of its
- * state folder, new lines are never mistaken for duplicates.
+ * numbers. The saved batches keep their producer id, but each agent process gets a new id for its new batches. This
+ * matters if the agent starts from an old copy of its state folder. With the old id, it would reuse sequence numbers,
+ * and the broker would mistake new lines for duplicates.
  *
  * While a step waits for the broker or the disk, the agent keeps scanning for new files, so that it opens them before
  * log rotation deletes them.
@@ -146,7 +147,7 @@ export class Agent {
 
   async #save(batches: readonly OutgoingBatch[]): Promise<void> {
     const { changes } = this.#follower.sources;
-    // Copy the sources, because scans change them during the save.
+    // Copy the state of each changed file (its *source*), because scans keep modifying that state during the save.
     const saved = new Map([...changes].map(([number, source]) => [number, source && { ...source }]));
     changes.clear();
     await this.#persistently(() => this.#state.save(this.#beginning, saved, batches));
@@ -228,7 +229,7 @@ export class Agent {
     }
   }
 
-  /** Scans for files until `work` settles. Throws `Stopped` once `stopMs` has passed since `stop`. */
+  /** Scans for files until `work` settles. Throws `Stopped` if `stop()` was called more than `stopMs` ago. */
   async #scanningUntil<T>(work: Promise<T>): Promise<T> {
     const { clock } = this.#runtime;
     let isOver = false;

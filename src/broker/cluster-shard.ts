@@ -38,15 +38,17 @@ const ClusterRecord = {
   TOPIC_DELETED: 4,
   SNAPSHOT: 5,
 } as const;
-/** Approximate size of a record in the log, without its value. Each record has its own batch. */
+/**
+ * Approximate size of a record in the log, without its value. Includes a batch header: each record has its own batch.
+ */
 const recordOverheadBytes = 100;
 
 export const topicPartitionsMax = 1_024;
 assert(isPartition(topicPartitionsMax), 'topicPartitionsMax is within the range of partition keys');
 /**
  * Limit on the partitions of all topics together. Topics whose names begin with `__` don't count. Each partition keeps
- * a file open while the broker runs. With too many partitions, the broker would have no file descriptors for
- * connections and new segments, even after a restart.
+ * a file open while the broker runs. With too many partitions, the broker would have no file descriptors left for
+ * connections and new segments. A restart wouldn't help, because it opens all partitions again.
  */
 export const clusterPartitionsMax = 4_096;
 /** Limit on the number of topics. Topics whose names begin with `__` don't count. */
@@ -169,7 +171,10 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     return verdict;
   }
 
-  /** Returns a snapshot record with the whole state. Replay ignores it if any other record is appended before it. */
+  /**
+   * Returns a snapshot record with the whole state. The snapshot must directly follow the last replayed record in the
+   * log. If another record is appended between the two, the snapshot is outdated, and replay ignores it.
+   */
   snapshot(): NewRecord {
     const value = taskd.ClusterSnapshot.encode({
       after: this.#last ?? 0,

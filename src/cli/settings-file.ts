@@ -11,7 +11,7 @@ const secretBytesMax = 64 * 1024;
 
 /**
  * Parses `text`, the YAML content of the file `path`, and validates it with `schema`. Throws an `InvalidArgumentError`
- * for the first mistake. `page` is the documentation page that the error for an unknown setting refers to.
+ * for the first mistake. If a setting is unknown, the error refers the user to the documentation page `page`.
  */
 export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodType<T>, page: string): T {
   const lines = new LineCounter();
@@ -38,8 +38,9 @@ export function parseSettingsFile<T>(text: string, path: string, schema: z.ZodTy
 }
 
 /**
- * Keeps the value in the YAML `line` out of an error message, because the value may be a secret. If the message `why`
- * contains part of the value, returns a generic hint. Otherwise returns the message unchanged.
+ * Prevents the error message `why` from revealing a secret. `line` is the YAML line with the error, and its value could
+ * be a secret. If the message contains part of that value, returns a generic hint. Otherwise returns the message
+ * unchanged.
  */
 function withoutValue(why: string, line: string): string {
   const value = line.slice(line.indexOf(':') + 1);

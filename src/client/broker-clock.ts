@@ -26,8 +26,9 @@ const aheadMsMax = 2 * 3_600_000;
 const freshMs = 500;
 
 /**
- * Estimates the brokers' clock from their responses. Brokers evaluate the start times of consumers and the due times of
- * delayed records against their own clock, so the client uses this estimate when the local clock disagrees.
+ * Estimates the brokers' clock from their responses. A client sends timestamps to brokers: when a delayed record is
+ * due, or from which time a consumer wants to read. Brokers interpret these timestamps by their own clock. So if the
+ * local clock disagrees, the client computes them from this estimate.
  */
 export class BrokerClock {
   readonly #clock: Clock;
@@ -54,7 +55,8 @@ export class BrokerClock {
     const isSame =
       known !== undefined &&
       Math.abs(known.brokerMs + monoMs - known.monoMs - brokerMs) <= errorMs + known.errorMs + agreeMs;
-    // Keep the sample with the shorter round trip, which is more accurate, unless the broker's clock has jumped.
+    // If both samples agree, keep the one with the shorter round trip, because it is more accurate. If they disagree,
+    // the broker's clock has jumped, so use the new sample.
     if (isSame && known.errorMs <= errorMs)
       this.#sample = { ...known, brokerMs: known.brokerMs + monoMs - known.monoMs, monoMs };
     else this.#sample = { brokerMs, monoMs, errorMs };
@@ -81,8 +83,9 @@ export class BrokerClock {
   /**
    * Returns the timestamp to which a record's delay is added. Normally this is `moment` in broker time.
    *
-   * If the brokers' clock is more than `aheadMsMax` ahead, returns local time instead. This protects against a broker
-   * clock that is years ahead and is later corrected: a due time based on that clock would then be years away.
+   * If the brokers' clock is more than `aheadMsMax` ahead, returns local time instead. This protects against a broker's
+   * clock that is, say, years ahead. If a due time were based on that clock, and the clock were then corrected, the
+   * record would wait for years.
    */
   delayFrom(moment: Moment): number {
     const atMs = this.at(moment);

@@ -69,8 +69,8 @@ export class ReadHandles {
   }
 
   /**
-   * Closes the segment's file, if it is open. In that case, also frees the segment's in-memory index if there is a copy
-   * on disk. Call this only for a segment that has no references.
+   * Closes the segment's file, and frees the segment's in-memory index if that index is also on disk. Does nothing if
+   * the file isn't open. Call this only for a segment that has no references.
    */
   drop(segment: Segment): void {
     const entry = this.#handles.get(segment);

@@ -15,9 +15,10 @@
  * soon as its snapshot is completely on disk. Until then, the other file holds the newest valid generation and is not
  * changed.
  *
- * When taskd starts, the newest generation might be only in the page cache. So taskd first writes that generation again
- * to the same place and syncs it. Only then does it write and sync a new generation in the other file. Without the
- * rewrite, the other file might hold the only generation that is really on disk, and taskd would overwrite it.
+ * At each start, taskd writes a new generation over the older file. But the previous process might have died before it
+ * synced the newest generation. That generation is then only in the page cache, and the older file holds the only
+ * generation that is really on disk. So taskd first writes the newest generation again to the same place, and syncs it.
+ * Only then does it overwrite the older file.
  */
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import type { Clock } from '../runtime/clock.js';
@@ -41,7 +42,7 @@ export const journalNames: readonly string[] = ['state.0', 'state.1'];
  * blocks. That doesn't help on btrfs and ZFS, which need new blocks for every write.
  */
 const generationBytesMin = 256 * 1024;
-/** A larger file is not a state journal. */
+/** Maximum size of a journal file. A larger file can't be a real journal, and is rejected. */
 const fileBytesMax = 256 * 1024 * 1024;
 
 const remedy = 'restore the whole data folder from a copy made while taskd was stopped, or start on an empty folder';
@@ -70,9 +71,9 @@ export async function readJournalFiles(
 }
 
 /**
- * Returns the error for a missing or empty journal file. A crash can't cause this, because both files are synced before
- * the folder is first used. Continuing with the remaining file is unsafe, because it may hold the older generation.
- * Using that generation would roll back leader terms and lose recently created replicas.
+ * Returns the error for a missing or empty journal file. A crash can't leave a file missing or empty, because both
+ * files are synced before the folder is first used. Continuing with the remaining file is unsafe, because it may hold
+ * the older generation. Using that generation would roll back leader terms and lose recently created replicas.
  */
 function journalFileLost(folder: string, file: number, how: 'missing' | 'empty'): TaskdError {
   const other = journalNames[1 - file]!;
@@ -293,7 +294,8 @@ export class StateJournal {
 
   /**
    * Writes `chunks`. The first chunk is the data. An optional second chunk holds zeros that preallocate space. If the
-   * disk is full, retries without the zeros and returns true. Retrying is safe because no sync has been attempted yet.
+   * disk is full, retries without the zeros. Returns true if it had to retry. Unlike a failed sync, a failed write is
+   * safe to repeat.
    */
   async #writeWhenRoom(handle: FileHandle, chunks: readonly Uint8Array[], position: number): Promise<boolean> {
     for (let isFull = false; ; isFull = true) {

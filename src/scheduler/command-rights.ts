@@ -13,9 +13,9 @@ const noBytes = new Uint8Array(0);
 interface Rule {
   readonly verb: Verb;
   /**
-   * Returns the app or the run that a record is about. Decodes the whole record instead of stopping at the first id.
-   * Protobuf allows a field to appear twice and uses the last value, so a client could otherwise hide a forbidden id
-   * behind an allowed one.
+   * Returns the app or the run that a record is about. It must decode the whole record, because Protobuf allows a field
+   * to appear twice and uses the last value. If this function stopped at the first id, a client could send an allowed
+   * id followed by a forbidden one, and replay would use the forbidden id.
    */
   readonly about: (value: Uint8Array) => { readonly appId?: number; readonly run?: number };
 }

@@ -10,8 +10,8 @@ import type { ShardDriver } from './shard-driver.js';
 
 const jobsPageMax = 500;
 /**
- * Limit on the total size of the arguments, policies and skips in one page of jobs, so that the page fits into a
- * control frame.
+ * Size limit for one page of jobs, so that the page fits into a control frame. It counts the jobs' arguments, their
+ * policies, and their lists of skipped fires.
  */
 const pageArgumentBytesMax = controlFrameBytesMax / 2;
 const runsPageMax = 1_000;
@@ -64,9 +64,9 @@ export class QueryService {
       else {
         this.#decided(driver, proposal, call, () => {
           const verdict = driver.core.verdict(proposal);
-          // While the log is unreachable, a missing job or verdict doesn't prove that the proposal failed. The broker
-          // may have replaced the log. In that case, the offset `proposal` is from the new log, but our state is from
-          // the old one.
+          // While the log is unreachable, a missing job or verdict doesn't prove that the proposal failed. The log
+          // might have been replaced, for example by a backup. The client has then written its proposal to the new log,
+          // but our state was built from the old log and knows nothing about it.
           const isMissing = verdict === undefined || driver.core.job(request.appId, request.name) === undefined;
           if (isMissing && driver.staleGuard.isLogAway) call.fail(unconfirmed(request.name));
           else if (verdict === undefined || verdict.accepted) answer();
@@ -197,8 +197,8 @@ export class QueryService {
 
   /**
    * Runs the callback `then` once the record at offset `atLeast` has been applied. Even without `atLeast`, the callback
-   * waits while the state may be stale (see `StaleGuard`). Fails the call if this process neither owns the shard nor
-   * serves it read-only.
+   * waits while the state may be stale (see `StaleGuard`). Fails the call unless this process owns the shard or serves
+   * it read-only.
    */
   whenApplied<A>(driver: ShardDriver, atLeast: number | null | undefined, call: ServerCall<A>, then: () => void): void {
     const answer = (): void => {

@@ -53,8 +53,8 @@ const shortNames: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Extra place names, grouped by zone, from which error messages suggest a zone. The list of zones in `Intl` lacks these
- * places or spells them differently.
+ * Places that the list of zones in `Intl` lacks or spells differently, grouped by zone. If a user enters one of these
+ * names, the error message suggests its zone.
  */
 const moreCities: readonly (readonly [zone: string, names: string])[] = [
   ['Asia/Shanghai', 'China Beijing Shenzhen Guangzhou Hangzhou Chengdu'],

@@ -10,8 +10,9 @@ import type { WorkerEmitter } from './worker-emitter.js';
 type Identity = Pick<WorkerProfile, 'workerId' | 'incarnation'>;
 
 /**
- * A worker's fallback for when the shard's owner doesn't respond. Appends directly to the shard's log: reports that
- * weren't acknowledged in time, and heartbeats that keep the worker's leases alive.
+ * A worker's fallback for when the shard's owner doesn't respond. The worker then appends two kinds of records directly
+ * to the shard's log: reports that the owner didn't acknowledge in time, and heartbeats that keep the worker's leases
+ * alive.
  */
 export class LogFallback {
   readonly #link: OwnerLink;
@@ -54,8 +55,9 @@ export class LogFallback {
     this.#link.append(location, records, folder.mark).then(
       (offset) => {
         const tokens = overdue.map(({ token }) => token);
-        // If the broker has switched to another data folder meanwhile, these tokens now refer to other leases. Don't
-        // treat the reports as acknowledged.
+        // The broker's data folder might have been replaced meanwhile, for example by a backup. Tokens are log offsets,
+        // so in the new folder these tokens refer to other leases. In that case, don't treat the reports as
+        // acknowledged.
         if (this.#core.folder !== folder) this.#core.appendFailed(overdue);
         else this.#core.acknowledged(tokens, offset);
         this.#stored();

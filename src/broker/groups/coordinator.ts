@@ -4,9 +4,9 @@
  * States: reading (the log is being replayed, and every request fails with NOT_READY) → active → closed. If the log
  * can't be read any further, the coordinator ends in the state "lost".
  *
- * Every decision is first written as a record, and takes effect when the record is read back. So a member gets a
- * partition, or the answer to a commit, only after that read. Offset commits are queued, and the queue is flushed
- * before any other record is written. After a batch is replayed:
+ * Every decision is first written as a record, and takes effect when the record is read back. Only then does a member
+ * get a partition, or the answer to a commit. Offset commits are queued, and the queue is flushed before any other
+ * record is written. After a batch is replayed:
  * 1. End the streams of removed members. (Each member keeps a stream open to the coordinator.)
  * 2. Send the new assignments on the members' streams.
  * 3. Tell the callers of `write` whether their records were applied (the *verdicts*).
@@ -81,7 +81,7 @@ export class GroupCoordinator {
   readonly #topics: GroupTopics;
   readonly #log: GroupLog;
   readonly #sessions = new Map<Member, MemberSession>();
-  /** Per group: how many joins and offset resets are being written. Both can create a group; joins add members. */
+  /** Number of joins and offset resets being written, by group. They count towards the limits on groups and members. */
   readonly #joining = new Map<string, number>();
   readonly #planner: TargetPlanner;
   readonly #removing = new Set<string>();
@@ -161,13 +161,13 @@ export class GroupCoordinator {
     return this.#log.write(records);
   }
 
-  /** Returns an error if creating `group` would make more than `most` groups, counting those still being created. */
+  /** Returns an error if there is no room for the new `group`, because `most` groups exist or are being created. */
   limitError(group: string, most: number): TaskdError | undefined {
     const count = this.shard.groups.size + this.#joining.size + this.commits.newGroups;
     return count >= most ? tooManyGroups(group) : undefined;
   }
 
-  /** Like `write`, for a record that may create the group. */
+  /** Like `write`, for a record that might create `group`. During the write, `limitError` counts that group. */
   async writeNew(group: string, record: NewRecord): Promise<GroupVerdict> {
     this.#countJoin(group, 1);
     try {
@@ -222,7 +222,7 @@ export class GroupCoordinator {
     await this.write([memberOut({ group, memberId, reason: Reason.MEMBER_OUT_REASON_LEFT })]);
   }
 
-  /** Moves a partition to a member. Resolves once the move is recorded, without waiting for the owner's release. */
+  /** Moves a partition to a member. Resolves once the move is in the log, even if the partition isn't released yet. */
   async move({ group: name, memberId, topic: topicName, partition }: taskd.MovePartitionRequest): Promise<void> {
     if (this.refusal !== undefined) throw this.refusal;
     const group = this.shard.groups.get(name);
@@ -334,7 +334,8 @@ export class GroupCoordinator {
     const held = new Set(request.memberEpoch === 0 ? [] : partitionKeysOf(request.owned));
     if (session.isReleaseOverdue(nowMs) && [...member.revoking.keys()].some((key) => held.has(key))) {
       // The member did not release its revoked partitions in time, so we stopped confirming its heartbeats. That made
-      // it rejoin. Removing it now is safe, because a rejoining member starts no work until it gets an assignment.
+      // it rejoin. There is no need to wait for its lease to expire (see `MemberSession.overdue`): a rejoining member
+      // starts no work until it gets an assignment. So remove it now.
       stream.end(unknownMember(request.group, request.memberId));
       this.#removeMember(session, Reason.MEMBER_OUT_REASON_RELEASE_TIMEOUT);
       return;
@@ -355,7 +356,7 @@ export class GroupCoordinator {
 
   #closed(session: MemberSession, stream: MemberStream, leavesOnClose: boolean): void {
     if (!session.disconnect(stream)) return;
-    // A member that will probably reconnect keeps its full session timeout. That is so in three cases:
+    // Shorten the member's session timeout, except in three cases in which the member will probably reconnect:
     // - The member has an instance id, so it may be restarting.
     // - This server asked the member to disconnect.
     // - This coordinator became active within the last session timeout.
@@ -403,7 +404,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Writes an empty commit to reset `idleSinceMs`, which is in the future because the clock was once ahead. */
+  /** Resets `idleSinceMs` to now, by writing an empty commit. Needed if a wrong clock has put it in the future. */
   #idleSinceNow({ name }: Group): void {
     this.#logFailure(this.write([offsetsCommitted({ group: name, offsets: [] })]));
   }
@@ -472,7 +473,7 @@ export class GroupCoordinator {
     this.#state = 'lost';
   }
 
-  /** For writes that no caller awaits: calls `done` and logs any failure. Retries are left to later checks. */
+  /** Calls `done` when a background write ends, and logs a failure. Doesn't retry: a later tick or heartbeat does. */
   #logFailure(write: Promise<readonly GroupVerdict[]>, done: (isWritten: boolean) => void = () => {}): void {
     write.then(
       () => done(true),

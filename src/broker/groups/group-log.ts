@@ -2,10 +2,10 @@
  * Keeps the log of a coordinator short. When the log has grown enough, a snapshot of all groups is appended to it,
  * split into records called *pieces*. Once the pieces are on disk and read back, the log before them is deleted.
  *
- * A snapshot must include all earlier writes, so it is taken only when no write is in flight. Until it is taken,
- * new writes are held back. They are appended directly after the pieces. If another record nevertheless lands in the
- * log between taking the snapshot and its last piece, replay rejects the snapshot. In that case, nothing is deleted,
- * and a new snapshot is written later.
+ * A snapshot must include all earlier writes, so it is taken only when no write is in flight. While a snapshot is
+ * waiting to be taken, new writes are held back. They are appended directly after the pieces. If another record is
+ * nevertheless appended after the snapshot was taken, but before its last piece, replay rejects the snapshot. In that
+ * case, nothing is deleted, and a new snapshot is written later.
  *
  * Replay restores the groups from the pieces only if the log begins with them. Otherwise replay skips the pieces,
  * because the earlier records have already produced the same state.

@@ -39,8 +39,8 @@ export class OffsetService {
   }
 
   /**
-   * Commits offsets, and replies once all accepted offsets are durable. Each offset is checked first, and invalid ones
-   * are not written to the log. The others are checked again when their record is read back, because the member may
+   * Commits offsets, and replies once all accepted offsets are durable. Each offset is checked twice. The first check
+   * keeps invalid offsets out of the log. The second happens when the record is read back, because the member might
    * have been removed from the group by then.
    */
   commit(coordinator: GroupCoordinator, request: taskd.CommitOffsetsRequest, call: CommitCall): void {
@@ -100,8 +100,8 @@ export class OffsetService {
   }
 
   /**
-   * Sets offsets of a group without members. Resolves when they are durable. For a dry run, only checks the request and
-   * returns the changes.
+   * Sets a group's offsets. The group must have no members. Resolves when the offsets are durable. For a dry run, only
+   * checks the request and returns the changes.
    */
   async reset(
     coordinator: GroupCoordinator,
@@ -112,7 +112,8 @@ export class OffsetService {
       groupNameProblem(request.group) ?? coordinator.refusal ?? memberlessProblem(coordinator, request.group, clientId);
     if (refusal !== undefined) throw refusal;
     const changes = await this.#changes(coordinator, request);
-    // Check again that the topic exists. It may have been deleted while `#changes` read files to find offsets by time.
+    // Check again that the topic exists. For a reset to a time, `#changes` reads the log from disk, and the topic might
+    // have been deleted during that read.
     for (const change of changes) {
       const problem = this.#problem(change);
       if (problem !== undefined) throw problem;

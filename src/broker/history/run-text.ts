@@ -122,8 +122,8 @@ export function hasBits(signatures: Uint8Array, at: number, size: number, bits: 
 }
 
 /**
- * Folds all signatures to the same size, which is returned in bytes as `size`. The input has `groups` signatures of
- * `signatureBytesMax` bytes each.
+ * Folds all signatures to the same size. The input has `groups` signatures of `signatureBytesMax` bytes each. In the
+ * result, `bytes` holds the folded signatures, and `size` is the number of bytes in each.
  */
 export function foldSignatures(signatures: Uint8Array, groups: number): { bytes: Uint8Array; size: number } {
   let size = signatureBytesMax;

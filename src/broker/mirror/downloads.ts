@@ -59,9 +59,9 @@ export class Downloads {
   }
 
   /**
-   * Downloads each file in `names` that this broker lacks. Then syncs the files' folders, including those of files that
-   * already existed, so that all these local copies are durable. Returns one entry for each failed download. Rejects if
-   * this broker's disk fails or is full.
+   * Downloads each file in `names` that this broker lacks. Then syncs the folders that contain the files, so that every
+   * local copy is durable. This includes files that this broker already had. Returns one entry for each failed
+   * download. Rejects if this broker's disk fails or is full.
    */
   async copy(lifetime: Lifetime, names: readonly string[], options: DownloadOptions): Promise<Failure[]> {
     const failures: Failure[] = [];
@@ -107,8 +107,8 @@ export class Downloads {
     use: (peer: MirrorPeer) => Promise<T | Failure>,
   ): Promise<T | Failure> {
     if (sources.length === 1) return use(sources[0]!);
-    // Probe all sources in parallel and try them in the order that they answer, so that a paused broker causes no
-    // delay.
+    // Ask all sources in parallel whether they have the file, by reading 0 bytes of it. Try them in the order in which
+    // they answer, so that a paused broker causes no delay.
     const up = sources.filter((peer) => peer.isUp());
     const asked = new Map(
       up.map((peer) => [peer, this.#read(lifetime, peer, name, 0, 0, false).then((part) => ({ peer, part }))]),
@@ -208,7 +208,7 @@ async function writeParts(
     if (offset % syncStepBytes === 0) await handle.dataSync();
     const part = await next(offset);
     if (typeof part === 'string') return part;
-    // The source's file has changed. A later try reads it from the start.
+    // If the file has changed on the other broker, give up. A later download reads it from the start.
     if (part.size !== first.size || part.bytes.length === 0) return 'unreachable';
     bytes = part.bytes;
   }

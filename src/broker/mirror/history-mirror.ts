@@ -1,13 +1,14 @@
 /**
  * The leader's side of history replication. A *block* is a file with the ended runs from one offset range of
- * taskd.history. A block *covers* another block if its range contains the other's range. No broker's folder is
- * authoritative: the history consists of the blocks in all folders, except the covered ones. A repair *pass* (see
- * mirror-term.ts) exchanges blocks with one follower, in both directions.
+ * taskd.history. A block *covers* another block if its range contains the other's range. No single broker is guaranteed
+ * to have all blocks. The history is the union of the blocks of all brokers, without the blocks that another block
+ * covers. A repair *pass* (see mirror-term.ts) exchanges blocks with one follower, in both directions.
  *
- * A broker deletes a block only when it has another block that covers it. Even when all runs of a block have expired,
- * retention replaces the block with an empty one. This rule has two consequences. A leader that lacks blocks never
- * causes their deletion on other brokers. And a *gap*, an offset range without a block, always means that blocks are
- * missing. If no broker has them, the leader *closes* the gap by writing an empty block.
+ * A broker deletes a block only when it has another block that covers it. This holds even when all runs of a block have
+ * expired: retention then replaces the block with an empty block that covers it. The rule has two consequences:
+ * - If the leader lacks a block, the other brokers still keep their copies.
+ * - A *gap*, an offset range without a block, is never the result of retention. It always means that blocks are
+ *   missing. If no broker has them, the leader *closes* the gap by writing an empty block.
  */
 import { listMirrorBlocks } from '../../wire/methods.js';
 import { type BlockRange, blockName, type Gap, gapsIn, parseBlockName, uncovered } from '../history/block-file.js';
@@ -21,7 +22,7 @@ const newestListMs = 2_000;
 export interface MirroredHistory {
   /** The number of block files. */
   count(): number;
-  /** The offset at which the unwritten blocks begin. Every lower offset is expected to be in a block file. */
+  /** The offset from which runs are only in memory. Every lower offset should be in a block file. */
   writtenEnd(): number;
   /** Adds the downloaded blocks to the store, then deletes any block that is covered by one of them. */
   adopt(): Promise<void>;
@@ -53,7 +54,10 @@ export class HistoryMirror {
     for (const repair of this.#repairs) repair.request(1);
   }
 
-  /** Downloads the reachable followers' newest block, unless it ends at or below the offset `end`. Never rejects. */
+  /**
+   * Finds the newest block that any reachable follower has, and downloads it if it extends beyond the offset `end`.
+   * Never rejects.
+   */
   async fetchNewest(end: number): Promise<void> {
     const { peers, downloads, lifetime } = this.#mirrorTerm;
     const up = peers.filter((peer) => peer.isUp());

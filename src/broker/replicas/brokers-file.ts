@@ -1,10 +1,11 @@
 /**
  * The JSON file `brokers` in the data folder of a replicated broker.
  *
- * It lets the brokers detect that a data folder was replaced by an older copy. Such a copy lacks records that its
- * broker has acknowledged, and votes that the broker has cast. Each broker has a counter, its *stamp*. While a broker's
- * logs are changing, it raises its stamp every few seconds and sends the new value to the other brokers. They refuse a
- * broker whose stamp has gone backwards.
+ * It lets the brokers detect that a data folder was replaced by an older copy. Such a copy is dangerous: its broker has
+ * forgotten some of the records that it acknowledged, and some of the votes that it cast. Each broker has a counter,
+ * its *stamp*. While a broker's logs are changing, it raises its stamp every few seconds and sends the new value to the
+ * other brokers. An older copy of the folder has a lower stamp, so the other brokers refuse a broker whose stamp has
+ * gone backwards.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { brokersName } from '../../log/data-folder.js';

@@ -4,9 +4,9 @@ import type { Method } from '../../wire/methods.js';
 type Handler = (request: never, other: never, payload: Uint8Array) => void;
 
 /**
- * A `ServiceRegistry` whose handlers can be replaced: each request goes to the latest handler for its method. The
- * server itself allows a method to be registered only once, but a broker registers new handlers each time it becomes
- * the leader.
+ * A `ServiceRegistry` whose handlers can be replaced: each request goes to the latest handler for its method. A broker
+ * needs this because it registers new handlers each time it becomes the leader, while the RPC server allows each method
+ * to be registered only once.
  */
 export class SwitchedServices implements ServiceRegistry {
   readonly #server: ServiceRegistry;

@@ -4,9 +4,10 @@
  *
  * - Each token command first exchanges lists with a majority of the brokers. A change is acknowledged only after it has
  *   reached a majority. Any two majorities overlap, so each command sees all acknowledged changes.
- * - A broker without the keys has no list, and doesn't count towards a majority. It might have lost its disk, and then
- *   an acknowledged change might survive on just one other broker. The list that it gets must include that change. So a
- *   broker sends the keys and its list only after all other brokers have answered an exchange.
+ * - A broker without the keys has no list, and doesn't count towards a majority. Such a broker might have lost its
+ *   disk. A change that it had acknowledged might then survive on just one other broker. Before the keyless broker
+ *   counts again, it must get a list with that change. So a broker sends it the keys and the list only after an
+ *   exchange with every other broker.
  * - No request can fetch the keys, so a token is not enough to obtain them. A broker only pushes the keys, and only to
  *   the addresses in its own `--brokers`.
  */
@@ -65,9 +66,9 @@ export class TokenExchange implements TokenCopies {
   async repair(): Promise<void> {
     const exchangeAll = (): Promise<Outcome[]> => Promise.all(this.#others.map((other) => this.#exchange(other)));
     const first = await exchangeAll();
-    // If a broker has no keys, exchange with all brokers again. That broker might have lost its disk during the first
-    // round, just after it and a second broker stored a change. If we read the second broker's list before that change,
-    // we don't have the change yet.
+    // If a broker has no keys, exchange with all brokers again, because the first round can miss a change. Example: we
+    // read the list of broker A. Then A and B store a change, and B loses its disk. Then B tells us that it has no
+    // keys. Only a second exchange with A gives us that change.
     const outcomes = first.includes('keyless') && !first.some(isFailure) ? await exchangeAll() : first;
     if (!outcomes.some(isFailure)) {
       const keyless = this.#others.filter((_, i) => first[i] === 'keyless' && outcomes[i] === 'keyless');
@@ -78,8 +79,8 @@ export class TokenExchange implements TokenCopies {
   }
 
   /**
-   * Exchanges lists with all brokers. Resolves with undefined as soon as a majority, including this broker, has merged.
-   * Otherwise resolves with a text that says why each remaining broker did not.
+   * Exchanges lists with all brokers. Resolves with undefined as soon as a majority of the brokers, counting this one,
+   * has the merged list. Otherwise resolves with a text that gives the reason for each failed exchange.
    */
   #withMajority(): Promise<string | undefined> {
     let needed = Math.ceil(this.#others.length / 2);

@@ -4,9 +4,9 @@ import { LeastDispatched } from './least-dispatched.js';
 import { Roster } from './roster.js';
 
 /**
- * `least-dispatched`: picks the candidate with the fewest picks relative to its weight. The picks are spread as evenly
- * as by a weighted round robin. A new or returning candidate gets no extra picks to catch up. O(n) for a new list,
- * O(log n) for a pick.
+ * `least-dispatched`: picks the candidate that was picked least often so far, relative to its weight. This spreads the
+ * picks as evenly as a weighted round robin does. A new or returning candidate gets no extra picks to catch up with the
+ * others. A pick takes O(log n), or O(n) if the list of candidates has changed.
  */
 export class LeastDispatchedPicker implements Picker {
   readonly #random: Random;

@@ -3,8 +3,8 @@
  * outputs are effects: actions for the caller to perform (see registry-effect.ts). `nowMs` is monotonic time. `wallMs`
  * is wall-clock time, which is only used to choose an incarnation.
  *
- * Each node keeps a log of the changes to its own clients' instances. It also has copies of the logs of all other
- * nodes. Clients see the merge of all logs. The parts:
+ * Each *node* (name server) keeps a log of the changes to its own clients' instances. It also has copies of the logs of
+ * all other nodes. Clients see the merge of all logs. The parts:
  *
  *   client-sessions, own-instances   the instances of this node's sessions, and when they end
  *   owner-log, log-table             all logs
@@ -130,7 +130,7 @@ export class RegistryCore {
     return this.#view.size;
   }
 
-  /** Number of sessions that hold an instance or have a superseded claim. */
+  /** Number of client sessions that have a registered instance, or a claim that was superseded (see `beat`). */
   get sessionCount(): number {
     return this.#own.sessions;
   }
@@ -167,10 +167,10 @@ export class RegistryCore {
   }
 
   /**
-   * Registers a claim for a session, and creates the session if it is new. Repeating the same claim changes nothing.
-   * Throws NOT_READY if this node isn't ready, and QUOTA if there are too many instances. Throws SUPERSEDED if another
-   * claim or a tombstone has the same version or a higher one. The error's hint contains the version of that claim or
-   * tombstone.
+   * Registers a claim (one registration of an instance) for a client's session, and creates the session if it is new.
+   * Repeating the same claim changes nothing. Throws NOT_READY if this node isn't ready, and QUOTA if there are too
+   * many instances. Throws SUPERSEDED if another claim or a tombstone has the same version or a higher one. The error's
+   * hint contains the version of that claim or tombstone.
    */
   register(sessionId: number, claim: InstanceClaim, nowMs: number): void {
     this.#observe(nowMs);
@@ -205,8 +205,8 @@ export class RegistryCore {
 
   /**
    * Handles a client's heartbeat and returns the answer:
-   * - `superseded`: the client's claims that a higher claim or a tombstone has overridden. Each is listed until the
-   *   client registers the instance with a higher version.
+   * - `superseded`: the client's claims that were overridden by a tombstone, or by a claim with a higher version. Each
+   *   is listed until the client registers the instance with a higher version.
    * - `isFrozen`: this node can't reach a majority, so the client should switch nodes.
    * - `held`: number of instances that the session holds. If the client has registered a different number, it
    *   registers all its instances again.
@@ -254,14 +254,16 @@ export class RegistryCore {
   }
 
   /**
-   * Call this if a frame couldn't be sent to a peer because there is no connection. Pending requests to that peer for
-   * missing changes can then be retried with another peer.
+   * Call this if a frame couldn't be sent to a peer because there is no connection. If this node has asked that peer
+   * for missing changes, it can then ask another peer instead.
    */
   unsent(peer: string): void {
     this.#exchange.relinked(peer);
   }
 
-  /** Does everything that depends on time. Must be called every `tickMs`. */
+  /**
+   * Does the periodic work: sends heartbeats and digests, and removes what has expired. Must be called every `tickMs`.
+   */
   tick(nowMs: number, wallMs: number): void {
     this.#observe(nowMs);
     this.#identity.start(wallMs);
@@ -282,7 +284,7 @@ export class RegistryCore {
 
   /**
    * Call this when the incarnation of the last `store` effect is durable. Also call it if the write failed because the
-   * disk is full: the node then uses the incarnation before it is stored.
+   * disk is full. In that case, the node uses the incarnation although it is not on disk yet.
    */
   incarnationStored(incarnation: number, nowMs: number): void {
     this.#observe(nowMs);
@@ -311,8 +313,9 @@ export class RegistryCore {
   }
 
   /**
-   * Returns the version of the instance's tombstone, or undefined if there is no tombstone. Without a tombstone, an
-   * invisible instance may simply be unknown to this node.
+   * Returns the version of the instance's tombstone, or undefined if there is no tombstone. A tombstone proves that the
+   * instance has ended. If an instance is invisible but has no tombstone, this node might just not have heard of it
+   * yet.
    */
   endedVersion(key: InstanceKey): InstanceVersion | undefined {
     return this.#instances.find(key)?.tombstone?.version;
@@ -374,8 +377,8 @@ export class RegistryCore {
   }
 
   /**
-   * Notes the time of an input. If this process was paused, its copies of the logs may be outdated. It then asks the
-   * peers for digests, and nothing expires in the next 500 ms (rule `wakePull`).
+   * Notes the time of an input. If the time shows that this process was paused, its copies of the logs may be outdated.
+   * In that case, this node asks the peers for digests, and lets nothing expire in the next 500 ms (rule `wakePull`).
    */
   #observe(nowMs: number): void {
     if (this.#time.observe(nowMs) === 0) return;

@@ -23,12 +23,13 @@ export interface FileInfo {
 
 /** The content of an open file. For a gzip file, positions and sizes are those after decompression. */
 export interface LogFile {
-  /** Returns fewer bytes at the end of the file. */
+  /** Reads `length` bytes from `position`. Returns fewer bytes if the file ends before that. */
   read(position: number, length: number): Promise<Buffer>;
   state(): { readonly size: number; readonly modifiedMs: number; readonly isDeleted: boolean };
   /**
-   * Returns the position of the first non-NUL byte, or the file size if there is none. A file begins with NULs if it
-   * was truncated while a program was writing to it without O_APPEND.
+   * Returns the position of the first non-NUL byte, or the file size if there is none. A file can begin with NULs after
+   * a truncation: a program that opened it without O_APPEND continues to write at its old position, which leaves a
+   * hole.
    */
   start(): number;
   close(): void;
@@ -195,8 +196,9 @@ export async function summarizeGzip(
 }
 
 /**
- * Opens a gzip file. Reads are fast if they move forward, or are near either end of the file. Returns undefined if the
- * path no longer names this inode.
+ * Opens a gzip file. Reads are fast if each is at a later position than the one before, or if `summary` already has the
+ * bytes (those near either end of the file). Any other read decompresses the file from its start again. Returns
+ * undefined if the path no longer names this inode.
  */
 export function openGzip(info: Pick<FileInfo, 'path' | 'inode'>, summary: GzipSummary): LogFile | undefined {
   const fd = openInode(info);

@@ -28,10 +28,12 @@ const plainBlockBytes = 4_096;
 const statMsMax = 5_000;
 
 /**
- * Returns the block size of the file system at `path`, in bytes. statfs reports disk space in blocks of this size.
+ * Returns the block size of the file system at `path`, in bytes. The statfs call reports disk space as a number of such
+ * blocks. `stat` is its result.
  *
- * The correct size is `frsize`, which Node.js exposes only since version 26. `bsize` is the preferred I/O size, and can
- * be 256 times as large. So if `frsize` is missing and `bsize` is large, this function gets `frsize` from stat(1).
+ * statfs has two size fields. The block size is `frsize`, which Node.js exposes only since version 26. The other field,
+ * `bsize`, is the preferred I/O size. It is usually the same, but in a shared folder it can be 256 times as large. So
+ * if `frsize` is missing and `bsize` is large, this function gets `frsize` from stat(1).
  */
 export function blockBytes(path: string, stat: fs.StatsFs & { readonly frsize?: number }): Promise<number> {
   const { bsize, frsize } = stat;

@@ -1,9 +1,9 @@
 import { SortedSet } from '../../base/sorted-set.js';
 
 /**
- * Maps a run's id, which is a log offset, to the run's row in the run table. Row numbers are stored in pages of 4,096
- * offsets each. When only a few runs remain in a page (old dead letters, for example), they move to a hash table and
- * the page is freed. Row 0 means "no run".
+ * Maps a run's id, which is a log offset, to the run's row in the run table. Row numbers are stored in *pages*: arrays
+ * that each cover 4,096 consecutive offsets. When only a few runs remain in a page (old dead letters, for example),
+ * they move to a hash table and the page is freed. Row 0 means "no run".
  */
 const pageShift = 12;
 const pageOffsets = 1 << pageShift;

@@ -20,7 +20,9 @@ const byWorker = 1 << BatchClass.WORKER;
 const byOwner = 1 << BatchClass.OWNER;
 
 /**
- * Maps each record type to a bit mask of the batch classes that may contain it. Records of unlisted types are ignored.
+ * Says who is allowed to write each type of record: clients, workers or the owner. The index is the record type, and
+ * the value is a bit mask of batch classes. Replay ignores a record whose type isn't listed, or whose batch has another
+ * class.
  */
 const writers: Uint8Array = new Uint8Array(128);
 for (const type of [
@@ -66,9 +68,15 @@ for (const type of [
   writers[type] = byOwner;
 }
 
-/** The run or job that the last replayed record was about, if that record was a decision of the current epoch. */
+/**
+ * If the last replayed record was a decision of the shard's current owner, this is the run or job that it concerned.
+ * The owner uses it to mark its decision as no longer pending.
+ */
 export interface DecisionTarget {
-  /** Id of the run, or -1 if there is none. In a series of RunPart records, only the last one sets this. */
+  /**
+   * Id of the run, or -1 if there is none. If one decision consists of several RunPart records, only the last of them
+   * sets this field.
+   */
   decidedRun: number;
   /** The job, or undefined if there is none. */
   decidedJob: Job | undefined;
@@ -111,7 +119,10 @@ export class Replayer {
     return tookEffect;
   }
 
-  /** True if a client sent this record twice: its key is a request id that an earlier record has already used. */
+  /**
+   * True if a client has sent this record before. The key of a client's record is a request id, so a repeated record
+   * has the same key as an earlier one.
+   */
   #isRepeat({ key, offset }: StoredRecord, writer: BatchClass): boolean {
     if (key === undefined || writer !== BatchClass.CLIENT || this.#state.rules < replayRulesRequests) return false;
     return !this.#state.requests.add(key, offset);
@@ -307,10 +318,10 @@ export class Replayer {
   }
 
   /**
-   * Makes the record's writer the owner of the shard. The generation counts how often the shard has been acquired. The
-   * Acquire is ignored unless it contains the current generation + 1. A lower number means that another process has
-   * acquired the shard in the meantime. A higher number is invalid: if jumps were allowed, one record could jump to the
-   * maximum value and leave no generation for the next owner.
+   * Applies an Acquire record, which makes its writer the owner of the shard. The *generation* counts how often the
+   * shard has been acquired. The Acquire is ignored unless it contains the current generation + 1. A lower number means
+   * that another process has acquired the shard in the meantime. A higher number is invalid: if jumps were allowed, one
+   * record could jump to the maximum value and leave no generation for the next owner.
    */
   #acquired(message: taskd.Acquire | undefined, offset: number): boolean {
     const { ownership } = this.#state;
@@ -336,15 +347,16 @@ export class Replayer {
   }
 
   /**
-   * Refuses a client's malformed change to a job or app. Stores the refusal, because the client may be waiting for it.
+   * Refuses a client's malformed change to a job or app. Stores the refusal as the record's verdict, because the client
+   * might be waiting to learn the outcome.
    */
   #malformed(offset: number): boolean {
     return this.#refused(offset, ErrorCode.MALFORMED, 'the record is malformed');
   }
 
   /**
-   * Refuses a proposal with an invalid job name. The refusal happens here, without a JobRefused record, because that
-   * record would copy the invalid name into the log again.
+   * Refuses a proposal with an invalid job name. Normally the owner refuses a proposal by writing a JobRefused record.
+   * But that record would copy the invalid name into the log again, so replay refuses the proposal directly.
    */
   #misnamed(offset: number, name: string): boolean {
     const message = `a job's name must have 1 to ${nameLengthMax} characters, not ${name.length}`;

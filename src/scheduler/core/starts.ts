@@ -11,10 +11,10 @@ import type { ShardState } from './shard-state.js';
  * a worker *announces* each start to the owner before it calls the processor. If the worker's process ends, leases
  * without an announcement are ended with LeaseReturned instead of LeaseLost.
  *
- * An announcement can get lost when the connection is reset. If the owner relied on announcements alone, it could then
- * lease a run again that has already started. But a run that allows only one attempt must never start twice. So the
- * lease of such a run is *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun record,
- * and gives permission once the record is on disk. Later owners of the shard see this record too.
+ * An announcement can get lost when the connection is reset. The owner would then believe that the run never started,
+ * and lease it again. That is not acceptable for a run that allows only one attempt, which must never start twice. So
+ * the lease of such a run is *guarded*: the worker must ask for permission to start. The owner writes a LeaseBegun
+ * record, and gives permission once the record is on disk. Later owners of the shard see this record too.
  */
 export class Starts {
   readonly #state: ShardState;
@@ -64,8 +64,9 @@ export class Starts {
 
   /**
    * Calls `visit` for each run that is outside its ready queue, but has not started:
-   * - Runs whose lease is being written, and leased runs that wait at a worker. Users see both as READY.
-   * - Broadcasts that wait for their first worker.
+   * - Runs whose lease is being written, and leased runs that wait for a free slot at their worker. Users see both
+   *   kinds as READY.
+   * - Broadcasts (runs with one part for each worker) that wait until at least one worker is connected.
    *
    * If `appId` is given, visits only the runs of that app.
    */

@@ -67,8 +67,8 @@ function workerText({ runs, queues, logClock }: ShardState, { router, monoMs }: 
 }
 
 /**
- * Explains why a job makes no progress, if the cause is its current settings or the former settings that one of its
- * runs still has. Otherwise returns an empty string.
+ * Explains why a job makes no progress. Detects two causes: the job's calendars exclude all its fires, or one of its
+ * runs is stuck because it still has the job's former settings. Returns an empty string if neither applies.
  */
 export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   const { runs, queues, relations } = state;

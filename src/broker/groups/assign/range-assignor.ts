@@ -3,8 +3,8 @@ import type { Assignor, AssignQuestion } from './assignor.js';
 /**
  * Gives each member one contiguous range of each topic's partitions, in the order of the members' names. Topics with
  * the same number of partitions and the same subscribers are split in the same way. Partition n of all these topics
- * then goes to the same member, which is needed to join streams by key. The drawback: when a member joins or leaves,
- * more partitions move than necessary.
+ * then goes to the same member, so that member sees the records with a given key from all these topics. This is needed
+ * to join the topics by key. The drawback: when a member joins or leaves, more partitions move than necessary.
  */
 export class RangeAssignor implements Assignor {
   readonly name = 'range';

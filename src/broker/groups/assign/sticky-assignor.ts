@@ -68,7 +68,8 @@ function quotas(counts: readonly number[], partitionCount: number): number[] {
 
 /**
  * Returns the `count` partitions that a member gives away. Prefers partitions that the member was assigned but hasn't
- * started consuming. Picks the rest from evenly spaced positions in `list`, so that they come from different topics.
+ * started consuming. If those are not enough, picks more from evenly spaced positions in `list`. That list is sorted by
+ * topic, so the picks come from different topics.
  */
 function chosen(list: readonly number[], count: number, holder: Int32Array, member: number): number[] {
   const out = list.filter((partition) => holder[partition] !== member).slice(0, count);
