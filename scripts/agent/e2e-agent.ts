@@ -106,7 +106,7 @@ async function tryStyle(style: string): Promise<boolean> {
   const startAgent = (): Program => new Program('agent', join(root, 'bin', 'taskd.cjs'), ['agent', log, ...flags]);
   let server = await startServer();
   let agent = startAgent();
-  await agent.waitFor('it was following', (line) => line.includes('is following') || undefined);
+  await agent.waitFor('it was following', (line) => line.includes('has started to follow') || undefined);
   const tailed = new Tally();
   const tail = spawn('tail', ['-n', '+1', '-F', log], { stdio: ['ignore', 'pipe', 'ignore'] });
   createInterface({ input: tail.stdout }).on('line', (line) => tailed.add(line));

@@ -103,7 +103,10 @@ export class Agent {
     try {
       await this.#follower.scan();
       const { selected } = this.#follower.scanner;
-      this.#runtime.logger.info({ topic: this.#options.topic, files: selected }, 'the agent is following');
+      this.#runtime.logger.info(
+        { topic: this.#options.topic, files: selected },
+        'the agent has started to follow the files',
+      );
       if (selected === 0) this.#runtime.logger.warn({}, 'no file matches the patterns yet');
       if (this.#state.beginning === undefined) await this.#save([]);
       await this.#persistently(() => this.#topic(), mayRepeat);

@@ -10,7 +10,7 @@ const prefix = 'dlq.';
 export function addDeadLetterMetrics(metrics: MetricSet, shard: ClusterShard, partitions: Partitions): void {
   metrics.gauges({
     name: 'dead_letter_topic_records',
-    help: `Records in the ${rowsMax} largest dead-letter topics, including records about replays`,
+    help: `Records in the ${rowsMax} largest dead-letter topics, including the records that mark dead letters as replayed or purged`,
     label: 'topic',
     read: () => {
       const rows: [string, number][] = [];

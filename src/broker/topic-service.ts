@@ -168,7 +168,10 @@ export class TopicService {
     const wanted = prefixes.length === 0 ? all : all.filter(isWanted);
     const listed = wanted.filter(({ name }) => isListed(principal, name));
     if (principal === undefined || listed.length > 0 || wanted.length === 0) return listed;
-    throw principal.forbidden(`viewing the topics ${prefixes[0] ?? ''}*`, 'consume:TOPIC for one of their topics');
+    throw principal.forbidden(
+      `viewing the topics ${prefixes[0] ?? ''}*`,
+      'consume:TOPIC for at least one of these topics',
+    );
   }
 
   /**
@@ -196,7 +199,7 @@ export class TopicService {
   #checkReplicas({ name, replicas, config }: Pick<NewTopic, 'name' | 'replicas' | 'config'>): void {
     const brokers = this.#partitions.replicas;
     if (replicas > brokers) {
-      const message = `"${name}" asks for ${replicas} replicas, but the cluster has only ${brokers}, one on each broker`;
+      const message = `"${name}" asks for ${replicas} replicas, but each replica needs its own broker, and the cluster has only ${brokers}`;
       throw new TaskdError(ErrorCode.INVALID, message);
     }
     if (brokers > 1 && config?.flushIntervalMs) {

@@ -374,7 +374,7 @@ export function readConfig(
   if (values.onPeerLoss !== undefined && cluster !== 2 && areValid('role', 'nameServers', 'join', 'listen', 'port')) {
     faults.push(
       `${origin.get('onPeerLoss')} is ${JSON.stringify(raw.onPeerLoss)}: it is only for clusters with two name servers, and ` +
-        `${cluster === 0 ? 'this process is not a name server' : `this one has ${cluster}`}; leave it out`,
+        `${cluster === 0 ? 'this process is not a name server' : `this cluster has ${cluster}`}; leave it out`,
     );
   }
   if (values.staticInstances !== undefined && lacks('nameserver')) {

@@ -323,7 +323,7 @@ export class Daemon {
       this.#log.info({ signal }, 'stopped while starting');
       this.#exit(ExitCode.OK);
     }
-    this.#log.info({ signal }, 'taskd drains');
+    this.#log.info({ signal }, 'taskd is draining');
     this.#status = 'draining';
     void this.#drain();
   }

@@ -65,7 +65,8 @@ function why(plain: string): string {
     return 'it is not clear which number is the day and which the month: ';
   if (/^\d{10}$/.test(plain)) return `a bare number is ambiguous: write @${plain} for seconds since 1970; or `;
   if (/^\d+$/.test(plain)) return 'a bare number is ambiguous: ';
-  if (/^@\d+$/.test(plain)) return 'seconds since 1970 have 10 digits now, and milliseconds have 13: ';
+  if (/^@\d+$/.test(plain))
+    return 'after @, write seconds since 1970 (at most 10 digits) or milliseconds (13 digits); or ';
   if (/^(?:\d+(?:\.\d+)? ?(?!sep|ma[ry]|dec)[smhdw][a-z]* ?)+$/i.test(plain))
     return `write "${plain} ago" or "in ${plain}"; or `;
   if (/^(?:today|tomorrow|yesterday|noon|midnight|tonight|next|last)\b|^\d{1,2}:\d{2}/i.test(plain)) {

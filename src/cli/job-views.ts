@@ -147,7 +147,7 @@ function skippedText({ skipped, skippedBy }: Job): string {
 const skipCauses: Readonly<Record<SkipReason, string>> = {
   overlap: 'an earlier run was unfinished',
   missed: 'too late',
-  merged: "late, and replaced by this fire's run",
+  merged: 'overdue, and merged into the run of the fire shown',
   clock: 'planned while the clock was wrong',
 };
 

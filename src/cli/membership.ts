@@ -167,7 +167,7 @@ export class Membership {
     this.#displaced.add(service);
     logger.error(
       { service, nodeId: instanceId },
-      'clients cannot find this server because another has the same node id: stop that one, or change its --node-id',
+      'clients cannot find this server because another server has the same node id: stop the other server, or give it a different --node-id',
     );
     await this.#rivals.gone(this.#registry, service);
     await this.register(instance);

@@ -52,7 +52,7 @@ function toMs(text: string): number {
   }
   const ms = parts.reduce((sum, [amount, unit]) => sum + Number(amount) * durationUnits[unit]![0], 0);
   if (Math.abs(ms - Math.round(ms)) > 1e-6 + 4 * Number.EPSILON * ms)
-    throw new InvalidArgumentError('it is finer than a millisecond.');
+    throw new InvalidArgumentError('it must be a whole number of milliseconds.');
   return Math.round(ms);
 }
 

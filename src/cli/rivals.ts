@@ -216,7 +216,10 @@ export class Rivals {
         if (known !== undefined) return known;
         const reason = (error as Error).message;
         if (mayUseCache && logged.add(reason)) {
-          this.#runtime.logger.warn({ reason }, 'waiting for a name server: this server has no list of the others yet');
+          this.#runtime.logger.warn(
+            { reason },
+            'waiting for a name server: this server has no cached list of the other servers',
+          );
         }
         await this.#pause(retryMs);
       }
@@ -248,8 +251,8 @@ function secondBroker(nodeId: string, address: Address, hasSameId: boolean): Tas
 }
 
 function secondArtifactServer(nodeId: string, address: Address): TaskdError {
-  const text = `${nodeId} at ${formatAddress(address)} already has the artifacts of this cluster, and a cluster can have only one artifact server`;
-  return new TaskdError(ErrorCode.CONFLICT, `${text}: leave artifacts out of --role`);
+  const text = `${nodeId} at ${formatAddress(address)} is already the artifact server of this cluster, and a cluster can have only one`;
+  return new TaskdError(ErrorCode.CONFLICT, `${text}: remove "artifacts" from --role`);
 }
 
 function brokerBesideKafka(): TaskdError {

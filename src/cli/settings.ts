@@ -177,7 +177,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   alarms: {
     flag: '--alarms <file>',
     env: 'TASKD_ALARMS',
-    help: 'YAML file that says who gets a message when a run is dead, a job does not fire, or a worker is missing',
+    help: 'YAML file that says whom to notify when a run becomes a dead letter, a job does not fire, or a worker is missing',
     commands: both,
   },
   plugin: {
@@ -256,13 +256,13 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   adminListen: {
     flag: '--admin-listen <host:port>',
     env: 'TASKD_ADMIN_LISTEN',
-    help: 'the address of /metrics, /livez and /readyz, such as 0.0.0.0:7401 (default: 127.0.0.1:7401)',
+    help: 'the address on which to serve /metrics, /livez and /readyz, such as 0.0.0.0:7401 (default: 127.0.0.1:7401)',
     commands: both,
   },
   adminPort: {
     flag: '--admin-port <n>',
     env: 'TASKD_ADMIN_PORT',
-    help: 'short for --admin-listen 127.0.0.1:<n>; 0: none',
+    help: 'short for --admin-listen 127.0.0.1:<n>; 0 disables the admin listener',
     commands: both,
   },
   logLevel: {

@@ -59,7 +59,7 @@ function decodeUtf16(bytes: Uint8Array, encoding: Encoding, name: string): strin
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    throw new InvalidArgumentError(`${name} looks like UTF-16 and is damaged: save it as UTF-8`);
+    throw new InvalidArgumentError(`${name} looks like UTF-16, but is not valid UTF-16: save it as UTF-8`);
   }
 }
 

@@ -104,7 +104,7 @@ function usualReason(text: string, offset: number): string | undefined {
 const explanations: Partial<Record<YAMLError['code'], string>> = {
   DUPLICATE_KEY: 'the setting is given twice: remove one',
   MULTIPLE_DOCS: 'there are several documents: leave out the "---" between them, and write one list',
-  BLOCK_AS_IMPLICIT_KEY: 'there are two settings in one line: put quotes around a value with ": " in it',
+  BLOCK_AS_IMPLICIT_KEY: 'YAML reads this line as two settings: if the value contains ": ", put quotes around it',
 };
 
 export function explain({ code, message, pos: [offset] }: YAMLError, text: string): Problem {

@@ -181,7 +181,7 @@ export const anything: SettingReader = (value, note) => jsonValue(value, 0, note
 const depthMax = 100;
 
 function jsonValue(value: unknown, depth: number, note: (message: string) => void): unknown {
-  if (depth > depthMax) throw new InvalidArgumentError(`it is nested more than ${depthMax} deep.`);
+  if (depth > depthMax) throw new InvalidArgumentError(`it is nested more than ${depthMax} levels deep.`);
   if (value instanceof Typed) return jsonScalar(value, note);
   if (Array.isArray(value)) return value.map((each) => jsonValue(each, depth + 1, note));
   if (!isMapping(value)) return value;
@@ -204,7 +204,7 @@ function jsonScalar({ source, value }: Typed, note: (message: string) => void): 
     );
   }
   if (typeof value === 'bigint' || Number.isFinite(value)) return value;
-  throw new InvalidArgumentError(`JSON has no ${source}: put quotes around it, or leave it out.`);
+  throw new InvalidArgumentError(`${source} can't be represented in JSON: put quotes around it, or leave it out.`);
 }
 
 function textOf(value: unknown): string {

@@ -407,11 +407,11 @@ function unexpected(cause: unknown): TaskdError {
 
 function offsetsUnknown(): TaskdError {
   const message =
-    'the records are stored, but their offsets are unknown: the batch was resent, and the broker has forgotten them';
+    'the records are stored, but their offsets are unknown: the batch was resent, and the broker no longer remembers the offsets of the first copy';
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message);
 }
 
 function noRoom(timeoutMs: number): TaskdError {
-  const message = `the records waited ${timeoutMs} ms for room in the producer and were not sent`;
+  const message = `the records waited ${timeoutMs} ms for room in the producer's send buffer and were not sent`;
   return new TaskdError(ErrorCode.DEADLINE, message, { retry: Retry.SAME });
 }

@@ -141,7 +141,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     if (map.summary === undefined && map.arguments !== undefined) {
       throw new TaskdError(
         ErrorCode.INVALID,
-        'the arguments of a map are for its summary: give a summary, or put the arguments into each item',
+        'the "arguments" option goes only to the summary processor: set summary, or put the arguments into each item',
       );
     }
     const record = runSubmit(0, submission, this.#clock, this.#codec, items.length);

@@ -80,7 +80,7 @@ export class Submitter {
     const total = answer.run?.links?.parts?.total;
     if (total === count) return !answer.run?.endedMs;
     const what = total == null ? 'is not a map' : `has ${total} items, not ${count}`;
-    const message = `run ${formatRunId(shard, run)} has this idempotency key and ${what}: give the same items, or another key`;
+    const message = `run ${formatRunId(shard, run)} has this idempotency key and ${what}: pass the same items as before, or use another idempotency key`;
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 

@@ -345,10 +345,14 @@ export function fixedBrokers(...addresses: readonly Address[]): BrokerSource {
 }
 
 function noBroker(): TaskdError {
-  return new TaskdError(ErrorCode.NOT_READY, 'no broker is known: is one running, and registered?', {
-    retry: Retry.AFTER,
-    retryAfterMs: 500,
-  });
+  return new TaskdError(
+    ErrorCode.NOT_READY,
+    'no broker is known: check that a broker is running and registered with the name servers',
+    {
+      retry: Retry.AFTER,
+      retryAfterMs: 500,
+    },
+  );
 }
 
 function noSuch(topicId: number, partition: number, metadata: TopicMetadata | undefined): TaskdError {

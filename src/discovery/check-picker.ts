@@ -218,7 +218,7 @@ const checkRepeatable: Rule = (make, traits) => {
   const first = run();
   if (run() !== first) {
     new Trial(make, traits, 'the same run twice', 7).fail(
-      'it picked differently although random numbers and times were the same: use the random and clock that the factory gets',
+      'it picked differently although random numbers and times were the same: use only the "random" and "clock" objects that are passed to the factory',
     );
   }
 };

@@ -301,7 +301,7 @@ export class Scanner {
           if ((copy !== undefined && saved.isCopy) || (await source.compare(file)) !== wanted) continue;
           const { size } = file.state();
           if (saved.isCopy && size !== saved.size) continue;
-          this.#sources.lose(source, size, 'the file was truncated, and its copy ends earlier');
+          this.#sources.lose(source, size, "the file was truncated, and its rotated copy lacks the file's last bytes");
           if (size < saved.offset) await source.skipTo(file, size);
           saved.head = saved.head.slice(0, size - saved.start);
           if (copy !== undefined) this.#sources.forget(copy);

@@ -176,7 +176,7 @@ export class KafkaConnection {
       return offered === undefined
         ? refused(`refuses the user "${sasl?.username}": correct user= in --log, or the password`)
         : refused(
-            `does not offer ${sasl?.mechanism} on this port, but ${offered.join(', ') || 'no login'}: correct sasl= in --log`,
+            `does not offer ${sasl?.mechanism} on this port; it offers ${offered.join(', ') || 'no login'}: correct sasl= in --log`,
           );
     }
     if (/CERT|SIGNATURE|ISSUER/.test(root?.code ?? '')) {

@@ -44,7 +44,7 @@ export class HangWatch {
         { syncs: syncsRunning },
         'the disk has not completed a write for several seconds, so nothing is being stored',
       );
-    } else if (wasHanging && !this.isHanging) this.#logger.info({}, 'the disk completes writes again');
+    } else if (wasHanging && !this.isHanging) this.#logger.info({}, 'the disk is completing writes again');
     this.#timer = undefined;
     if (syncsRunning > 0) this.watch();
   }

@@ -34,7 +34,7 @@ export const fullRetryMs = 1_000;
 
 /** Returns the error that rejects appends to user topics while disk space is low. */
 export function storageLow(what: string, leftBytes: number, minFreeBytes: number): TaskdError {
-  const left = `${mib(leftBytes)} of the disk are free, and user topics accept records only above ${mib(minFreeBytes)}`;
+  const left = `the disk has ${mib(leftBytes)} free, but user topics accept records only while more than ${mib(minFreeBytes)} is free`;
   const message = `${what}: ${left}; ${remedyOf('the disk is full')} or delete topics; writing resumes automatically`;
   return new TaskdError(ErrorCode.STORAGE_FULL, message, { retry: Retry.AFTER, retryAfterMs: fullRetryMs });
 }

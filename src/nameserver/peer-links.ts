@@ -196,7 +196,8 @@ export class PeerLinks {
       if (wasLate) link.heardMs = nowMs;
       if (nowMs - link.heardMs < silentMs) continue;
       if (!link.isSilenceLogged) {
-        const hint = 'no frames from a name server: it is cut off, or its --name-servers list lacks this server';
+        const hint =
+          'another name server has stopped sending: it is unreachable, or its --name-servers list lacks this server';
         this.#logger.warn({ peer: link.nodeId, address: formatAddress(link.address) }, hint);
       }
       link.isSilenceLogged = true;

@@ -361,7 +361,7 @@ export class Dispatcher extends Handler {
 
   #credit(frame: Frame): void {
     if (--this.#credits < 0) {
-      const text = `more than ${spareCredits} CREDIT frames beyond one for each push: grant several pushes per frame`;
+      const text = `too many CREDIT frames (the limit is one per push, plus ${spareCredits}): grant several pushes per frame`;
       throw new TaskdError(ErrorCode.QUOTA, text);
     }
     const entry = this.#slots[slotOf(frame.correlation)];

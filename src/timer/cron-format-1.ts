@@ -89,6 +89,6 @@ function parseField(
 function refuse(expression: string): never {
   throw new TaskdError(
     ErrorCode.INVALID,
-    `cron "${expression.slice(0, expressionLengthMax)}" is not valid under the rules of the first release; rewrite it`,
+    `cron "${expression.slice(0, expressionLengthMax)}" is not valid under the cron rules of taskd's first release; rewrite the expression`,
   );
 }

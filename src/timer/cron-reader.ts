@@ -146,7 +146,8 @@ function valuesOf(expression: string, field: Field, text: string): number[] {
       from = numberOf(expression, field, text, first);
       if (last !== undefined) to = numberOf(expression, field, text, last);
       else if (stepText === undefined) to = from;
-      else if (field === cronDayOfWeek) refuseField(expression, field, text, 'say where the steps end, as in 1-5/2');
+      else if (field === cronDayOfWeek)
+        refuseField(expression, field, text, 'a step needs a range with an end, as in 1-5/2');
     }
     if (to < from) {
       if (field === year) refuseField(expression, field, text, 'put the earlier year first');

@@ -21,7 +21,7 @@ export function watchLoop({ clock, logger }: Runtime, loop: Omit<WatchedLoop, 'i
     isRefused = true;
     thread = undefined;
     const message =
-      'no thread watches this event loop: if the loop is blocked for many seconds, other processes may repeat its work';
+      "the watchdog thread is not running: if this event loop is blocked for many seconds, other processes may repeat this process's work";
     logger.warn({ how, error: String(cause) }, message);
   };
   try {

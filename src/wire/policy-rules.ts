@@ -80,9 +80,9 @@ export function runPolicyProblem(policy: taskd.RunPolicy, isOfJob: boolean): str
   return firstOf(
     lengthProblem('key', key, runKeyBytesMax),
     limitsProblem(concurrency, rate),
-    hasLimits && key === '' && !isOfJob && 'concurrency and rate limit the runs with the same key: give a key too',
+    hasLimits && key === '' && !isOfJob && 'concurrency and rate apply per key: give a key too',
     above('share', share, shareMax),
-    share > 0 && key === '' && 'share is the share of a key: give a key too',
+    share > 0 && key === '' && 'share applies only to runs with a key: give a key too',
     lengthProblem('strategy', strategy),
     !isKnown && `there is no strategy "${strategy}": give one of ${strategies.join(', ')}, or ${pluginPrefix}NAME`,
     namesProblem('tags', policy.tags, tagsMax),
@@ -112,7 +112,7 @@ export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: st
     above('missed', policy.missed, taskd.Missed.MISSED_SKIP),
     above('queueMax', queueMax, queueMaxMax),
     queueMax > 0 && !isBounded && "queueMax applies only if overlap is 'queue-all' or 'allow'",
-    everyMs > 0 && everyMs < everyMsMin && `everyMs is ${everyMs}; at least ${everyMsMin} is allowed`,
+    everyMs > 0 && everyMs < everyMsMin && `everyMs is ${everyMs}; the minimum is ${everyMsMin}`,
     above('everyMs', everyMs, periodMsMax),
     above('afterEndMs', afterEndMs, periodMsMax),
     above('missedWithinMs', policy.missedWithinMs, periodMsMax),
@@ -134,7 +134,7 @@ export function jobPolicyProblem(policy: taskd.JobPolicy, cron: string, name: st
     references.some(({ app, job }) => app === '' && job === name) && "a job can't run after itself: use afterEndMs",
     after.length > 0 &&
       startMs + endMs + jitterMs + calendars.length > 0 &&
-      'startMs, endMs, jitterMs and calendars apply to schedules, not to after: give them to the earlier jobs',
+      "startMs, endMs, jitterMs and calendars can't be combined with after: set them on the jobs listed in after",
     policy.afterWithinMs > 0 && after.length === 0 && 'afterWithinMs applies only with after',
   );
 }

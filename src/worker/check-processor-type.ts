@@ -81,7 +81,7 @@ class Trial<S> {
       this.#open.add(each);
     }
     for (const each of succeeds) await this.#expect(processor, [each], 'alone');
-    await this.#expect(processor, [...succeeds, ...succeeds, ...succeeds], 'beside other runs');
+    await this.#expect(processor, [...succeeds, ...succeeds, ...succeeds], 'at the same time as other runs');
     const failed = await this.#within('the run that must fail', () => this.#attempt(processor, fails));
     if (failed.outcome !== 'failed') throw new Error(`the run with ${valueLine(fails)} succeeded: throw to fail a run`);
     await this.#expect(processor, succeeds, 'after a failed run');

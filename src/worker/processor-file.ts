@@ -20,7 +20,9 @@ export function checkFileProcessor(name: string, given: FileProcessor): string {
     throw invalid(`slots is ${shown(slots)}: a whole number from 1 to ${poolSlotsMax} is allowed`);
   }
   if (slots !== undefined && (runIn ?? 'inline') === 'inline') {
-    throw invalid('slots is for runIn: "thread" or "process"; for an inline processor, set "slots" on the worker');
+    throw invalid(
+      'slots applies only if runIn is "thread" or "process"; for an inline processor, set "slots" on the worker',
+    );
   }
   try {
     return programFile(file);

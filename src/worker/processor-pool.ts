@@ -233,7 +233,7 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
   #endText({ killedFor, runsTotal }: Host, how: string): string {
     const what = `the ${this.#runIn} of this run`;
     if (killedFor !== undefined) {
-      return `${what} was killed: the processor did not stop within ${killGraceMs} ms after its signal (${killedFor})`;
+      return `${what} was killed: the processor did not stop within ${killGraceMs} ms after its signal was aborted (${killedFor})`;
     }
     const earlier = runsTotal > 1 ? '; the cause may be code left running by earlier runs' : '';
     return `${what} ${how}${earlier}`;

@@ -205,7 +205,7 @@ t.test('the `--name-servers` of a name server may include its own address', asyn
   t.equal(read(pair).onPeerLoss, 'expire', 'a name server finds itself in the list by its advertised address');
   t.equal(read({ staticInstances: 'x/y.yaml' }).staticInstancesFile, '/x/y.yaml');
   t.match(faults('roles', { role: 'nameserver', listen: '127.0.0.1:1', nameServers, onPeerLoss: 'expire' }), [
-    /--on-peer-loss is "expire": it is only for clusters with two name servers, and this one has 3/,
+    /--on-peer-loss is "expire": it is only for clusters with two name servers, and this cluster has 3/,
   ]);
   t.match(faults('roles', { role: 'broker', nameServers, onPeerLoss: 'die', staticInstances: 'f', zone: 'a b' }), [
     /--zone is "a b"/,

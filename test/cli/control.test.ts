@@ -452,7 +452,7 @@ t.test('log lines of a run are shown with their time and attempt, and can do not
 t.test('alarms are shown with their receivers, and can do nothing to a terminal', async (t) => {
   const { code, out, err } = await taskctl(['alarms', 'ls']);
   t.equal(code, 0);
-  t.equal(err, 'taskctl: there are 3 older alarms\n');
+  t.equal(err, 'taskctl: 3 older alarms are not shown\n');
   t.match(out, /^dead +4s ago +run 3:17 of processor send in app mail: Error: no such host +at send$/m);
   t.match(out, /^noWorker .* processor pack in app mail: 7 runs are ready, the oldest since 2029-/m);
   t.match(out, /^chat +0 +ok\nhook +2 +failing since 2029-.*: the server answered with the HTTP status 500$/m);

@@ -225,7 +225,7 @@ t.test('while the broker is down, the list of alarms says so, and each message n
   cluster.world.process('broker').kill();
   await cluster.pass(80_000);
   t.same(await list(), ['stalled', 'unregistered']);
-  t.match(alarms.map(lineOf), [/^scheduler s\d can't use its logs/, /^scheduler s\d reaches no name server, or/]);
+  t.match(alarms.map(lineOf), [/^scheduler s\d can't use its logs/, /^scheduler s\d can't reach any name server, or/]);
   t.same(cluster.messages.map(({ server }) => server).sort(), ['s1', 's1', 's2', 's2']);
   const receiver = { type: 'webhook', url: new URL('http://localhost/'), secret: new Uint8Array(32) } as const;
   for (const message of cluster.messages) {

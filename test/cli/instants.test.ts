@@ -77,7 +77,7 @@ t.test('an ambiguous instant is refused, with a notation to use instead', async 
     ['2030-01-31 13:00 PM', /write 2030/],
     ['2030-01-31 08:00 UTC+8', /disagree on the sign of such an offset: write \+08:00 or -08:00/],
     ['02:30', /the day or the time is ambiguous/],
-    ['@189345600000', /seconds since 1970 have 10 digits now/],
+    ['@189345600000', /write seconds since 1970 \(at most 10 digits\)/],
     ['1h', /write "1h ago" or "in 1h"/],
     ['10 ago', /10 has no unit/],
     ['1969-12-31T00:00:00Z', /before 1970/],

@@ -75,7 +75,7 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     [`${entry}attempts: 0`, /^f:4, job a\/b: attempts is 0: it must be a whole number from 1 to 100/],
     [`${entry}attempts: 3\n  attemptsMax: 4`, /attempts and attemptsMax mean the same/],
     [`${entry}paused: maybe`, /^f:4, job a\/b: paused is "maybe": it must be on or off/],
-    [`${entry}arguments: { a: .inf }`, /^f:4, job a\/b: .*JSON has no \.inf/],
+    [`${entry}arguments: { a: .inf }`, /^f:4, job a\/b: .*\.inf can't be represented in JSON/],
     [
       `${entry}arguments: { zip: 01234 }`,
       /^f:4, job a\/b: .*01234 is the number 1234 in YAML: write "01234" in quotes/,
@@ -96,7 +96,7 @@ t.test('errors name the file, the line, the job and the remedy', async (t) => {
     ['jobs:\n- { app: a, name: b, processor: c }', /^f: leave out "jobs:"/],
     ['[{"app":"a","name":"b","processor":"c" /* why */ }]', /^f:1 .*a comment begins with #/],
     ['// jobs\n[{"app": "a"}]', /^f:1 .*a comment begins with #/],
-    ['[{"app":"a","name":"b","processor":"c","arguments":{"x":NaN}}]', /JSON has no NaN/],
+    ['[{"app":"a","name":"b","processor":"c","arguments":{"x":NaN}}]', /NaN can't be represented in JSON/],
     [' ', /^f is empty/],
     ['- a', /^f:1, job 1: it must have settings/],
     ['text', /^f is not a list of jobs/],

@@ -89,7 +89,7 @@ t.test('without `--json`, the output is a table', async (t) => {
   t.match((await taskctl(['ns', 'overrides'])).out, /^taskd +- +billing +b9 +draining +- +60s ago +n2$/m);
   t.match(
     (await taskctl(['ns', 'enable', 'billing', 'b2'])).out,
-    /b2 may be called, with its weight overridden to 10\b/,
+    /b2 can get requests again, with its weight overridden to 10\b/,
   );
   const services = await taskctl(['ns', 'services', '--group', '', '--json']);
   t.match(JSON.parse(services.out), [{ service: 'billing', instances: 2, healthy: 1 }]);

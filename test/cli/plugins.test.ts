@@ -65,7 +65,10 @@ t.test('a server uses the strategies of its plugins', async (t) => {
   }
   t.same(chosen, ['a', 'a', 'a', 'b']);
   t.match(await client.runs.get(waiting.id), { state: 'READY', waitsFor: /plugin:broken has thrown Error: a bug/ });
-  t.match(await client.runs.get(unknown.id), { state: 'READY', waitsFor: /start the scheduler with its --plugin/ });
+  t.match(await client.runs.get(unknown.id), {
+    state: 'READY',
+    waitsFor: /start the scheduler with --plugin and the plugin that defines/,
+  });
 });
 
 t.test('a missing plugin stops the start', async (t) => {

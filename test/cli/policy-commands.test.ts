@@ -109,7 +109,7 @@ t.test('a file may reverse an edge, and a refused file leaves all settings as th
     const policies = async () => (await client.jobs.list('a')).map(policyOf);
     const before = await policies();
     await t.rejects(put('name: x, every: 1h', 'name: y, after: z', 'name: z, after: y'), {
-      message: /circle.*unchanged/,
+      message: /dependency cycle.*unchanged/,
     });
     t.same(await policies(), before);
     await t.rejects(put('name: x', 'name: y, every: 1h, calendars: off'), { message: /no calendar off.*nothing was/ });

@@ -59,7 +59,7 @@ t.test('durations are parsed, and ambiguous ones are refused with the reason', a
     ['30m1h', /from the largest to the smallest/],
     ['1m1m', /each only once/],
     ['1h30', /a duration must be/],
-    ['0.4ms', /finer than a millisecond/],
+    ['0.4ms', /a whole number of milliseconds/],
     ['P1M', /a duration must be/],
     ['PT', /a duration must be/],
     ['1month', /"month" is not a unit/],

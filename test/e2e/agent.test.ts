@@ -28,7 +28,7 @@ async function startAgent(t: { teardown(callback: () => unknown): void }, topic:
   const argv = ['agent', join(folder, `${topic}*.log`), ...flagsOf(topic), ...more];
   const agent = new Program('agent', join(root, 'bin', 'taskd.cjs'), argv);
   t.teardown(() => agent.stop('SIGKILL'));
-  await agent.waitFor('it followed', (line) => line.includes('is following') || undefined);
+  await agent.waitFor('it followed', (line) => line.includes('has started to follow') || undefined);
   return agent;
 }
 

@@ -33,6 +33,6 @@ t.test('a worker that is bundled as CommonJS works, and says what it lacks', asy
   t.teardown(() => server.program.stop());
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [outfile, server.listen], { timeout: 60_000 });
   t.match(stdout, /^done\nrunIn needs .* mark taskd as external\n$/);
-  t.match(stderr, /no thread watches this event loop/);
+  t.match(stderr, /the watchdog thread is not running/);
   t.match(stderr, /taskd traces no runs/);
 });

@@ -229,13 +229,13 @@ t.test('a wrong command line is refused with the remedy', async (t) => {
   const user = ['--user', userInfo().username];
   fs.chmodSync(`${jobs}-other`, 0o777);
   const cases: [string[], RegExp][] = [
-    [[], /may run nothing: give --allow-exec/],
+    [[], /is not allowed to run anything: give --allow-exec/],
     [['--allow-exec', '/no/folder', ...user], /\/no\/folder can't be found/],
     [['--allow-exec', `${jobs}-other`, ...user], /every user may write/],
     [['--allow-exec', jobs, '--user', 'no-such-user'], /no user "no-such-user"/],
     [
       ['--allow-exec', jobs, ...(isRoot ? [] : ['--user', 'root'])],
-      isRoot ? /--user root if you mean it/ : /only root/,
+      isRoot ? /--user root to run them as root/ : /only root/,
     ],
     [['--allow-host', 'a.example'], /is running here already.*--worker-id/],
     [['--allow-host', 'https://a.example/path'], /one host without a path/],

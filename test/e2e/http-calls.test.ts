@@ -132,7 +132,7 @@ t.test('redirects stay among the allowed hosts, and take no secrets along', asyn
 
 t.test('a service that never answers makes the run time out', async (t) => {
   const ended = await run({ url: `${shop}/silent` }, { timeoutMs: 200 });
-  t.match(ended, { state: 'TIMED_OUT', error: /silent had not answered completely/ });
+  t.match(ended, { state: 'TIMED_OUT', error: /silent was aborted before the answer was complete/ });
 });
 
 /** Resolves when the attempt waits for its callback. */

@@ -86,7 +86,7 @@ async function testRefusals(t: Test, { kafka, secure }: Awaited<ReturnType<typeo
   t.match(await refusal(secure('login', 'scram-sha-512', 'wrong')), /refuses the user "taskd"/);
   t.match(
     await refusal(secure('login', 'scram-sha-256', 'right')),
-    /does not offer SCRAM-SHA-256 on this port, but PLAIN, SCRAM-SHA-512/,
+    /does not offer SCRAM-SHA-256 on this port; it offers PLAIN, SCRAM-SHA-512/,
   );
   t.match(
     await refusal(secure('login', 'plain', 'right').replace(/ca=.*/, 'tls=true')),
@@ -222,7 +222,7 @@ async function testCluster(t: Test, url: string): Promise<void> {
   t.match(await runProgram('taskd', replace), { code: 5, err: /already has keys/ });
   t.match(await runProgram('taskd', [...replace, '--replace']), { code: 0 });
   t.equal((await b!.program.exited).code, 1);
-  t.match(await startWith('b', url), { code: 8, err: /has other keys/ });
+  t.match(await startWith('b', url), { code: 8, err: /are not the keys of the cluster/ });
 }
 
 const problem =

@@ -74,7 +74,7 @@ t.test('an instance can be listed, watched, drained, weighted and removed', asyn
   t.match(await json(['weight', 'billing', 'b1', '7']), { mode: 'draining', weight: 7 });
   await light;
   const up = event(watch, 'it was up', ({ health, weight }) => health === 'up' && weight === 7);
-  t.match((await ns(['enable', 'billing', 'b1'])).out, /may be called, with its weight overridden to 7\b/);
+  t.match((await ns(['enable', 'billing', 'b1'])).out, /can get requests again, with its weight overridden to 7\b/);
   await up;
   const heavy = event(watch, 'it was as registered', ({ weight }) => weight === 100);
   t.match(await json(['weight', 'billing', 'b1', 'reset']), { isInForce: false });

@@ -118,7 +118,11 @@ t.test('when its terminal closes, taskd drains', async (t) => {
   }
   const argv = ['standalone', '--data', join(folder, 'terminal'), '--port', '0', '--admin-port', '0'];
   const ran = await runPython(['-c', closedTerminal, process.execPath, join(root, 'bin', 'taskd.cjs'), ...argv], {});
-  t.match(ran, { code: 0, err: '', out: /"signal":"SIGHUP","msg":"taskd drains"[\s\S]*"msg":"taskd has stopped"/ });
+  t.match(ran, {
+    code: 0,
+    err: '',
+    out: /"signal":"SIGHUP","msg":"taskd is draining"[\s\S]*"msg":"taskd has stopped"/,
+  });
 });
 
 t.test('taskd starts, prints its address, answers and stops with exit code 0', async (t) => {
@@ -186,7 +190,7 @@ t.test('a second signal ends a drain immediately', async (t) => {
   await worker.waitFor('it worked', (line) => line === 'working' || undefined);
   // A stopped worker keeps its connection open and doesn't react to the drain.
   worker.process.kill('SIGSTOP');
-  const drains = taskd.program.waitFor('it drained', (line) => line.includes('taskd drains') || undefined);
+  const drains = taskd.program.waitFor('it drained', (line) => line.includes('taskd is draining') || undefined);
   taskd.program.process.kill('SIGTERM');
   await drains;
   t.match(await taskd.program.stop('SIGTERM'), { code: 143 });

@@ -75,7 +75,10 @@ t.test("low disk space: only taskd's own records are accepted, until there is en
     t.ok(appended > 60 && appended < 90, `${appended} times 100 kB of 8 MiB`);
     const error = refusal(users);
     isFull(t, error);
-    t.match(error?.message, /1 MiB of the disk are free, .* only above 2 MiB; free some space or delete topics/);
+    t.match(
+      error?.message,
+      /the disk has 1 MiB free, .* only while more than 2 MiB is free; free some space or delete topics/,
+    );
     t.equal(refusal(own), undefined);
     await synced(users);
     await synced(own);

@@ -428,7 +428,7 @@ t.test('of two live processes with the same node id, one stops and reports the r
   three!.start();
   await net.until(() => one!.fatal !== undefined || three!.fatal !== undefined);
   const [stopped, goesOn] = one!.fatal === undefined ? [three!, one!] : [one!, three!];
-  t.match(stopped.fatal, /another name server has the node id n1.*id of its own/);
+  t.match(stopped.fatal, /another name server has the node id n1.*a unique node id/);
   t.notOk(stopped.process.isAlive);
   await net.elapse(30_000);
   t.ok(goesOn.process.isAlive && goesOn.names!.isReady);

@@ -160,7 +160,7 @@ t.test('a peer may send one CREDIT frame for each push, and 1,000 more', (t) => 
   for (let i = 0; i < 1_005; i++) server.embedded.feed(credit);
   t.notOk(server.embedded.wasReset);
   server.embedded.feed(credit);
-  t.match(server.embedded.channel.closeReason, /more than 1000 CREDIT frames beyond one for each push/);
+  t.match(server.embedded.channel.closeReason, /too many CREDIT frames \(the limit is one per push, plus 1000\)/);
   t.end();
 });
 

@@ -184,7 +184,7 @@ t.test('a graph passes results on, and resumes at the job that failed', (t) =>
     for (const [name, after] of Object.entries({ end: ['left', 'right'], left: ['root'], right: ['root'], root: [] }))
       await client.jobs.put('a', name, { processor: 'p', after });
     await t.rejects(client.jobs.update('a', 'root', { after: ['end'] }), {
-      message: /circle: root after end after left after root/,
+      message: /dependency cycle: root after end after left after root/,
     });
     await client.jobs.run('a', 'root');
     await elapse(1_000);
@@ -360,7 +360,7 @@ t.test('a job says when its old settings or its calendars stop it', (t) =>
     await client.calendars.put('a', 'off', ['12-25']);
     t.match(
       (await client.jobs.put('a', 'never', { processor: 'p', cron: '0 9 25 12 *', calendars: ['off'] })).problem,
-      /calendars exclude all/,
+      /calendars exclude every scheduled time/,
     );
   }),
 );

@@ -174,7 +174,7 @@ t.test('an error names the problem and the remedy', (t) => {
     ['cron', '0 0 * * 8', /day-of-week "8".*SUN-SAT/],
     ['cron', '0 0 * * L', /day-of-week "L".*write SAT.*FRIL/],
     ['cron', '0 0 * * 1#6', /day-of-week "1#6".*FRI#2/],
-    ['cron', '0 0 * * 1/2', /day-of-week "1\/2".*say where the steps end, as in 1-5\/2/],
+    ['cron', '0 0 * * 1/2', /day-of-week "1\/2".*a step needs a range with an end, as in 1-5\/2/],
     ['cron', '*/0 * * * *', /minute "\*\/0".*1 to 60/],
     ['cron', '*/90 * * * *', /minute "\*\/90".*steps restart in each hour.*list the values/],
     ['cron', '0 */36 * * *', /hour "\*\/36".*steps restart in each day/],

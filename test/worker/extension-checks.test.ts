@@ -149,7 +149,7 @@ t.test('checkProcessorType', async (t) => {
     ],
     [
       (state) => ({ process: (n, context) => double((state.shared = n), context).then(() => 2 * state.shared!) }),
-      /beside other runs/,
+      /at the same time as other runs/,
     ],
     [
       (state) => ({ process: (n, context) => double((state.shared = Math.min(state.shared ?? 0, n)) || n, context) }),

@@ -101,7 +101,7 @@ t.test('invalid options are refused', async (t) => {
     [{ file: '/absent.js' }, /there is no file \/absent\.js/],
     [{ file, runIn: 'worker' }, /runIn is "worker"/],
     [{ file, runIn: 'thread', slots: 0 }, /slots is 0/],
-    [{ file, slots: 2 }, /slots is for runIn/],
+    [{ file, slots: 2 }, /slots applies only if runIn/],
     [{ file, concurrency: 2 }, /concurrency/],
   ];
   for (const [options, message] of cases) t.throws(() => inlineProcessor('p', options as never), { message });

@@ -140,7 +140,7 @@ export class ArtifactMirror {
     this.#calls.set(peer, calls + 1);
     try {
       const { message } = await peer.caller.call(copyMirrorFiles, { term, names, source: selfId });
-      if (message.lacking > 0) throw new Error(`broker ${peer.id} could not read from the leader`);
+      if (message.lacking > 0) throw new Error(`broker ${peer.id} could not download the files from the leader`);
     } finally {
       this.#calls.set(peer, this.#calls.get(peer)! - 1);
     }

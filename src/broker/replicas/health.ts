@@ -51,7 +51,7 @@ export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms:
   );
   gauge(
     'replicas_has_problem',
-    '1 while this broker could not lead',
+    '1 while this broker has a problem that keeps it from becoming the leader',
     ({ id, brokers }) => brokers![id! - 1]!.problem !== '',
   );
   gauge(

@@ -165,7 +165,7 @@ export class Peers implements LinkHost {
     if (sender.clusterId !== clusterId || sender.founding !== founding) {
       const text =
         sender.clusterId === clusterId
-          ? `brokers ${sender.id} and ${this.#list.id} have folders from before and after a restore`
+          ? `brokers ${sender.id} and ${this.#list.id} have data folders that do not match: one is from before a restore of the cluster, and the other from after it`
           : `broker ${sender.id} belongs to the cluster ${sender.clusterId}, and broker ${this.#list.id} to ${clusterId}`;
       throw new TaskdError(
         ErrorCode.CONFLICT,

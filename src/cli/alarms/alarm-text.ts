@@ -24,10 +24,10 @@ const nouns: Readonly<Record<string, readonly [one: string, many: string]>> = {
 /** Returns the message title, which never contains user-supplied text. */
 export function titleOf({ kind, isOver, count }: AlarmMessage): string {
   if (kind === 'test') return 'taskd: a test message';
-  if (kind === 'stalled') return `taskd: ${isOver ? 'over: ' : ''}a scheduler can't use its logs`;
-  if (kind === 'unregistered') return `taskd: ${isOver ? 'over: ' : ''}new clients may not find the servers`;
+  if (kind === 'stalled') return `taskd: ${isOver ? 'resolved: ' : ''}a scheduler can't use its logs`;
+  if (kind === 'unregistered') return `taskd: ${isOver ? 'resolved: ' : ''}new clients may not find the servers`;
   const noun = (nouns[kind] ?? ['alarm', 'alarms'])[count === 1 ? 0 : 1];
-  return `taskd: ${isOver ? 'over: ' : ''}${count} ${noun}`;
+  return `taskd: ${isOver ? 'resolved: ' : ''}${count} ${noun}`;
 }
 
 /** Returns one line for an active alarm. User-supplied text is truncated and its control characters are replaced. */
@@ -41,7 +41,7 @@ export function lineOf(alarm: DescribedAlarm): string {
     case 'stalled':
       return `scheduler ${plain(alarm.server ?? '')} can't use its logs, so it raises no other alarms: check the broker`;
     case 'unregistered':
-      return `scheduler ${plain(alarm.server ?? '')} reaches no name server, or no broker is registered`;
+      return `scheduler ${plain(alarm.server ?? '')} can't reach any name server, or no broker is registered`;
     case 'dead':
       return error === '' ? subject : `${subject}: ${plain(error)}`;
     case 'slow':

@@ -58,7 +58,7 @@ export function icsDays(text: string, path: string, nowMs: number): CalendarFile
       }
       if (event.isCut) {
         notes.push(
-          `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; load the file again before then`,
+          `${place(entry.line)}: it recurs, and was expanded only through ${dayText(lastDay)}; load the file again before that date to add later days`,
         );
       }
     } catch (error) {

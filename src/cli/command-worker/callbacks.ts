@@ -167,7 +167,7 @@ function reportOf(json: string): Report | string {
   }
   const { error, final, retryAfterMs } = fields;
   if (error == null ? final || retryAfterMs !== undefined : result != null) {
-    return '"final" and "retryAfterMs" need an "error", and "result" cannot be combined with "error"';
+    return '"final" and "retryAfterMs" are allowed only with "error"; "result" is allowed only without "error"';
   }
   if (error == null) {
     const outcome = taskd.Outcome.OUTCOME_SUCCEEDED;

@@ -159,7 +159,12 @@ function reportRuns(worker: Worker, logger: Logger): MetricSet {
   const metrics = new MetricSet();
   metrics.gauge('worker_running', 'Attempts in progress', () => worker.running);
   for (const outcome of Object.keys(totals) as (keyof typeof totals)[]) {
-    metrics.counter('worker_attempts_total', 'Attempts that have left this worker', () => totals[outcome], { outcome });
+    metrics.counter(
+      'worker_attempts_total',
+      'Attempts that have ended or were detached, by outcome',
+      () => totals[outcome],
+      { outcome },
+    );
   }
   return metrics;
 }

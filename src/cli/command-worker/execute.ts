@@ -155,7 +155,7 @@ function folderProblem(cwd: string | undefined): string | undefined {
     if (cwd !== undefined) accessSync(`${cwd}/.`, constants.X_OK);
     return undefined;
   } catch (error) {
-    return `its working folder ${cwd} can't be entered (${(error as NodeJS.ErrnoException).code}): correct "cwd", or the folder's rights`;
+    return `its working folder ${cwd} can't be entered (${(error as NodeJS.ErrnoException).code}): correct "cwd", or the folder's permissions`;
   }
 }
 
@@ -194,6 +194,6 @@ function programProblem(path: string): string | undefined {
     return `its interpreter ${interpreter} is missing or not executable: install it, or correct the script's first line`;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EACCES') return 'it does not exist: correct its path, or install it';
-    return 'this user may not execute it: run chmod +x on it, and check the rights of its folders';
+    return 'this user may not execute it: run chmod +x on it, and check the permissions of its parent folders';
   }
 }

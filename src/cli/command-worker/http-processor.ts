@@ -155,7 +155,7 @@ async function callInTime(
     if (error instanceof ReportedFailure) throw error;
     const what = `${request.method} ${shownUrl(request.url)}`;
     if (signal.aborted)
-      throw failure(`${what} had not answered completely: ${(signal.reason as AttemptStopped).message}`);
+      throw failure(`${what} was aborted before the answer was complete: ${(signal.reason as AttemptStopped).message}`);
     if (stop.signal.aborted) {
       throw failure(
         `${what} did not answer within ${callMsDefault / 60_000} minutes: to wait longer, give the run a timeout`,

@@ -19,7 +19,7 @@ export function usersOf(name: string | undefined, others: readonly string[]): Us
   const self = ownUser();
   if (name === undefined && self.uid === 0) {
     throw new InvalidArgumentError(
-      'this worker runs as root: use --user to choose the user that runs its commands, or give --user root if you mean it',
+      'this worker runs as root: use --user to choose the user that runs its commands, or pass --user root to run them as root',
     );
   }
   return [name ?? self.name, ...others].map((each) => {

@@ -75,10 +75,10 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
     )
     .option('--allow-exec <path>', 'a program, or a folder of programs, that runs may execute', each(parsePath))
     .option('--user <name>', "run commands as this user (default: the worker's own; required for root)")
-    .option('--allow-user <name>', 'another user that runs may choose', each(String))
+    .option('--allow-user <name>', 'another user account under which a run may execute its command', each(String))
     .option(
       '--env <name[=value]>',
-      "a variable for all commands; without a value, the worker's own",
+      "set a variable for all commands; without =value, copy it from the worker's environment",
       each(parseVariable),
     )
     .option('--allow-env <name>', "a variable that runs may set; 'REPORT_*' allows several", each(parseAllowedName))
@@ -95,7 +95,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
       'the URL at which services reach --callback-listen (default: http://HOST:PORT)',
       parseBaseUrl,
     )
-    .option('--slots <n>', 'runs at the same time', parseCount(1, capacityMax), 64)
+    .option('--slots <n>', 'maximum number of concurrent runs', parseCount(1, capacityMax), 64)
     .option(
       '--worker-id <name>',
       'the name of this worker; each worker of an app needs its own (default: the host name)',
@@ -124,7 +124,7 @@ export function parseWorkerFlags(argv: readonly string[]): WorkerFlags {
   const flags = command.parse(argv, { from: 'user' }).opts<WorkerFlags>();
   if (flags.allowExec === undefined && flags.allowHost === undefined) {
     command.error(
-      'this worker may run nothing: give --allow-exec FOLDER for commands, or --allow-host HOST for HTTP calls',
+      'this worker is not allowed to run anything: give --allow-exec FOLDER for commands, or --allow-host HOST for HTTP calls',
     );
   }
   const isGiven = (flag: string): boolean => command.getOptionValue(new Option(flag).attributeName()) !== undefined;

@@ -31,7 +31,7 @@ export function addAlarms(program: Command, withSession: WithSession): void {
       withSession(async ({ client, output, nowMs }) => {
         const { alarms, more, receivers } = await client.alarms.list();
         output.list(alarms, alarmColumns(nowMs), alarmJson, 'no active alarms');
-        if (more > 0) output.note(`there are ${more} older alarms`);
+        if (more > 0) output.note(`${more} older alarms are not shown`);
         if (!output.isJson) output.list(receivers, receiverColumns, receiverJson, noReceivers);
         return undefined;
       }),

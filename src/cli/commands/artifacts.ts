@@ -19,7 +19,9 @@ const parseKeep = (text: string): number => (/^forever$/i.test(text) ? keepMsMax
 export function addArtifacts(program: Command, withSession: WithSession, environment: Environment): void {
   const home = environment['XDG_CACHE_HOME'] || (environment['HOME'] && `${environment['HOME']}/.cache`);
   const cache = home ? { digestCache: `${home}/taskd/digests` } : {};
-  const artifacts = program.command('artifacts').description('store files and folders under their SHA-256');
+  const artifacts = program
+    .command('artifacts')
+    .description('store files and folders, identified by their SHA-256 digest');
   artifacts
     .command('put <app>')
     .argument('<path>', 'a file or a folder', parsePath)
@@ -71,7 +73,7 @@ export function addArtifacts(program: Command, withSession: WithSession, environ
         const quota = quotaBytes === undefined ? '' : ` of ${byteSize(quotaBytes)}`;
         if (usedBytes > 0)
           output.understood(
-            `${counted(count)} in all; with unfinished uploads, the app uses ${byteSize(usedBytes)}${quota}`,
+            `${counted(count)} in total; including unfinished uploads, the app uses ${byteSize(usedBytes)}${quota}`,
           );
         return undefined;
       }),

@@ -59,7 +59,7 @@ export function addConnections(program: Command, withNameServers: WithNameServer
         const all: Row[] = [];
         for (const { address, answer } of servers) {
           if (isTaskdError(answer)) {
-            output.note(`the connections of ${address} are missing: ${answer.message}`);
+            output.note(`cannot list the connections of ${address}: ${answer.message}`);
             continue;
           }
           const { nodeId, connections, pending, connectionsMax } = answer;

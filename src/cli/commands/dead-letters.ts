@@ -133,7 +133,7 @@ Examples:
 
   addChange(dlq, 'purge')
     .option('--dry-run', 'only show which dead letters would be purged')
-    .option('--yes', 'required with --all')
+    .option('--yes', 'confirm the purge; required with --all')
     .description('discard dead letters: they are no longer listed or replayed')
     .addHelpText(
       'after',

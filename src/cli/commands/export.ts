@@ -67,7 +67,9 @@ export function addExport(program: Command, withSession: WithSession): void {
             output.note(`the jobs of other workers are left out; --worker selects one of: ${otherWorkers.join(', ')}`);
           }
           output.note(`${jobs.length - notExported.length} of ${jobs.length} jobs exported for the worker ${worker}`);
-          output.note('cron has no allow-list: read the lines before you install them, and then pause the jobs');
+          output.note(
+            'cron runs any command, without an allow-list: review the lines before you install them. Afterwards, pause the jobs in taskd so that they do not run twice',
+          );
         }
         return notExported.length > 0 || jobs.length === 0 ? ExitCode.FAILED : ExitCode.OK;
       });

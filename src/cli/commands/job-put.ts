@@ -42,7 +42,7 @@ export function addJobPut(jobs: Command, withSession: WithSession): void {
     .option('--paused', 'pause the job: it does not fire until "jobs resume"')
     .option(
       '--if-version <n>',
-      'change the job only if it has this version; 0: only if it does not exist',
+      'change the job only if it has this version; with 0, only create a new job',
       parseVersion,
     )
     .option(

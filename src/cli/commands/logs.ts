@@ -172,7 +172,7 @@ function details(log: ExaminedLog, folder: string): string[] {
       '  What to do: copy the whole folder first. If you have an older, good copy, restore it. Otherwise:',
       `    save what can be read:       taskctl log export ${command} --out ${log.topicId}-${log.partition}.jsonl`,
       `    see what a repair would do:  taskctl log repair ${command}`,
-      `    and decide:                  taskctl log repair ${command} --keep   (or --cut)`,
+      `    then repair:                 taskctl log repair ${command} --keep   (or --cut)`,
     );
   }
   return lines;

@@ -89,7 +89,7 @@ function addOverrides(ns: Command, withNameServers: WithNameServers): void {
     'gets no new requests',
   );
   setMode('disable', 'disabled', 'stop all requests to an instance', 'gets no requests at all');
-  setMode('enable', 'enabled', 'undo drain and disable; a weight set with "ns weight" stays', 'may be called');
+  setMode('enable', 'enabled', 'undo drain and disable; a weight set with "ns weight" stays', 'can get requests again');
 
   inScope(ns.command('weight <service> <instance> <weight>'))
     .description('set the weight of an instance, from 1 to 10000; "reset" restores its registered weight')

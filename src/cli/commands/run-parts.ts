@@ -65,7 +65,7 @@ If the command fails or is stopped, repeat it with the same --idempotency-key: i
     .addArgument(runIdArgument())
     .description('list the parts of a run with their results')
     .option('--state <list>', `only parts in these states: ${runStates.join(', ')}`, parseStates(runStates))
-    .option('--from <index>', 'begin with this part', parseCount(0, mapItemsMax), 0)
+    .option('--from <index>', 'start at the part with this index', parseCount(0, mapItemsMax), 0)
     .option('--limit <n>', 'maximum number to list', parseCount(1, mapItemsMax), 1_000)
     .addHelpText(
       'after',

@@ -15,7 +15,7 @@ const namedRights: readonly (readonly [verb: Verb, what: string, help: string])[
   ['manage', 'app', 'change the jobs of an app, and submit, see and cancel its runs'],
   ['submit', 'app', 'submit, see and cancel the runs of an app'],
   ['work', 'app', 'run workers of an app'],
-  ['produce', 'topic', 'store records in a topic'],
+  ['produce', 'topic', 'write records to a topic'],
   ['consume', 'topic', 'read a topic and commit offsets'],
   ['register', 'service', 'register instances of a service'],
 ];

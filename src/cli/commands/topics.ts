@@ -129,9 +129,9 @@ Examples:
 function otherSettings({ config }: TopicInfo, wanted: TopicConfig): string[] {
   const names: Record<TopicSetting, string> = {
     retentionMs: 'retention',
-    retentionBytes: 'limit of bytes',
+    retentionBytes: 'size limit',
     flushIntervalMs: 'flush interval',
-    retryDelaysMs: 'retry ladder',
+    retryDelaysMs: 'list of retry delays',
   };
   const settings = Object.keys(wanted) as TopicSetting[];
   return settings.filter((each) => String(wanted[each]) !== String(config[each])).map((each) => names[each]);

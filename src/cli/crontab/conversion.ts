@@ -202,7 +202,7 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   const { text, waits } = scriptFor(entry!, user, line.variables);
   if (waits) {
     draft.differs(
-      'its & starts a background process: the run lasts until that process has ended, but ignores its exit code',
+      "its & starts a background process: taskd waits for that process, but ignores the process's exit code",
       'remove the &, and write >FILE 2>&1 instead of &>FILE; start a daemon with systemd',
     );
   }
@@ -218,7 +218,7 @@ function setCommand({ crontab, draft, entry, line }: Item, options: CrontabOptio
   if (crontab.isPublic) return { ...script, mode: 0o755 };
   if (group.name === user) return { ...script, mode: 0o750, groupId: group.id };
   draft.hold(
-    `its script may contain secrets, and ${user} has no group of the same name to grant read access to`,
+    `${user} cannot read its script: the script may contain secrets, so it is not world-readable, and ${user} has no private group`,
     `run setfacl -m u:${user}:rx ${shellWord(path)}`,
   );
   return { ...script, mode: 0o700 };
@@ -247,7 +247,7 @@ function warningsFor(crontab: Crontab, hasWrongLine: boolean): string[] {
     );
   }
   if (hasWrongLine || !/\n[ \t]*(?:#.*)?$/.test(crontab.text)) {
-    const fault = hasWrongLine ? 'a wrong line' : 'no line break at its end';
+    const fault = hasWrongLine ? 'an invalid line' : 'no line break at its end';
     warnings.push(
       `${file} has ${fault}, and Debian's cron ignores all lines of such a file. Remedy: check that its jobs should run.`,
     );

@@ -71,7 +71,7 @@ function lineOf(job: Job, options: ExportOptions): { line: string; differences: 
   }
   const isLimited = job.calendars?.length || (job.startMs ?? 0) > nowMs || job.endMs !== undefined;
   if (isLimited) {
-    const reason = 'cron has no calendars, start dates or end dates, so the line is a comment';
+    const reason = 'cron has no calendars, start dates or end dates, so the line is commented out';
     differences.push({ reason, remedy: 'let the command check the date, then remove the #' });
   }
   return { line: job.paused || isLimited ? `# ${line}` : line, differences };

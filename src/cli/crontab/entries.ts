@@ -98,7 +98,10 @@ export function readEntry(text: string, hasUserColumn: boolean): Entry {
   if (hasUserColumn) {
     [, user = '', rest = ''] = /^([^ \t]*)[ \t]*(.*)$/s.exec(rest)!;
     if (!isUserName(user)) {
-      throw new WrongLine('it has no user after the times', "add the user, or omit --system for a user's crontab");
+      throw new WrongLine(
+        'it has no user name after the schedule',
+        "add the user, or omit --system for a user's crontab",
+      );
     }
   }
   // In cronie, "-n" sends mail only if the command fails.

@@ -55,7 +55,10 @@ function parsed(bytes: Uint8Array): unknown {
 /** The command for `/bin/sh`, as it is written in a crontab. */
 export function commandText({ command, args = [], env = {}, cwd, input = '' }: ExecArguments): string {
   if (!command.startsWith('/')) {
-    throw new Refusal("its command is a name on the worker's allow-list", 'give the job the absolute path');
+    throw new Refusal(
+      'its command is not an absolute path, so only the worker can resolve it',
+      'give the job the absolute path',
+    );
   }
   const variables = Object.entries(env);
   const hasLineBreak = [command, ...args, ...Object.values(env), cwd, input].some((each) =>

@@ -121,7 +121,7 @@ export class ScriptFolder {
     } catch (error) {
       const { code, syscall } = error as NodeJS.ErrnoException;
       if (syscall === undefined) throw error;
-      const remedy = 'check its rights and its free space, or name another folder with --scripts';
+      const remedy = 'check its permissions and the free disk space, or name another folder with --scripts';
       throw new InvalidArgumentError(`${this.path} cannot be ${verb} (${code}): ${remedy}`);
     }
   }

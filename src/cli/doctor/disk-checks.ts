@@ -137,8 +137,8 @@ const inodes: Check = {
 const dirtyPages: Check = {
   id: 'dirty-pages',
   why:
-    'These limit how much written data may wait in memory. With high limits, other programs can pile up so much that ' +
-    "taskd's syncs wait for seconds behind it. With a very low limit, the kernel slows down every writer.",
+    'These kernel settings limit how much written data may wait in memory. If they are high, other programs can pile ' +
+    "up so much data that taskd's syncs take seconds. With a very low limit, the kernel slows down every writer.",
   run({ sysctls, totalMemoryBytes: memory }) {
     if (memory === undefined) return unavailable();
     // Each limit is set either by its `_bytes` sysctl or by its `_ratio` sysctl; the unused one reads as 0. The kernel

@@ -84,7 +84,7 @@ function parseFlags(argv: readonly string[]): Flags {
     .option(settings.minFree.flag, "taskd's --min-free, such as 2GiB or 5% (default: 5%, at most 10GiB)")
     .option(
       '--sync-time <duration>',
-      'longest acceptable median of a disk sync (default: 20ms)',
+      'highest acceptable median duration of a disk sync (default: 20ms)',
       parseDurationTo(60_000),
     )
     .option(

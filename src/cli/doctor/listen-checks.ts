@@ -61,7 +61,8 @@ const synCookies: Check = {
     const recent = tcpCounters.TCPReqQFullDoCookies?.recent ?? 0;
     if (recent === 0) return ok(`${found}: cookies are used when the SYN queue is full`);
     return note(`${found}, and a full SYN queue caused ${counted(recent, 'cookie')} in ${duration(sampleMs)}`, {
-      advice: 'If the connections come from your own clients, see somaxconn and listen-drops. If not, filter them.',
+      advice:
+        'If the connections come from your own clients, see somaxconn and listen-drops. Otherwise, block them with a firewall.',
       inspect: 'ss -tn state syn-recv',
     });
   },
@@ -89,7 +90,7 @@ const abortOnOverflow: Check = {
   id: 'abort-on-overflow',
   why:
     'If this is on, the kernel resets connections that complete their handshake while the accept queue is full. If ' +
-    'it is off, they recover by themselves after a short burst.',
+    'it is off, these connections succeed once the queue has room again.',
   run({ sysctls }) {
     const value = sysctls['net.ipv4.tcp_abort_on_overflow'];
     if (value === undefined) return unavailable();

@@ -34,7 +34,7 @@ export const runPolicy: Shape<RunPolicy> = {
   tags: names.describe('Only workers that have all these tags'),
   worker: text.describe('Only the worker with this id'),
   workerZone: text.describe('Workers in this zone come first'),
-  parts: z.int().describe('Run the processor in this many parts'),
+  parts: z.int().describe('Split each run into this many parts, and call the processor for each'),
   broadcast: z.boolean().describe('True: run one part on each connected worker'),
   summary: text.describe('The processor that runs when all parts have ended'),
 };
@@ -54,7 +54,7 @@ export const jobPolicy: Shape<JobPolicyJson> = {
   overlap: z
     .enum(overlapNames)
     .describe('What happens if the job fires while an earlier run is unfinished. Default queue-one'),
-  queueMax: z.int().describe('Maximum number of runs for the overlaps queue-all and allow. Default 1,000'),
+  queueMax: z.int().describe('Maximum number of runs if "overlap" is queue-all or allow. Default 1,000'),
   missed: z.enum(missedNames).describe('What happens to fires that are more than a minute late. Default once'),
   missedWithinMs: z.int().describe('Skip fires that are late by more than this'),
 };
@@ -76,7 +76,7 @@ export const jobPolicyAnswer: z.ZodRawShape = z
     skips: z
       .array(z.strictObject({ reason: z.enum(skipReasons), fire: instant.nullable(), count }))
       .describe('The last 20 times that fires were skipped, oldest first'),
-    skippedBy: z.record(z.enum(skipReasons), count).describe('"skipped" by reason'),
+    skippedBy: z.record(z.enum(skipReasons), count).describe('The number of skipped fires for each reason'),
     waitsFor: text.describe('For a job with "after": what its next fire waits for'),
   })
   .partial().shape;

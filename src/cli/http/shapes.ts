@@ -110,7 +110,7 @@ const jobShape = {
   expectedVersion: z
     .int()
     .optional()
-    .describe('Answer 409 if the job has a different version. 0: it must not exist yet'),
+    .describe('The request fails with 409 if the job has a different version. 0 means that the job must not exist yet'),
 };
 
 export const jobDefinition: z.ZodType<JobBody> = z.strictObject({ processor, ...jobShape });

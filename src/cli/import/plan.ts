@@ -74,8 +74,8 @@ function parentsFirst(drafts: readonly Draft[]): Draft[] {
   const circular = drafts.filter((draft) => waiting.get(draft)! > 0);
   for (const draft of circular) {
     draft.refusal ??= {
-      reason: 'it belongs to a circle of jobs that start each other, or depends on a job in such a circle',
-      remedy: 'remove one dependency from the circle; to repeat a job, use --after-end',
+      reason: 'it is part of a dependency cycle, or depends on a job in such a cycle',
+      remedy: 'remove one dependency from the cycle; to repeat a job, use --after-end',
     };
   }
   return [...ordered, ...circular];

@@ -73,7 +73,7 @@ function setWorkers(draft: Draft, row: Row): void {
   } else if (dispatch === 'RANDOM') job.strategy = 'random';
   if (execution === 'MAP' || execution === 'MAP_REDUCE') {
     draft.differs(
-      `it is a single run, not ${execution}`,
+      `it was a ${execution} job, but now runs as a single run`,
       'call runs.map in the processor, with a summary processor as the reduce step',
     );
   }

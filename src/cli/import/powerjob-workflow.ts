@@ -65,7 +65,7 @@ function stepsOf(workflow: Workflow, whole: Draft, options: ImportOptions): Draf
     warnOfAlarms(step, workflow.row);
     if (!isEnabled(workflow.row)) step.staysPaused = true;
     if (first.length > 1)
-      step.differs(`the workflow starts with ${first.length} jobs`, 'run, pause and resume them together');
+      step.differs(`the workflow starts with ${first.length} jobs`, 'always run, pause and resume these jobs together');
   }
   first[0]?.differs(
     'the workflow became separate jobs, without a shared context or a limit on concurrent instances',

@@ -112,7 +112,10 @@ function setSimple(draft: Draft, row: Row, schedule: Row, period: Period): Perio
   const [startMs, left] =
     nextMs > 0 ? [nextMs, repeats - schedule.integer('times_triggered')] : [period.startMs, repeats];
   if (repeats > 0) {
-    draft.differs('its repeat count became an end time, so skipped fires count too', 'move the end with --end');
+    draft.differs(
+      'its repeat count was converted to an end time, so the job runs fewer times if fires are skipped',
+      'move the end with --end',
+    );
   }
   return { startMs, endMs: Math.min(startMs + left * everyMs, period.endMs || lastDateMs) };
 }

@@ -87,7 +87,7 @@ function setWork(draft: Draft, { row, data }: Stored, trigger: Trigger | undefin
     draft.setAttempts(2);
     draft.differs(
       'it gets 2 attempts so that it can recover from a lost worker; failures are then retried too',
-      'throw NonRetryable',
+      'throw NonRetryable for failures that must not be retried',
     );
   }
 }
@@ -98,7 +98,10 @@ function setTrigger(draft: Draft, trigger: Trigger, options: ImportOptions): voi
   const priority = row.integer('priority', defaultPriority);
   draft.job.priority = Math.max(0, Math.min(priority, priorityMax));
   if (draft.job.priority !== priority) {
-    draft.differs(`its priority ${priority} became ${draft.job.priority}`, `order your jobs from 0 to ${priorityMax}`);
+    draft.differs(
+      `its priority ${priority} became ${draft.job.priority}`,
+      `give your jobs priorities from 0 to ${priorityMax}`,
+    );
   }
   const state = row.word('trigger_state');
   if (state.startsWith('PAUSED')) draft.staysPaused = true;

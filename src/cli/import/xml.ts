@@ -29,7 +29,7 @@ export function readXml(text: string, file: string): XmlElement {
   const character = (reference: string, name = ''): string => {
     const code = /^#(?:\d+|x[\da-f]+)$/i.test(name) ? Number(`0${name.slice(1)}`) : Number.NaN;
     if (code <= 0x10ffff) return String.fromCodePoint(code);
-    return entities.get(name) ?? fail(`${quoted(reference)} is not an entity of XML: write & as &amp;`);
+    return entities.get(name) ?? fail(`${quoted(reference)} is not a valid XML entity: write & as &amp;`);
   };
   while (at < text.length) {
     const parent = open.at(-1)!;

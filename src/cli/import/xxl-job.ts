@@ -110,7 +110,10 @@ function setRoute(draft: Draft, route: string): void {
       'read context.part.index and context.part.total',
     );
   } else if (route === 'LAST') {
-    draft.differs('it runs on the first worker, not on the last', 'give that worker the workerId that sorts first');
+    draft.differs(
+      'it runs on the first worker, not on the last',
+      'give the worker that should run it a workerId that sorts before the others',
+    );
   } else if (strategy === undefined && route !== '') {
     draft.differs(
       `taskd has no route ${quoted(route)}; taskd picks the free worker that has received the fewest runs`,
@@ -157,6 +160,6 @@ function setParents(draft: Draft, parents: readonly Draft[]): void {
   if (parents.length === 1) return;
   draft.differs(
     `in XXL-JOB each of its ${parents.length} parents starts it; in taskd it waits until all have succeeded`,
-    'to run it after each parent, create one job for each',
+    'to run it after each parent, create one copy of this job per parent',
   );
 }

@@ -41,7 +41,7 @@ export async function unmark(files: Files, folder: string): Promise<void> {
 /** The error for a folder whose mark names a cluster other than `cluster`. */
 export function otherCluster(folder: string, mark: Named, cluster: Named): TaskdError {
   const given = mark.name === cluster.name ? 'whose topics were deleted' : `not to ${cluster.name}`;
-  const remedy = 'correct the URL. For another cluster, choose another --data';
+  const remedy = 'correct the URL, or give a different --data folder to use a different cluster';
   return new TaskdError(ErrorCode.CONFLICT, `${folder} belongs to the cluster at ${mark.name}, ${given}: ${remedy}`);
 }
 

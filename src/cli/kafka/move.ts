@@ -250,7 +250,7 @@ async function check(runtime: Runtime, moved: readonly Moved[], say: MoveOptions
   const differs = (what: string): TaskdError =>
     new TaskdError(
       ErrorCode.DATA_LOSS,
-      `the copy of ${what} differs from the original; the original is still valid, so move it to another destination`,
+      `the copy of ${what} differs from the original; the original is still valid: repeat the move with another destination`,
     );
   for (const { name, sources, to } of moved) {
     let records = 0;

@@ -72,7 +72,7 @@ export function assertSameKeys({ records, name }: KafkaCluster, keys: SharedKeys
   const text =
     records.authority === undefined
       ? `the cluster at ${name} has no keys, so ${path} belongs to another cluster: check the prefix, or run "taskd keys NEW-DIR --log …"`
-      : `${path} has other keys than the cluster at ${name}: copy the folder from a server of that cluster`;
+      : `the keys in ${path} are not the keys of the cluster at ${name}: copy the folder from a server of that cluster`;
   throw new TaskdError(ErrorCode.CONFLICT, text);
 }
 

@@ -106,7 +106,7 @@ function append(log: PartitionLog, { baseOffset, records, batchClass, appendTime
   if (!records.every((record) => builder.append(record))) {
     const limit = `taskd's own log allows at most ${batchRecordsMax} records and ${recordBatchBytesMax} bytes in a batch`;
     const remedy =
-      'Check whether another program has written to the Kafka topic. The move has changed nothing in Kafka';
+      'Check whether another program has written to the Kafka topic. This command has not changed anything in Kafka';
     throw new TaskdError(
       ErrorCode.TOO_LARGE,
       `the batch at offset ${baseOffset} is too large, because ${limit}. ${remedy}`,

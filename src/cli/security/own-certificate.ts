@@ -194,7 +194,7 @@ async function load(files: CertificateFiles): Promise<Loaded> {
 
 function keyIn(pem: string, path: string): KeyObject {
   if (pem.includes('ENCRYPTED')) {
-    const remedy = `remove it with "openssl pkey -in ${path} -out NEW", and let only taskd read the new file`;
+    const remedy = `remove the passphrase with "openssl pkey -in ${path} -out NEW", and let only taskd read the new file`;
     throw new CertificateError(`the key in ${path} has a passphrase: ${remedy}`);
   }
   try {

@@ -55,7 +55,7 @@ export class TokenExchange implements TokenCopies {
     if (lack === undefined) return;
     const text = `the change is not on a majority of the brokers yet, so it may be lost (${lack})`;
     const remedy =
-      'once "taskctl cluster health" finds no problem, revoke the token, even if you were trying to add it';
+      'once "taskctl cluster health" finds no problem, revoke the token. Do this even if the failed command was adding the token';
     throw new TaskdError(ErrorCode.OUTCOME_UNKNOWN, `${text}: ${remedy}`);
   }
 

@@ -37,8 +37,8 @@ export class ArtifactServers implements BrokerSource {
     const nowMs = this.#clock.monotonicMs();
     this.#giveUpMs ??= nowMs + firstWaitMs;
     const message =
-      'artifacts, and arguments or results that are too large for a record, need a server with --role=artifacts, ' +
-      'because this cluster runs on Kafka: start one';
+      'this cluster runs on Kafka, so it needs a server with --role=artifacts to store artifacts and large arguments ' +
+      'or results: start one';
     throw new TaskdError(ErrorCode.NOT_READY, message, { retry: nowMs < this.#giveUpMs ? Retry.OTHER : Retry.NEVER });
   }
 }

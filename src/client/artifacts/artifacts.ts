@@ -226,7 +226,7 @@ export class Artifacts {
   async remove(app: string, digest: string): Promise<RemovedArtifacts> {
     const result = await this.#collect(app, parseDigest(digest));
     if (result.removed > 0) return result;
-    const message = `${digest} is in use: a job, a run, the history or a folder names it, or a client has just requested it`;
+    const message = `${digest} is in use: a job, a run, the history or a folder references it, or a client has just requested it`;
     throw new TaskdError(ErrorCode.CONFLICT, message);
   }
 

@@ -75,5 +75,5 @@ export function decodeFolder(bytes: Uint8Array): FolderEntry[] {
 }
 
 function malformed(why: string): TaskdError {
-  return new TaskdError(ErrorCode.MALFORMED, `the list of this folder is invalid: ${why}`);
+  return new TaskdError(ErrorCode.MALFORMED, `this folder's list of entries is invalid: ${why}`);
 }

@@ -238,7 +238,7 @@ export function consumerSettings(options: ConsumerOptions): ConsumerSettings {
   const inPlace = retry ? retry.inPlace : undefined;
   checkBoolean(inPlace, 'retry.inPlace');
   if (options.order !== 'key' && (inPlace === true || options.concurrencyPerKey !== undefined)) {
-    throw invalid(`${inPlace === true ? 'retry.inPlace' : 'concurrencyPerKey'} works only by key: set order: 'key'`);
+    throw invalid(`${inPlace === true ? 'retry.inPlace' : 'concurrencyPerKey'} requires order: 'key'`);
   }
   const delays = retry ? retry.delaysMs : undefined;
   if (delays !== undefined) {

@@ -227,7 +227,7 @@ export class Consumption {
       return;
     }
     if (isGivenUp) {
-      this.#stop(partition, error, "to skip them, return 'skip' from onDataLoss");
+      this.#stop(partition, error, "to skip the lost records, return 'skip' from onDataLoss");
       return;
     }
     const range = to > at ? `offsets ${from} to ${to - 1} are gone` : 'the size of the loss is unknown';

@@ -138,7 +138,7 @@ export class CrashGuard {
   async #holdBehind(partition: OpenPartition, task: Task<ConsumerRecord>): Promise<void> {
     const { work, offset } = task;
     this.#queue.setBarrier(work, offset);
-    const message = `${partition.name} is suspected of crashing its consumers, so all its keys wait for ${describeBlocking(task)}`;
+    const message = `${partition.name} is suspected of crashing its consumers, so all its later records, whatever their key, wait for ${describeBlocking(task)}`;
     this.#callbacks.trouble(new TaskdError(ErrorCode.BUSY, message), partition);
     while (!work.isStopped && work.doneEnd <= offset) await elapse(this.#clock, barrierLookMs);
     // Ignore a failed commit. At worst, the next consumer waits for the same record again after a crash.

@@ -99,7 +99,7 @@ export class Identity {
   #stop(how: string): void {
     if (this.#isDuplicate) return;
     this.#isDuplicate = true;
-    const reason = `another name server has the node id ${this.nodeId}: ${how}; give each of them an id of its own`;
+    const reason = `another name server has the node id ${this.nodeId}: ${how}; give each name server a unique node id`;
     this.#emit({ kind: 'stop', reason });
   }
 }

@@ -63,7 +63,9 @@ export class StderrLogger implements Logger {
     }
     if (this.#told.size >= rememberedMax) this.#told.clear();
     this.#told.set(line, { atMs: nowMs, more: 0 });
-    this.#write(`${line}${before === undefined || before.more === 0 ? '' : ` (and ${before.more} times before)`}\n`);
+    this.#write(
+      `${line}${before === undefined || before.more === 0 ? '' : ` (repeated ${before.more} times since it was last shown)`}\n`,
+    );
   }
 }
 

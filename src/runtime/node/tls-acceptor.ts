@@ -76,7 +76,8 @@ export class TlsAcceptor {
     this.#server.on('secureConnection', (socket) => {
       this.#settle.get(peerOf(socket))?.();
       if ((socket as tls.TLSSocket & { servername?: string }).servername === refusedServerName) {
-        const reason = "it doesn't trust this server's certificate: check the end of its connection string (ca=…)";
+        const reason =
+          "the client doesn't trust this server's certificate: check ca=… at the end of the client's connection string";
         this.#warn('a client refused this server', socket.remoteAddress, reason);
         socket.destroy();
         return;
@@ -182,7 +183,7 @@ export class TlsAcceptor {
 
   #makeRoom(): void {
     if (this.#pending.size <= preHelloConnectionsMax) return;
-    const reason = `${preHelloConnectionsMax} others are in their TLS handshake (preHelloConnectionsMax)`;
+    const reason = `${preHelloConnectionsMax} other connections have not finished their TLS handshake (preHelloConnectionsMax)`;
     const socket = this.#pending.surplus();
     if (socket === undefined) return;
     this.#warn('a connection was cut', socket.remoteAddress, reason);

@@ -153,7 +153,7 @@ export class Dependencies {
     const open = references.map((reference) => ({ app: reference.app || app, job: reference.job, path: name }));
     for (const next of open) {
       const path = `${next.path} after ${next.app === app ? '' : `${next.app}/`}${next.job}`;
-      if (next.app === app && next.job === name) return `the jobs would run in a circle: ${path}`;
+      if (next.app === app && next.job === name) return `the jobs would form a dependency cycle: ${path}`;
       const upstream = this.#directory.find(next.app, next.job);
       if (typeof upstream !== 'object' || seen.has(upstream.job) || !isShared(upstream, app)) continue;
       if (seen.add(upstream.job).size > graphJobsMax) return `a job can depend on at most ${graphJobsMax} other jobs`;

@@ -105,7 +105,10 @@ export class Router {
     });
     try {
       const picker = this.#pickerOf(queue);
-      choice.problem = picker === undefined ? `${strategy} is unknown: start the scheduler with its --plugin` : '';
+      choice.problem =
+        picker === undefined
+          ? `${strategy} is unknown: start the scheduler with --plugin and the plugin that defines this strategy`
+          : '';
       const id = picker?.pick(key === '' ? undefined : key, candidates)?.id;
       for (const session of free) if (session.info.workerId === id) return session;
       choice.problem ||= `${strategy} did not choose any of the workers with a free slot`;

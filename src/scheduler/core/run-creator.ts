@@ -207,7 +207,7 @@ export class RunCreator {
     if (problem === '' && key !== '') {
       app.idempotencyKeys ??= new IdempotencyKeys(runs);
       if (!app.idempotencyKeys.add(key, runs.id.get(row), appendMs, idempotencyMs)) {
-        problem = `the app has ${idempotencyKeysMax} idempotency keys, which is the limit: keep them for a shorter time`;
+        problem = `the app has ${idempotencyKeysMax} idempotency keys, which is the limit: let new keys expire sooner`;
       }
     }
     if (index === 0) return problem;

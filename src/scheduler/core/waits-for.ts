@@ -75,7 +75,7 @@ export function jobProblem(state: ShardState, owner: Owner, job: Job): string {
   const { calendars, everyMs, endMs } = job.policy;
   const isEndless = endMs === 0 && (everyMs > 0 || job.put!.cron !== '');
   if (isEndless && calendars.length > 0 && !job.paused && job.nextFireMs === undefined) {
-    return 'its calendars exclude all times of its schedule: change them, or the schedule';
+    return 'its calendars exclude every scheduled time: change the calendars or the schedule';
   }
   // A run keeps the settings that it was created with, even after its job changes. So check whether the job's current
   // run predates the last change, and is stuck because of its old settings. `job.turn` (that run's id) and

@@ -100,7 +100,7 @@ export class AutoSplit {
     if (next === undefined || ownerLoad(next.owner, candidates) >= load / 2) return false;
     if (taken.some((shard) => this.#drivers[shard]!.core.owner?.owner === next.owner)) return false;
     const change = { appId, replaces, shards: [...open, next.shard], limitPerSecond: Math.ceil(appRate) };
-    void this.#write(change, 'split an app over one more shard, because this scheduler is near its limit');
+    void this.#write(change, 'added a shard to an app, because this scheduler is nearly overloaded');
     return true;
   }
 

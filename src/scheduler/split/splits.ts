@@ -122,7 +122,7 @@ export class Splits {
       shards.push(next.shard);
     }
     const change = { appId: app.appId, replaces: before?.offset ?? 0, shards: shards.slice(1), byHand: groups > 0 };
-    if (!(await this.#apps.split(change))) throw tryAgain("the app's shards were changed at the same time");
+    if (!(await this.#apps.split(change))) throw tryAgain("another request changed the app's shards at the same time");
     return shards;
   }
 }

@@ -147,5 +147,8 @@ await t.test("a cluster is restored from one follower's folder", async (t) => {
   t.strictSame(await rig.read(), ['first', 'second'], 'the others have the records');
   await rig.heal();
   leader.replaceFolder(former);
-  t.match(await rig.refusalOf(leader), /folders from before and after a restore/);
+  t.match(
+    await rig.refusalOf(leader),
+    /folders that do not match: one is from before a restore.*the other from after it/,
+  );
 });

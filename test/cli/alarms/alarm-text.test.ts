@@ -7,6 +7,6 @@ t.test('a message about a stall says what to check, and another one says that th
     return [titleOf(message), ...linesOf(message, 1_000, (text) => text.length)].join('\n');
   };
   t.match(textOf(false), /^taskd: a scheduler can't use its logs\nNo runs start.* its disk has room\.$/);
-  t.equal(textOf(true), "taskd: over: a scheduler can't use its logs\nThe scheduler can use its logs again.");
+  t.equal(textOf(true), "taskd: resolved: a scheduler can't use its logs\nThe scheduler can use its logs again.");
   t.end();
 });

@@ -165,7 +165,7 @@ t.test('alarms of every kind have a text, also without a job, processor or run',
     }
   }
   t.equal(texts.length, 12);
-  for (const text of texts) t.match(text, /^taskd: (over: )?1 [a-z ]+\n.*app mail/);
+  for (const text of texts) t.match(text, /^taskd: (resolved: )?1 [a-z ]+\n.*app mail/);
 });
 
 t.test('a connection that fails is an error with a reason', async (t) => {

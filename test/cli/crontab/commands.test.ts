@@ -164,7 +164,7 @@ t.test("an export lists what cron can't express", (t) =>
     const cases: [JobDefinition, RegExp][] = [
       [daily, /DIFFERS.*doesn't retry/],
       [{ ...daily, cron: '0 1-3 * * *' }, /DIFFERS.*clocks change/],
-      [{ ...daily, endMs: stage.now() + 1e9 }, /DIFFERS.*is a comment/],
+      [{ ...daily, endMs: stage.now() + 1e9 }, /DIFFERS.*is commented out/],
       [{ ...daily, zone: 'Asia/Tokyo' }, /NOT EXPORTED.*its zone is Asia\/Tokyo/],
       [{ ...exec, everyMs: 3_600_000 }, /NOT EXPORTED.*intervals/],
       [{ ...daily, processor: 'mail' }, /NOT EXPORTED.*processor is mail/],

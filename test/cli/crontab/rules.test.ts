@@ -53,7 +53,7 @@ t.test('a system crontab gives pinned jobs, and scripts that only their users ca
   t.match(reportOf(convert(text)), /give --system/);
   t.match(
     reportOf(convert('* * * * * /bin/x y\n* * * * * bob x\n', { owner: undefined })),
-    /no user after.*\n.*no user bob/,
+    /no user name after.*\n.*no user bob/,
   );
   t.ok(convert(text, { owner: undefined, path: '/etc/cron.d/shop.dpkg-old' }).drafts[0]!.job.paused);
 });

@@ -66,7 +66,12 @@ t.test('children of XXL-JOB: circles, refused parents, own schedules; and values
   t.same(Object.keys(jobs).sort(), ['x/d', 'x/e', 'x/e (as child)', `x/f ${'长'.repeat(32)}`]);
   t.has(jobs['x/e'], { everyMs: 5_000, key: 'e', concurrency: 1 });
   t.has(jobs['x/e (as child)'], { after: ['c'], key: 'e', concurrency: 1 });
-  const lines = [/^a REFUSED.*circle/m, /^c REFUSED.*processor/m, /^d: it waits for c/m, /^d: .*100 attempts/m];
+  const lines = [
+    /^a REFUSED.*dependency cycle/m,
+    /^c REFUSED.*processor/m,
+    /^d: it waits for c/m,
+    /^d: .*100 attempts/m,
+  ];
   t.same(missing(report, [...lines, /^d: .*7 days/m, /^f .*has ended/m, /^g REFUSED.*"often"/m]), []);
 });
 

@@ -62,7 +62,7 @@ t.test('files that can not be used are refused with the cause and the remedy', a
     [good.chain.slice(0, -40), good.key, /cert.pem is incomplete/],
     [good.chain.replace('MII', 'MIJ'), good.key, /certificate 1 in .*cert.pem is damaged/],
     [good.chain, other.key, /key.pem doesn't belong to the certificate in .*cert.pem/],
-    [good.chain, encryptedKey(), /key.pem has a passphrase: remove it with "openssl pkey/],
+    [good.chain, encryptedKey(), /key.pem has a passphrase: remove the passphrase with "openssl pkey/],
     [good.chain, good.key.replace('MIG', 'MIH'), /key.pem is damaged/],
     [forClients.chain, forClients.key, /cert.pem is for clients/],
   ];

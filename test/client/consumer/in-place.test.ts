@@ -128,8 +128,8 @@ t.test("a record doesn't keep the memory of its batch", async (t) => {
 t.test("options that can't keep the order are refused", async (t) => {
   const rig = await ConsumerRig.start(t);
   const refusals: [Partial<ConsumerOptions>, RegExp][] = [
-    [{ group, retry: { inPlace: true } }, /retry.inPlace works only by key: set order: 'key'/],
-    [{ group, concurrencyPerKey: 2 }, /concurrencyPerKey works only by key/],
+    [{ group, retry: { inPlace: true } }, /retry.inPlace requires order: 'key'/],
+    [{ group, concurrencyPerKey: 2 }, /concurrencyPerKey requires order: 'key'/],
     [{ group, order: 'key', concurrencyPerKey: 0 }, /concurrencyPerKey is 0; a whole number from 1/],
     [{ order: 'key', retry: { inPlace: true } }, /retry works only in a group/],
     [{ group, order: 'key', retry: { inPlace: 'yes' as never } }, /retry.inPlace/],

@@ -24,7 +24,7 @@ t.test('a repeated line is written once in ten seconds', (t) => {
   logger.warn({ server: 'b' }, 'away');
   t.same(lines, [
     'taskd warning: away {"server":"a"}\n',
-    'taskd warning: away {"server":"a"} (and 99 times before)\n',
+    'taskd warning: away {"server":"a"} (repeated 99 times since it was last shown)\n',
     'taskd warning: away {"server":"b"}\n',
   ]);
   for (let i = 0; i < 5_000; i++) logger.warn({ i }, 'x'.repeat(5_000));

@@ -88,7 +88,7 @@ t.test('above the limit of unfinished handshakes, the oldest one of the busiest 
   await dial('127.0.0.2');
   await closed(oldest);
   t.notOk(honest.destroyed);
-  t.match(reasons(), [/1024 others are in their TLS handshake \(preHelloConnectionsMax\)/]);
+  t.match(reasons(), [/1024 other connections have not finished their TLS handshake \(preHelloConnectionsMax\)/]);
 });
 
 t.test('a client that stops in the middle of its handshake is disconnected', async (t) => {

@@ -288,7 +288,7 @@ export class GroupShard implements Shard<GroupVerdict> {
 }
 
 export function unknownMember(group: string, memberId: string): TaskdError {
-  const message = `group "${group}" has no member "${memberId}" (any more): drop all partitions and join again with epoch 0`;
+  const message = `group "${group}" has no member "${memberId}" (it may have been removed): drop all partitions and join again with epoch 0`;
   return new TaskdError(ErrorCode.UNKNOWN_MEMBER, message, { retry: Retry.NEVER });
 }
 

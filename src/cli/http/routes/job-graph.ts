@@ -9,7 +9,10 @@ const jobsMax = 100;
 const reference = z.strictObject({ app: z.string(), job: z.string() });
 const node = reference.extend({
   after: z.array(reference),
-  problem: z.string().nullable().describe("Why the job can't be shown: it doesn't exist, or the token may not see it"),
+  problem: z
+    .string()
+    .nullable()
+    .describe("Why the job can't be shown: it doesn't exist, or the token is not allowed to see it"),
 });
 type Reference = z.infer<typeof reference>;
 type Node = z.infer<typeof node>;

@@ -70,7 +70,14 @@ export const tokenRoutes: readonly Route[] = [
     path: '/tokens/{token}',
     id: 'revokeToken',
     summary: 'Revoke the token with this id, or all tokens with this name.',
-    query: z.strictObject({ afterMs: z.coerce.number().int().min(0).default(0).describe('Revoke it after this time') }),
+    query: z.strictObject({
+      afterMs: z.coerce
+        .number()
+        .int()
+        .min(0)
+        .default(0)
+        .describe('Delay in milliseconds before the revocation takes effect'),
+    }),
     status: 200,
     answer: z.strictObject({ tokens: z.array(token).describe('The revoked tokens') }),
     handle: async ({ names, path, query }) => ({

@@ -15,7 +15,7 @@ const count = z.int().min(0);
 
 const settings = {
   retentionMs: count.describe('Delete records when they are older than this. 0: keep them'),
-  retentionBytes: count.describe('Delete the oldest records of a partition above this size. 0: no limit'),
+  retentionBytes: count.describe('When a partition exceeds this size, delete its oldest records. 0: no limit'),
   flushIntervalMs: count.describe(
     '0: records are on disk before the answer. Otherwise they are written within this time',
   ),
