@@ -101,7 +101,7 @@ export interface JobPolicy<Time = number> {
   readonly startMs?: Time;
   /** The job doesn't fire after this time. */
   readonly endMs?: Time;
-  /** Delays each fire by up to this long. */
+  /** Delays the job's fires by up to this long. The delay differs between jobs, but not between a job's fires. */
   readonly jitterMs?: number;
   /** Names of calendars of this app. The job doesn't fire on the days that they list. */
   readonly calendars?: readonly string[];

@@ -99,8 +99,8 @@ t.test('Retry-After is seconds or a date', async (t) => {
   const nowMs = Date.UTC(2030, 10, 6, 8, 49, 0);
   const dates = ['Wed, 06 Nov 2030 08:49:37 GMT', 'Wednesday, 06-Nov-30 08:49:37 GMT', 'Wed Nov  6 08:49:37 2030'];
   for (const header of ['37', ...dates]) t.equal(retryAfterMs(header, nowMs), 37_000, header);
-  for (const header of [undefined, '', '-1', '1.5', 'soon']) t.equal(retryAfterMs(header, nowMs), undefined);
-  t.equal(retryAfterMs(dates[0], nowMs + 60_000), 0);
+  for (const header of [undefined, '', '0', '-1', '1.5', 'soon']) t.equal(retryAfterMs(header, nowMs), undefined);
+  t.equal(retryAfterMs(dates[0], nowMs + 60_000), undefined, 'a past date');
   t.equal(retryAfterMs('9'.repeat(400), nowMs), 7 * 86_400_000);
 });
 

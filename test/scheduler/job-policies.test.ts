@@ -122,8 +122,47 @@ t.test('start, end and jitter', (t) =>
     await elapse(300_000);
     t.equal(lateMs.length, 20);
     t.ok(lateMs.at(-1)! < 100, 'jitter does not delay a fire past the end');
-    t.ok(Math.min(...lateMs) < 1_500 && Math.max(...lateMs) > 3_500 && Math.max(...lateMs) < 5_100, lateMs.join());
+    const delayed = lateMs.slice(0, -1);
+    t.ok(Math.max(...delayed) < 5_100 && Math.max(...delayed) - Math.min(...delayed) < 100, lateMs.join());
     t.equal((await client.jobs.get('a', 'j')).nextFireMs, undefined);
+  }),
+);
+
+t.test('jitter spreads jobs, and drops no fire if it is longer than the time between two fires', (t) =>
+  onStage(async ({ client, worker, elapse, now }) => {
+    const lateMs = new Map<string, number>();
+    await worker({
+      p: (_, { job, fireMs }) => {
+        lateMs.set(job, now() - fireMs!);
+        return elapse(200);
+      },
+    });
+    const job = { processor: 'p', cron: '* * * * * *', jitterMs: 9_000, overlap: 'skip' } as const;
+    for (const i of range(8)) await client.jobs.put('a', `j${i}`, job);
+    await elapse(40_000);
+    for (const { fires, skipped } of await client.jobs.list('a')) t.same([fires >= 30, skipped], [true, 0]);
+    t.ok(Math.max(...lateMs.values()) - Math.min(...lateMs.values()) > 3_000);
+  }),
+);
+
+t.test('a short pause keeps the fire that waits for its jitter, and repeats none', (t) =>
+  onStage(async ({ client, worker, elapse, now }) => {
+    const fired: string[] = [];
+    await worker({ p: (_, { job }) => void fired.push(job) });
+    const startMs = now() + 5_000;
+    const job = { processor: 'p', everyMs: 86_400_000, startMs, jitterMs: 60_000 };
+    const pauseAndResume = async () => {
+      await client.jobs.pause('a', 'j');
+      await client.jobs.resume('a', 'j');
+      await client.jobs.put('a', 'k', { ...job, paused: true });
+      await client.jobs.put('a', 'k', job);
+    };
+    for (const name of ['j', 'k']) await client.jobs.put('a', name, job);
+    await elapse(startMs + 10 - now());
+    await pauseAndResume();
+    t.same(fired, []);
+    for (let i = 0; i < 7; i++) await elapse(10_000).then(pauseAndResume);
+    t.same(fired.sort(), ['j', 'k']);
   }),
 );
 

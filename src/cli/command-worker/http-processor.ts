@@ -94,10 +94,12 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
       const note = `the answer had ${answer.bytes} bytes, of which only the start is kept`;
       return { status, body, ...(answer.bytes > keptBytes || body !== whole ? { notes: [note] } : {}) };
     }
-    const text = `${summary}\n${body.slice(0, errorBodyLengthMax)}`.trim();
-    throw isIn(args.retry, status)
-      ? failure(text, retryAfterMs(answer.headers['retry-after'], Date.now()))
-      : finalFailure(text);
+    const { 'retry-after': header, date } = answer.headers;
+    // A date in `Retry-After` is by the service's clock, which may differ from this host's.
+    const delayMs = retryAfterMs(header, Date.parse(date ?? '') || Date.now());
+    const asked = delayMs === undefined ? '' : ` (Retry-After: ${Math.ceil(delayMs / 1_000)} s)`;
+    const text = `${summary}${asked}\n${body.slice(0, errorBodyLengthMax)}`.trim();
+    throw isIn(args.retry, status) ? failure(text, delayMs) : finalFailure(text);
   };
   return { bytes: true, run };
 }
@@ -200,7 +202,10 @@ function hidden(text: string, secrets: readonly string[]): string {
     .reduce((rest, form) => rest.replaceAll(form, '[secret]'), text);
 }
 
-/** Reads the header `Retry-After`: seconds, or a date. Returns undefined if it is missing or invalid. */
+/**
+ * Reads the header `Retry-After`: seconds, or a date. Returns undefined if it is missing or invalid. Also returns
+ * undefined for 0 or a past date, because a run would otherwise use up all its attempts at once.
+ */
 export function retryAfterMs(header: string | undefined, nowMs: number): number | undefined {
   if (header === undefined) return undefined;
   // HTTP dates are always in GMT, but the asctime format omits the zone. Add it, or `Date.parse` would use local time.
@@ -208,7 +213,7 @@ export function retryAfterMs(header: string | undefined, nowMs: number): number 
     ? Date.parse(header.replace(/(?: GMT)?$/, ' GMT'))
     : Number.NaN;
   const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : dateMs - nowMs;
-  return Number.isNaN(ms) ? undefined : Math.min(Math.max(0, ms), retryDelayMsMax);
+  return ms > 0 ? Math.min(ms, retryDelayMsMax) : undefined;
 }
 
 /** Returns what is wrong with these arguments of a run, or undefined. */

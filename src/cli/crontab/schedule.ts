@@ -64,7 +64,7 @@ function translateField(field: Field, text: string, seed: string, differences: F
     if (random !== null) {
       const value = pick(field, random[1]!, random[2]!, seed);
       const reason = `cronie picks a random ${field.name} for ${item}; the job always uses ${value}`;
-      differences.push({ reason, remedy: 'to vary the start, give the job a --jitter' });
+      differences.push({ reason, remedy: 'for another time, change the cron expression of the job' });
       kept.push(String(value));
       continue;
     }

@@ -202,9 +202,11 @@ export class JobPlanner {
       const policy = jobPolicyOf(put);
       if (policy.afterEndMs > 0)
         return { accepted: true, nextFireMs: this.#afterEnd(job, policy, plan, afterMs), dialect };
+      // A resumed job gets the fire whose scheduled time has passed, if its jitter delays it until after now.
+      const fromMs = job.paused ? afterMs - job.fireDelayMs(policy) : afterMs;
       // For an existing job, leave out the times that are already handled. Otherwise a new version could repeat a fire
       // after the clock was set back.
-      const nextFireMs = job.isInForce ? job.handled.next(plan, afterMs) : plan.next(afterMs);
+      const nextFireMs = job.isInForce ? job.handled.next(plan, fromMs) : plan.next(afterMs);
       return { accepted: true, nextFireMs, dialect };
     } catch (error) {
       if (isTaskdError(error)) return refuse(error.code, error.message);

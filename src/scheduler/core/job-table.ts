@@ -164,14 +164,18 @@ export class Job {
   }
 
   /**
-   * When the next fire is due, including its jitter. The jitter is a hash of the app, the job's name and the fire time,
-   * so all processes compute the same value.
+   * Returns the delay of this job's fires, below `jitterMs`. It is a hash of the app and the job's name, so all
+   * processes compute the same value. All fires have the same delay, so they stay as far apart as the schedule says,
+   * even if `jitterMs` is longer than the time between two fires.
    */
+  fireDelayMs({ jitterMs }: taskd.JobPolicy): number {
+    return jitterMs === 0 ? 0 : (murmur2(Buffer.from(`${this.appId} ${this.name}`)) >>> 0) % jitterMs;
+  }
+
+  /** When the next fire is due, including its jitter. */
   get nextDueMs(): number {
-    const fireMs = this.nextFireMs!;
-    const { jitterMs, endMs } = this.policy;
-    if (jitterMs === 0) return fireMs;
-    const dueMs = fireMs + ((murmur2(Buffer.from(`${this.appId} ${this.name} ${fireMs}`)) >>> 0) % jitterMs);
+    const { endMs } = this.policy;
+    const dueMs = this.nextFireMs! + this.fireDelayMs(this.policy);
     return endMs === 0 ? dueMs : Math.min(dueMs, endMs);
   }
 

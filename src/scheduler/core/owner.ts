@@ -29,7 +29,7 @@ import { type PickerSource, Router } from './router.js';
 import { Mark } from './run-table.js';
 import type { Claim, Report, Session, Stall } from './session.js';
 import { SessionTable, sessionPayload } from './session-table.js';
-import type { Observer, ShardState } from './shard-state.js';
+import { jobPayload, type Observer, type ShardState } from './shard-state.js';
 import { Starts } from './starts.js';
 import { WorkerHeartbeats } from './worker-heartbeats.js';
 
@@ -138,7 +138,7 @@ export class Owner implements Observer {
     for (const job of jobs.all()) {
       job.isPending = false;
       job.problem = '';
-      if (job.nextFireMs !== undefined && job.timer === 0) job.timer = wheel.add(job.nextDueMs, job.index * 2 + 1);
+      if (job.nextFireMs !== undefined && job.timer === 0) job.timer = wheel.add(job.nextDueMs, jobPayload(job.index));
     }
   }
 
