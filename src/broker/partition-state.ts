@@ -47,7 +47,7 @@ export class PartitionState {
     this.#host = host;
   }
 
-  /** The highest offset in a committed TRIM record: records below it are to be deleted. */
+  /** Records below this offset are to be deleted. It is the highest offset that a committed TRIM record asked for. */
   get trimOffset(): number {
     return this.#trimOffset;
   }

@@ -27,7 +27,7 @@ const notEncrypted =
  * - `/metrics` for Prometheus
  * - `/livez`, `/readyz` and `/healthz` for probes
  *
- * The API answers only requests that arrive on a loopback address, because its tokens grant write access and would be
+ * The API answers only requests that arrive on a loopback address. Its tokens grant write access, so they must not
  * cross the network unencrypted.
  *
  * If the port also listens on other addresses, every request for `/metrics` or the API needs a token. This includes

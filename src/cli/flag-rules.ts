@@ -3,7 +3,7 @@ import type { Command, Option } from 'commander';
 
 type Gather = (text: string, before: never) => unknown;
 const gatherers = new WeakSet<object>();
-/** Recognises a flag that takes a comma-separated list by the placeholder for its value, such as `<list>`. */
+/** Matches the placeholders, such as `<list>`, which show that a flag takes a comma-separated list. */
 const listFlag: RegExp = /<(?:list|rates|roles|terms|.*,.*)>/;
 
 /**

@@ -259,9 +259,9 @@ export class KafkaCluster {
   }
 
   /**
-   * Looks a topic up in Kafka and checks its settings. Rejects with INVALID if the settings are unsafe. If the topic is
-   * missing, creates it if `mayCreate` is true. Otherwise rejects with NOT_FOUND, or with NOT_READY if `hasExisted` is
-   * true, so that the caller retries.
+   * Looks a topic up in Kafka and checks its settings. Rejects with INVALID if the settings are unsafe. Creates a missing
+   * topic if `mayCreate` is true, and rejects with NOT_FOUND if it is false. If `hasExisted` is true, that error is
+   * NOT_READY instead, which makes the caller retry.
    */
   async #find(topic: string, rule: TopicRule, mayCreate: boolean, hasExisted = false): Promise<Found> {
     const { brokers, topics } = await this.client.brokers.describe([topic]);

@@ -105,7 +105,7 @@ export class TailCache {
     this.#syncedEnd = syncedEnd;
   }
 
-  /** A slab with room for `length` bytes. The caller writes them at the slab's `length`. */
+  /** A slab with room for `length` bytes. The caller writes them into `slab.bytes`, from `slab.length` on. */
   slabFor(length: number): Slab {
     const last = this.#slabs.at(-1);
     if (last !== undefined && last.bytes.length - last.length >= length) return last;

@@ -83,7 +83,7 @@ export interface Append<T> {
   readonly prevTerm: number;
   readonly entries: readonly Entry<T>[];
   readonly committedEnd: number;
-  /** The latest `Accepted.boot` that the leader has seen from the receiver, or -1 if it has seen none. */
+  /** The receiver's boot number, which grows at each start, as last reported in `Accepted.boot`; -1 before that. */
   readonly boot: number;
   /**
    * The leader's log end when it first saw this value of `boot`. A follower that has lost synced entries

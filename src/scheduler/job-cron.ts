@@ -22,7 +22,7 @@ export const planJob: Planner = (cron, zone, dialect) => planCron(cron, zone, di
 export function jobWarning({ name, cron, zone, dialect }: JobSnapshot): string {
   const warnings: string[] = [];
   const nameProblem = newNameProblem(name);
-  if (nameProblem !== '') warnings.push(`the name ${nameProblem}, or delete the job by its exact name`);
+  if (nameProblem !== '') warnings.push(`the name ${nameProblem}. To delete this job, give its exact name`);
   if (dialect === CRON_DIALECT_FORMAT_1 && cron !== '') warnings.push(formatOneWarning(cron, zone));
   return warnings.filter((warning) => warning !== '').join('; ');
 }

@@ -9,8 +9,9 @@ import { programFile } from '../runtime/node/program-file.js';
 /** Returns the URL of the codec's file. Throws INVALID if the codec has no `file`, or if that file doesn't exist. */
 export function codecUrl({ file }: PayloadCodec): string {
   if (file === undefined) {
-    const remedy = 'make it the default export of a module, and add "file: import.meta.url" to the codec';
-    throw new TaskdError(ErrorCode.INVALID, `processors in threads and processes must import the codec: ${remedy}`);
+    const problem = `the codec has no "file", so taskd can't load it in a processor's own thread or process`;
+    const remedy = 'make the codec the default export of a module, and add "file: import.meta.url" to it';
+    throw new TaskdError(ErrorCode.INVALID, `${problem}: ${remedy}`);
   }
   try {
     return programFile(file);

@@ -103,7 +103,7 @@ export interface ClaimLists {
 
 /**
  * What the driver must do with a dispatch:
- * - `start`: nothing yet. The lease is now queued, and waits for a slot.
+ * - `start`: the lease was accepted and queued. Start it later, when `next` returns it.
  * - `repeat`: ignore the dispatch, because the worker already has this lease.
  * - `return`: return the lease to the owner, because it must not start here.
  */

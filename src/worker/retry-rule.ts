@@ -14,8 +14,8 @@ export type RetryDecision = number | false | undefined;
  * `AttemptStopped`. The rule isn't called if the processor threw `NonRetryable` or `RetryAfter`. A run never gets more
  * attempts than its `retry.attemptsMax` setting allows, whatever the rule returns.
  *
- * If the processor runs in its own thread or process, `error` is a copy of class `Error`. Compare `error.name` instead
- * of using `instanceof`.
+ * If the processor runs in its own thread or process, `error` is a copy of the thrown error, and its class is always
+ * `Error`. Compare `error.name` instead of using `instanceof`.
  */
 export type RetryRule = (error: Error, run: AttemptInfo) => RetryDecision;
 

@@ -99,8 +99,8 @@ export class HistoryRetention {
     const groups: Shrinking[][] = [];
     const appBytes = new Map<string, number>();
     const deadMax = shardDeadMax * (blocks.at(-1)?.head.ends.length ?? 0);
-    // Some files have dead letters and won't be rewritten. For each app, this map holds the base offset of the oldest
-    // such file with runs of the app. The callbacks below read this map only after the loop has filled it.
+    // For each app: the base offset of its oldest file that has dead letters and won't be rewritten. The callbacks
+    // below read this map only after the loop has filled it.
     const deadFrom = new Map<string, number>();
     let dead = 0;
     let isAdjacent = false;

@@ -21,7 +21,7 @@ const aheadMax = 16;
 
 export interface SearchedBlock {
   readonly base: number;
-  /** This block's runs at this offset or above are ignored, because the next newer block has them too. */
+  /** The search ignores the block's runs whose offset is `end` or higher, because the next block has them too. */
   readonly end: number;
   readonly fromMs: number;
   readonly untilMs: number;

@@ -11,7 +11,8 @@ export const ghostsMax = 200_000;
  *
  * A ghost is dropped as soon as this node sees a claim or tombstone with an equal or higher version (rule `ghostTomb`
  * in ../README.md). The ghost is dropped even if the newer claim is hidden from clients because its name server is
- * down. Otherwise the outdated ghost would reappear when that name server restarts and its hidden claim is deleted.
+ * down. If the ghost were kept, only that claim would keep it out of sight. A restart of that name server deletes the
+ * claim, and clients would then see the outdated ghost again.
  */
 export class Ghosts {
   readonly #instances: InstanceTable;

@@ -65,9 +65,8 @@ export class SnapshotReceiver {
    * log began or made progress within the last `pullMs`. Otherwise registers the pull and returns true; the caller must
    * then send the pull.
    *
-   * There is one exception. `floor` is the lowest incarnation of the log's owner that this node accepts. If `floor` has
-   * risen since the earlier pull, the answer to that pull might be too old to accept. A new pull is then allowed
-   * immediately.
+   * Exception: a new pull is allowed at once if `floor` has risen since the earlier pull, because that pull's answer
+   * might now be too old. This node accepts the log only if the incarnation of its owner is at least `floor`.
    */
   mayPull(log: string, from: string, liveMs: number, floor: number): boolean {
     const pull = this.#pulls.get(log);

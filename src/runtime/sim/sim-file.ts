@@ -10,7 +10,7 @@ export function pagesOf(position: number, length: number): number {
 
 const zeroPage = new Uint8Array(pageBytes);
 
-/** When a dirty page is modified again, some of its sectors are first written to disk with this probability. */
+/** The probability that a dirty page is partly written to disk just before it is modified again. */
 const writebackChance = 0.03;
 
 /**

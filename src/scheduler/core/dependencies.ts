@@ -45,8 +45,8 @@ export class Dependencies {
   /**
    * Validates the dependencies of a new job version. Returns one of:
    * - The upstream successes to mark as consumed. They happened before this version was accepted, so they must not
-   *   trigger a fire. Exception: if `keepsInputs` is true, nothing new is marked for an upstream job that the previous
-   *   version listed too.
+   *   trigger a fire. Exception: if `keepsInputs` is true and the previous version had the same upstream job, that
+   *   job's unconsumed success can still trigger a fire.
    * - `{ problem }` with an error message, if the version must be refused.
    * - 'unknown', if the app list or an upstream shard is still being read.
    */

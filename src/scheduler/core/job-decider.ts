@@ -187,8 +187,8 @@ export class JobDecider {
     for (const job of woken) {
       if (this.#decisions.room <= 0) return;
       if (job.isPending || job.proposals.length > 0) continue;
-      // Delay the fire until the job's overlap rule allows another run, unless that rule is OVERLAP_SKIP. Skipping the
-      // fire could leave the latest upstream results unprocessed, because the upstream jobs might never succeed again.
+      // If the overlap rule allows no further run now, delay the fire. The upstream jobs might never succeed again, so a
+      // skipped fire could leave their latest results unprocessed. Skip it only if the job has OVERLAP_SKIP.
       if (overlaps(job) && job.policy.overlap !== Overlap.OVERLAP_SKIP) {
         woken.delete(job);
         blocked.add(job);

@@ -19,7 +19,7 @@ const answering = z.strictObject({
 const silent = z.strictObject({ address: text, error: z.strictObject({ code: text, message: text }) });
 
 const difference = z.strictObject({
-  owner: text.describe('The name server that the value describes; empty for a total'),
+  owner: text.describe('The name server whose data is compared; empty if a total over all name servers is compared'),
   what: z.enum(['instances', 'overrides', 'state', 'incarnation']),
   values: z.record(text, z.union([text, count])).describe('The value reported by each name server, keyed by node id'),
 });
