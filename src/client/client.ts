@@ -1,5 +1,6 @@
-import { Retry as ErrorRetry } from '../base/errors.js';
+import { ErrorCode, Retry as ErrorRetry, TaskdError } from '../base/errors.js';
 import { callingHandler } from '../base/handler-calls.js';
+import { isBytes, shown } from '../base/options.js';
 import { Alarms } from './alarms.js';
 import { Apps } from './apps.js';
 import { Artifacts } from './artifacts/artifacts.js';
@@ -16,6 +17,7 @@ import { cancelDelivery } from './delayed.js';
 import { Groups } from './groups.js';
 import type { Retry as RetryPolicy } from './job-definition.js';
 import { Jobs } from './jobs.js';
+import { decodePayload, type PayloadCodec } from './payload.js';
 import type { ProducerOptions } from './producer-options.js';
 import { Runs } from './runs.js';
 import { Schedulers } from './schedulers.js';
@@ -120,6 +122,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
   readonly #schedulers: Schedulers;
   readonly #producers = new Set<TopicProducer>();
   readonly #consumers = new Set<Consumer>();
+  readonly #codec: PayloadCodec | undefined;
   #groups: Groups | undefined;
   #deadRecords: DeadRecords | undefined;
 
@@ -135,6 +138,7 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
 
     this.artifacts = new Artifacts(new Transfers(network.artifacts));
     this.payloads = new LargePayloads(schedulers, new Transfers(network.artifacts, options.deliveryTimeoutMs));
+    this.#codec = options.codec;
     this.jobs = new Jobs(schedulers, log, this.payloads, options.codec);
     this.runs = new Runs(network.clock, schedulers, log, network.topics, this.payloads, options.codec);
     this.dead = new DeadLetters(schedulers, log, this.runs);
@@ -143,6 +147,15 @@ export class TaskdClient<T extends TaskMap<T> = AnyTasks> {
     this.bulk = new Bulk(network.clock, this.jobs, this.runs, this.dead);
     this.alarms = new Alarms(schedulers);
     this.topics = new Topics(network.topics);
+  }
+
+  /**
+   * Decodes the `arguments` of a job or run, or a run's `result`: from JSON, or with this client's codec. Empty bytes
+   * give `undefined`. Throws INVALID for bytes in another format.
+   */
+  decode(bytes: Uint8Array): unknown {
+    if (isBytes(bytes)) return decodePayload(bytes, 'the bytes', this.#codec);
+    throw new TaskdError(ErrorCode.INVALID, `decode got ${shown(bytes)}: give bytes, such as job.arguments`);
   }
 
   /**

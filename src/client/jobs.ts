@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { countLimit, type DateLike, instantMs } from '../base/option-values.js';
-import { checkOptions, type OptionNames } from '../base/options.js';
+import { checkNotMisplaced, checkOptions, type OptionNames } from '../base/options.js';
 import { taskd } from '../wire/generated/messages.js';
 import { findRun, getJob, getRun, jobFires, listJobs } from '../wire/methods.js';
 import { type LargePayloads, needsArtifact } from './artifacts/large-payloads.js';
@@ -77,7 +77,9 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
     appName: string,
     name: string,
     definition: WorkFor<JobDefinition, T, P>,
+    misplaced?: never,
   ): Promise<Job> {
+    checkNotMisplaced(misplaced, 'jobs.put', 'three', 'put all settings into the third argument, beside processor');
     const record = jobPut(0, name, definition, this.#codec);
     return this.#schedulers.using(appName, true, 'manage', (app) => this.#put(app, name, record));
   }
@@ -87,7 +89,13 @@ export class Jobs<T extends TaskMap<T> = AnyTasks> {
    * with NOT_FOUND if there is no such job, and with CONFLICT if the job is not at `expectedVersion`. The errors of
    * `put` apply too.
    */
-  async update<P extends ProcessorName<T>>(appName: string, name: string, change: JobChangeFor<T, P>): Promise<Job> {
+  async update<P extends ProcessorName<T>>(
+    appName: string,
+    name: string,
+    change: JobChangeFor<T, P>,
+    misplaced?: never,
+  ): Promise<Job> {
+    checkNotMisplaced(misplaced, 'jobs.update', 'three', 'put all settings into the third argument');
     const { definition, paused, expectedVersion } = jobChange(change as JobChange, this.#codec);
     checkName(name, 'the job');
     const updated = await this.#schedulers.using(appName, false, 'manage', async (app) => {

@@ -40,6 +40,9 @@ export function checkCodecOption(given: unknown): void {
   throw new TaskdError(ErrorCode.INVALID, `codec is ${shown(given)}: ${remedy}`);
 }
 
+/** The start of the JSON for `{ ...bytes }`, if the bytes begin with `{"`. The `arguments` of a job are such bytes. */
+const spreadJson = '{"0":123,"1":34,';
+
 const noBytes = new Uint8Array(0);
 
 /**
@@ -85,6 +88,13 @@ function encodeJson(value: unknown, what: string): Uint8Array {
     throw new TaskdError(
       ErrorCode.INVALID,
       `${what} can't be written as JSON (JSON.stringify gives undefined for this ${typeof value}): pass plain data or bytes`,
+    );
+  }
+  if (text.startsWith(spreadJson)) {
+    const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
+    throw new TaskdError(
+      ErrorCode.INVALID,
+      `${what} can't be an object into which the bytes of a JSON text were spread: ${remedy}`,
     );
   }
   return shortAscii(text) ?? Buffer.from(text, 'utf8');

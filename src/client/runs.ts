@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError, mayRepeat, TaskdError } from '../base/errors.js';
 import { checkInteger, countLimit } from '../base/option-values.js';
-import { checkOptions, type OptionNames, shown } from '../base/options.js';
+import { checkNotMisplaced, checkOptions, type OptionNames, shown } from '../base/options.js';
 import type { Clock } from '../runtime/clock.js';
 import { taskd } from '../wire/generated/messages.js';
 import { checkShardMarks, findRun, getRun, listParts } from '../wire/methods.js';
@@ -76,6 +76,8 @@ export interface MapOptions<T extends TaskMap<T> = AnyTasks, P extends Processor
 }
 
 const { parts: _parts, broadcast: _broadcast, runAtMs: _runAtMs, delayMs: _delayMs, ...sharedNames } = submissionNames;
+const submitRemedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
+
 const mapNames: OptionNames<MapOptions> = { ...sharedNames, items: true };
 
 /** Submits, lists and cancels runs, and waits for their results. */
@@ -117,10 +119,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     misplaced?: never,
   ): Promise<Submitted<P>> {
     try {
-      if (typeof misplaced === 'object' && misplaced !== null) {
-        const remedy = 'put all settings into the second argument, such as { processor, arguments, delayMs }';
-        throw new TaskdError(ErrorCode.INVALID, `runs.submit takes two arguments: ${remedy}`);
-      }
+      checkNotMisplaced(misplaced, 'runs.submit', 'two', submitRemedy);
       return this.#submitter.submit(appName, runSubmit(0, submission, this.#clock, this.#codec)) as Promise<
         Submitted<P>
       >;
@@ -134,7 +133,12 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
    * once all items are on disk. If the call fails, repeat it with the same `idempotencyKey` and the same items. Only
    * the missing items are then added.
    */
-  async map<P extends ProcessorName<T>>(appName: string, map: MapOptions<T, P>): Promise<Submitted<never>> {
+  async map<P extends ProcessorName<T>>(
+    appName: string,
+    map: MapOptions<T, P>,
+    misplaced?: never,
+  ): Promise<Submitted<never>> {
+    checkNotMisplaced(misplaced, 'runs.map', 'two', 'put all settings into the second argument, beside items');
     checkOptions(map, 'a map', mapNames);
     const { items, ...submission } = map;
     if (!Array.isArray(items)) throw new TaskdError(ErrorCode.INVALID, `items is ${shown(items)}: give an array`);

@@ -1,5 +1,6 @@
 import { delayLevelFor, delayTopicName, lastDelayLevel } from '../base/delay-level.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
+import { checkNotMisplaced } from '../base/options.js';
 import { BatchClass } from '../batch/header.js';
 import { type NewRecord, recordLength } from '../batch/record.js';
 import type { Credentials } from '../runtime/net.js';
@@ -108,8 +109,9 @@ export class TopicProducer {
    * Stores one record. Rejects with NOT_FOUND if the topic does not exist, with INVALID or TOO_LARGE for an invalid
    * record, and with BUSY if too many bytes already wait for room in the buffer.
    */
-  send(topic: string, record: OutgoingRecord): Promise<Delivered> {
+  send(topic: string, record: OutgoingRecord, misplaced?: never): Promise<Delivered> {
     try {
+      checkNotMisplaced(misplaced, 'send', 'two', 'put settings such as delayMs into the record');
       const made = newRecord(record);
       const { topics } = this.#network;
       const since = topics.clock.now();
@@ -137,7 +139,8 @@ export class TopicProducer {
    * Stores several records. Resolves with their positions, in the given order. If some records were stored and others
    * were not, it rejects with OUTCOME_UNKNOWN. If none was stored, it rejects with the error of one of them.
    */
-  async sendAll(topic: string, records: readonly OutgoingRecord[]): Promise<readonly Delivered[]> {
+  async sendAll(topic: string, records: readonly OutgoingRecord[], misplaced?: never): Promise<readonly Delivered[]> {
+    checkNotMisplaced(misplaced, 'sendAll', 'two', 'put settings such as delayMs into each record');
     // Check all records before sending the first.
     const { clock } = this.#network.topics;
     const nowMs = clock.delayFrom(clock.now());

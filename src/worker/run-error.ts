@@ -10,7 +10,7 @@ export class RetryAfter extends Error {
   override readonly name = 'RetryAfter';
   readonly delayMs: number;
 
-  constructor(delayMs: number, message: string, options?: ErrorOptions) {
+  constructor(delayMs: number, message: string, options?: { readonly cause?: unknown }) {
     super(message, options);
     this.delayMs = delayMs;
   }

@@ -1,5 +1,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
+import { shown } from '../../base/options.js';
 import { type BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import { ConsumerDriver, type ConsumerState } from './consumer-driver.js';
@@ -78,6 +79,7 @@ export class Consumer {
 
   /** Calls `handler` for each record. Resolves after `close`; rejects if the consumer can't continue. */
   run(handler: RecordHandler): Promise<void> {
+    if (typeof handler !== 'function') return Promise.reject(notAHandler('run', handler, 'record'));
     return this.#run(false, (handling) => handler(handling.records[0]!, new SingleContext(handling)));
   }
 
@@ -86,6 +88,7 @@ export class Consumer {
    * of the batch are retried, except those that were passed to `context.deadLetter`.
    */
   runBatch(handler: BatchHandler): Promise<void> {
+    if (typeof handler !== 'function') return Promise.reject(notAHandler('runBatch', handler, 'records'));
     if (this.#settings.retriesInPlace) {
       const message = "runBatch can't retry in place, because a batch may hold several records of one key: use run";
       return Promise.reject(new TaskdError(ErrorCode.INVALID, message));
@@ -270,4 +273,9 @@ export class Consumer {
   #partitions(): readonly OpenPartition[] {
     return this.#driver === undefined ? [] : [...this.#driver.partitions];
   }
+}
+
+function notAHandler(method: string, given: unknown, parameter: string): TaskdError {
+  const remedy = `give a function, as in ${method}(async (${parameter}) => { … })`;
+  return new TaskdError(ErrorCode.INVALID, `the handler is ${shown(given)}: ${remedy}`);
 }

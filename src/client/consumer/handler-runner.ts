@@ -50,6 +50,8 @@ export interface RunnerEvents {
 
 /** At the time limit, the runner aborts the handler's signal. It then waits this long for the handler to end. */
 const stopGraceMs = 10_000;
+/** Log at most one failure of a handler in this time. */
+const failureLogMs = 10_000;
 /**
  * If a handler's timeout fires more than this many ms late, the event loop was blocked. The timeout is then extended
  * by that delay.
@@ -94,6 +96,7 @@ export class HandlerRunner {
   #isClosed = false;
   handledTotal = 0;
   failedTotal = 0;
+  #failureLoggedMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     runtime: Runtime,
@@ -274,6 +277,7 @@ export class HandlerRunner {
     if (this.#inPlace !== undefined) this.#queue.block(handling.tasks[0]!);
     const { storeFailed } = this.#events;
     if (storeFailed !== undefined) {
+      this.#logFailure(...moves[0]!);
       void this.#moveAll(handling, moves, storeFailed);
       return;
     }
@@ -281,6 +285,14 @@ export class HandlerRunner {
     this.#queue.drop(handling.tasks[0]!.work);
     this.#finish(handling, false);
     this.#events.failed(thrown ?? new Error(reason), record);
+  }
+
+  #logFailure({ topic, partition, offset }: ConsumerRecord, { reason }: Ruling): void {
+    const nowMs = this.#runtime.clock.monotonicMs();
+    if (nowMs - this.#failureLoggedMs < failureLogMs) return;
+    this.#failureLoggedMs = nowMs;
+    const fields = { topic, partition, offset, error: reason, failedSoFar: this.failedTotal };
+    this.#runtime.logger.warn(fields, 'a handler failed: its record is retried or becomes a dead letter');
   }
 
   /**

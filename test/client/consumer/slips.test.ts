@@ -29,6 +29,25 @@ t.test('a batch handler that empties its array and throws gets all records again
   await rig.until(() => new Set(seen).size === 3);
 });
 
+t.test('a handler that is no function is refused, and failures of a handler are logged', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const consumer = rig.consumer(fast);
+  await t.rejects(consumer.run({ eachMessage() {} } as never), {
+    message: /the handler is an object.*give a function/,
+  });
+  await t.rejects(consumer.runBatch(undefined as never), { message: /the handler is undefined/ });
+  let calls = 0;
+  void consumer.run(() => {
+    calls++;
+    rig.changed();
+    throw new Error('a fault');
+  });
+  await rig.send('a');
+  await rig.until(() => calls === 3);
+  const logged = rig.log.lines.filter(({ message }) => message.startsWith('a handler failed'));
+  t.match(logged, { length: 1, 0: { fields: { topic: 'orders', offset: 1, error: /a fault/ } } });
+});
+
 t.test('retry and deadLetter accept any reason', async (t) => {
   const rig = await ConsumerRig.start(t);
   const rulings: Record<string, (context: HandlerContext) => void> = {
