@@ -63,6 +63,11 @@ groups:
         for: 1m
         annotations:
           summary: "The broker {{ $labels.instance }} knows no leader: run taskctl cluster health"
+      - alert: TaskdLeaderDoesNotServe
+        expr: taskd_replicas_unavailable > 0
+        for: 1m
+        annotations:
+          summary: "The leading broker {{ $labels.instance }} can't serve some partitions: run taskctl cluster health"
       - alert: TaskdReplicasIncomplete
         expr: taskd_replicas_has_problem + taskd_replicas_brokers_down + taskd_replicas_under_replicated > 0
         for: 5m

@@ -16,6 +16,12 @@ export function isUnverifiedServer(error: unknown): boolean {
   return isTaskdError(error, ErrorCode.UNAUTHENTICATED) && error.hint === hint;
 }
 
+/** True if a server's certificate has expired or is not valid yet. The usual cause is a wrong clock. */
+export function isOutsideValidity(error: unknown): boolean {
+  const { code } = (isUnverifiedServer(error) ? ((error as TaskdError).cause ?? {}) : {}) as { code?: string };
+  return code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID';
+}
+
 /** True if a server has refused our token, because the token is invalid or doesn't grant a required right. */
 export function isTokenRefused(error: unknown): boolean {
   return isTaskdError(error, ErrorCode.UNAUTHENTICATED, ErrorCode.FORBIDDEN) && !isUnverifiedServer(error);

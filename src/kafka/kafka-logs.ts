@@ -65,8 +65,8 @@ export async function openKafkaLogs(
   const jobs = topic(jobsTopicName);
   const beats = topic(beatsTopicName).logs[0]!;
   const { uuid, logs } = topic(historyTopicName);
-  const history = new HistoryService(runtime.clock, () =>
-    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), options.history),
+  const history = new HistoryService(runtime.clock, (stopping) =>
+    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), options.history, { stopping }),
   );
   let assignment: BeatAssignment | undefined;
   let checked: Promise<void> | undefined;

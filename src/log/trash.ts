@@ -16,6 +16,8 @@ export class Trash {
   readonly #runtime: Runtime;
   readonly #folder: string;
   readonly #ages: AgeClock;
+  /** The paths to which renames are in progress. Several partitions of a topic can be moved at the same time. */
+  readonly #claimed = new Set<string>();
   /** Number of folders removed since this process started. */
   removed = 0;
 
@@ -52,9 +54,16 @@ export class Trash {
   /** Renames the folder at the path `from` to `trash/<topicId>-<current time in ms>`. */
   async #name(from: string, topicId: number): Promise<void> {
     const { files, clock } = this.#runtime;
-    let atMs = clock.wallMs();
-    while (await files.exists(`${this.#folder}/trash/${topicId}-${atMs}`)) atMs++;
-    await files.rename(from, `${this.#folder}/trash/${topicId}-${atMs}`);
+    for (let atMs = clock.wallMs(); ; atMs++) {
+      const to = `${this.#folder}/trash/${topicId}-${atMs}`;
+      if (this.#claimed.has(to)) continue;
+      this.#claimed.add(to);
+      try {
+        if (!(await files.exists(to))) return await files.rename(from, to);
+      } finally {
+        this.#claimed.delete(to);
+      }
+    }
   }
 
   /** Removes the folders that have been in the trash for at least a day. If `all` is true, also removes newer ones. */

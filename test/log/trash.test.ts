@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ErrorCode } from '../../src/base/errors.js';
 import { LogStore } from '../../src/log/log-store.js';
+import { Trash } from '../../src/log/trash.js';
+import { AgeClock } from '../../src/runtime/age-clock.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { allValues, batchOf, synced } from './batches.js';
 import { FixedRuntime } from './fixed-runtime.js';
@@ -100,4 +102,14 @@ t.test('a wrong clock neither empties the trash nor keeps it for years', async (
   await store.maintain();
   t.same(readdirSync(join(folder, 'trash')), []);
   await store.close();
+});
+
+t.test('several partitions of a topic can be moved to the trash in the same millisecond', async (t) => {
+  const folder = temporaryFolder(t);
+  const runtime = new FixedRuntime();
+  const inners = ['data/1/0', 'data/1/1', 'data/1/2'];
+  for (const inner of inners) mkdirSync(join(folder, inner, 'replica'), { recursive: true });
+  const trash = new Trash(runtime, folder, new AgeClock(runtime.clock));
+  await Promise.all(inners.map((inner) => trash.take(1, inner)));
+  t.equal(readdirSync(join(folder, 'trash')).length, 3);
 });

@@ -14,26 +14,29 @@ const searchesMax = 16;
 
 const retryMs = 10_000;
 
+/** Opens the store, and gives up if `stopping` is aborted. Returns undefined if there is no history yet. */
+type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
+
 /** Serves history search requests. */
 export class HistoryService {
   readonly #clock: Clock;
-  readonly #open: () => Promise<HistoryStore> | undefined;
+  readonly #open: OpenStore;
+  readonly #stopping = new AbortController();
   #store: Promise<HistoryStore> | undefined;
   /** The value of `#store`, once it has resolved. */
   #openStore: HistoryStore | undefined;
   #searches = 0;
-  #isStopped = false;
 
-  /** The callback `open` opens the store. It returns undefined if there is no history yet. */
-  constructor(clock: Clock, open: () => Promise<HistoryStore> | undefined) {
+  constructor(clock: Clock, open: OpenStore) {
     this.#clock = clock;
     this.#open = open;
   }
 
   /** If a history exists, opens it in the background. */
   start(): void {
-    if (this.#isStopped) return;
-    this.#opened().catch(() => this.#clock.timer(retryMs, () => this.start()));
+    this.#opened().catch(() => {
+      if (!this.#stopping.signal.aborted) this.#clock.timer(retryMs, () => this.start());
+    });
   }
 
   /** See `HistoryStore.indexPending`. */
@@ -69,7 +72,7 @@ export class HistoryService {
   }
 
   async stop(): Promise<void> {
-    this.#isStopped = true;
+    this.#stopping.abort(new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one'));
     const store = await this.#store?.catch(() => undefined);
     await store?.stop();
   }
@@ -85,10 +88,10 @@ export class HistoryService {
 
   #opened(): Promise<HistoryStore | undefined> {
     // Refuse requests after `stop`. They would reopen the store, and nothing would close it.
-    if (this.#isStopped)
-      return Promise.reject(new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one'));
+    const { signal } = this.#stopping;
+    if (signal.aborted) return Promise.reject(signal.reason as TaskdError);
     if (this.#store === undefined) {
-      this.#store = this.#open();
+      this.#store = this.#open(signal);
       this.#store?.then(
         (store) => {
           this.#openStore = store;

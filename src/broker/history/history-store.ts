@@ -114,20 +114,29 @@ export class HistoryStore {
       });
   }
 
-  /** Opens the store. `log` is the topic taskd.history. Resolves once all runs in the topic are searchable. */
+  /**
+   * Opens the store. `log` is the topic taskd.history. Resolves once all runs in the topic are searchable. That may
+   * never happen, for example on a broker that is no longer the leader. So aborting `stopping` makes this reject.
+   */
   static async open(
     runtime: Runtime,
     folder: string,
     log: Pick<TaskLog, 'read'>,
     options: HistoryOptions,
-    mirrorTerm?: MirrorTerm,
+    { mirrorTerm, stopping }: { readonly mirrorTerm?: MirrorTerm | undefined; readonly stopping?: AbortSignal } = {},
   ): Promise<HistoryStore> {
     const store = new HistoryStore(runtime, folder, log, options, mirrorTerm);
     await store.#openFiles();
     await new Promise<void>((resolve) => {
       store.#caughtUp = resolve;
-      store.#read();
+      stopping?.addEventListener('abort', () => resolve());
+      if (stopping?.aborted) resolve();
+      else store.#read();
     });
+    if (stopping?.aborted) {
+      await store.stop();
+      throw stopping.reason;
+    }
     store.#planRetention();
     store.#mirror?.start();
     return store;

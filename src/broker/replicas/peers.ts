@@ -8,6 +8,7 @@
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { LoggedReasons } from '../../base/logged-reasons.js';
+import { isOutsideValidity } from '../../base/unverified.js';
 import type { ClientIdentity } from '../../rpc/connection.js';
 import type { Peer, ServiceRegistry } from '../../rpc/service.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
@@ -114,7 +115,11 @@ export class Peers implements LinkHost {
 
   met(link: Link, refusal: TaskdError | undefined): void {
     if (refusal === undefined) this.#refusals.delete(link);
-    else {
+    else if (isOutsideValidity(refusal)) {
+      // This must not end the start: a host's clock is often corrected soon after it has booted.
+      if (this.#logged.add(refusal.message))
+        this.#runtime.logger.error({ reason: refusal.message }, 'cannot connect to another broker; trying again');
+    } else {
       const error = refusedBy(link, refusal);
       this.#refusals.set(link, error);
       if (refusal.code === ErrorCode.DATA_REPLACED) this.onOutdated(error);

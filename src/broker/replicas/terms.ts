@@ -29,6 +29,8 @@ const handOverMs = 1_000;
 const restartMs = 1_000;
 /** Minimum time between two handovers that are caused by a problem of this broker. */
 const handOverPauseMs = 5_000;
+/** A leader whose previous `Broker` takes longer than this to stop can't serve, so it hands over. */
+const stopMsMax = 5_000;
 
 export class Terms {
   /** The metrics of the `Broker` that is serving. */
@@ -46,6 +48,8 @@ export class Terms {
   #broker: Broker;
   #state: 'following' | 'starting' | 'serving' | 'stopping' = 'following';
   #stopping: Promise<void> = Promise.resolve();
+  /** When the latest stop began. */
+  #stopBeganMs = 0;
   /** The Raft term of `__cluster` in which the most recent `Broker` was started. */
   #term = 0;
   #isHandingOver = false;
@@ -99,10 +103,13 @@ export class Terms {
   check(links: readonly Link[]): void {
     const { logs } = this.#shared!;
     const { clock, logger } = this.#runtime;
-    if (!logs.isLeading || logs.problem === '' || clock.monotonicMs() - this.#handedOverMs < handOverPauseMs) return;
+    const nowMs = clock.monotonicMs();
+    const isStuck = this.#state === 'stopping' && nowMs - this.#stopBeganMs > stopMsMax;
+    const problem = isStuck ? 'the services of its previous time as the leader have not stopped' : logs.problem;
+    if (!logs.isLeading || problem === '' || nowMs - this.#handedOverMs < handOverPauseMs) return;
     const to = links.find(canLead);
     if (to === undefined || this.#isHandingOver) return;
-    logger.warn({ to: to.id, problem: logs.problem }, 'this broker has a problem, so it hands over to another one');
+    logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
     void this.handOver(to.id);
   }
 
@@ -171,6 +178,7 @@ export class Terms {
     const { logger, clock } = this.#runtime;
     if (this.isServing) logger.info({}, 'this broker no longer serves as the leader');
     this.#state = 'stopping';
+    this.#stopBeganMs = clock.monotonicMs();
     this.metrics = new MetricSet();
     this.#stopping = this.#broker
       .stop()

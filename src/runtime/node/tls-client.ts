@@ -169,6 +169,7 @@ function explain(address: Address, error: NodeJS.ErrnoException): Error {
       address,
       `its certificate ${state}`,
       'compare the clocks of both machines, or renew the certificate',
+      error,
     );
   }
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
@@ -203,8 +204,8 @@ function certificateNames(certificate: tls.PeerCertificate | undefined): string 
 const withoutTls = 'if it listens only on loopback, use host:port instead of a connection string';
 const printed = 'the connection string that this cluster printed';
 
-function foreign(address: Address, why: string, remedy = `use ${printed}`): TaskdError {
-  return unverifiedServer(`${formatAddress(address)} could not be verified: ${why}; ${remedy}`);
+function foreign(address: Address, why: string, remedy = `use ${printed}`, cause?: unknown): TaskdError {
+  return unverifiedServer(`${formatAddress(address)} could not be verified: ${why}; ${remedy}`, cause);
 }
 
 function handshakeFailed(address: Address, problem: string): TaskdError {

@@ -349,3 +349,23 @@ t.test('the history does not create a moved data folder again', async (t) => {
   );
   t.same(readdirSync(folder), []);
 });
+
+t.test('a stop does not wait for a topic that is never read to its end', async (t) => {
+  for (const isReading of [false, true]) {
+    let closes = 0;
+    let began = () => {};
+    const reading = new Promise<void>((resolve) => (began = resolve));
+    const read = () => {
+      began();
+      return { close: () => void closes++ };
+    };
+    const history = new HistoryService(runtime.clock, (stopping) =>
+      HistoryStore.open(runtime, temporaryFolder(t), { read } as never, historyDefaults, { stopping }),
+    );
+    const refused = t.rejects(history.ends(), { code: ErrorCode.DRAINING });
+    if (isReading) await reading;
+    await history.stop();
+    await refused;
+    t.equal(closes, Number(isReading));
+  }
+});

@@ -66,7 +66,7 @@ class Leader {
       return new Leader(
         rig,
         id,
-        await HistoryStore.open(runtime, `${data}/history`, log, options, mirrorTerm),
+        await HistoryStore.open(runtime, `${data}/history`, log, options, { mirrorTerm }),
         mirrorTerm,
       );
     });
