@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
@@ -18,14 +19,20 @@ const checkMs = 200;
  *
  * A large heap is allowed to grow by only a fifth, to save memory. For a large heap, V8's default would allow up to
  * four times the live size.
+ *
+ * With at most two cores, a small heap's young objects are collected by one thread. Few of them survive, so waking
+ * helper threads costs more than it saves, and those threads take the core of a worker on the same host.
  */
 export function keepHeapHeadroom(): void {
+  const hasFewCores = availableParallelism() <= 2;
   let percent = 0;
   const check = (): void => {
     const old = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'old_space');
     const room = smallHeapBytes / (old?.space_used_size ?? 1) - 1;
     const wanted = Math.min(300, Math.max(20, 20 * Math.floor(5 * room)));
-    if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`);
+    if (wanted === percent) return;
+    setFlagsFromString(`--heap-growing-percent=${wanted}`);
+    if (hasFewCores) setFlagsFromString(wanted >= 100 ? '--no-parallel-scavenge' : '--parallel-scavenge');
     percent = wanted;
   };
   check();

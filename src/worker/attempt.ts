@@ -1,6 +1,6 @@
 import { type PayloadCodec, parsePayload, payloadText, resultValue } from '../client/payload.js';
 import { byInput, linksOf } from '../client/run-links.js';
-import { inRemoteSpan, inSpan } from '../runtime/node/tracing.js';
+import { inRemoteSpan, inSpan, isTracing } from '../runtime/node/tracing.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { AttemptContext } from './attempt-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
@@ -149,6 +149,7 @@ export class Attempt extends HeldLease {
    * not JSON. If another thread or process has already started the attempt's span, pass its traceparent as `span`.
    */
   call(span = ''): unknown {
+    if (!isTracing()) return this.#call();
     if (span !== '') return inRemoteSpan(span, () => this.#call());
     const attributes = () => ({ 'taskd.run': this.runId, 'taskd.attempt': this.attempt, 'taskd.job': this.job });
     return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call());

@@ -27,6 +27,9 @@ function openTelemetry(): typeof OpenTelemetry | undefined {
   return loaded ?? undefined;
 }
 
+/** True if the program has registered a tracer. */
+export const isTracing = (): boolean => openTelemetry() !== undefined;
+
 export const isTraceparent = (text: string): boolean => format.test(text);
 
 /** The active span as a W3C traceparent, or an empty string. */
