@@ -1,5 +1,6 @@
 import t from 'tap';
 import { ErrorCode } from '../../../src/base/errors.js';
+import { historyTopicName } from '../../../src/base/history-limits.js';
 import { BatchClass } from '../../../src/batch/header.js';
 import { Producer } from '../../../src/client/producer.js';
 import { describeTopics } from '../../../src/wire/methods.js';
@@ -83,4 +84,24 @@ await t.test('a topic whose partitions the next leader opens is not reported as 
   for (const follower of followers) rig.separate(leader, follower);
   await rig.until(() => outcome !== undefined);
   t.match(outcome, { name: 'second', partitions: 4 });
+});
+
+await t.test('a broker that loses the lead while it opens the history can stop', async (t) => {
+  const rig = await ClusterRig.start();
+  await rig.call(({ topics }) => topics.create(historyTopicName, 1, true));
+  await rig.pass(500);
+  const { leader: former, followers } = rig;
+  const { lines } = rig.world.log;
+  const from = lines.length;
+  const hasBegun = ({ process }: SimBroker): boolean =>
+    lines.slice(from).some((line) => line.includes(`${process.name}: this broker is the leader`));
+  former.process.kill();
+  await rig.until(() => followers.some(hasBegun));
+  const brief = followers.find(hasBegun)!;
+  brief.process.pause(3_000);
+  former.start();
+  await rig.pass(6_000);
+  t.not(rig.leader, brief);
+  brief.process.stop();
+  await rig.until(() => brief.isStopped);
 });

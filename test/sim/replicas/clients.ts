@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, type TaskdError } from '../../../src/base/errors.js';
+import { historyTopicName } from '../../../src/base/history-limits.js';
 import { partitionKey } from '../../../src/base/partition-key.js';
 import { BatchClass, headerBytes } from '../../../src/batch/header.js';
 import { readRecords } from '../../../src/batch/record.js';
@@ -83,6 +84,8 @@ export class Clients {
         const config = name === 'aging' ? { retentionMs: 1_000 } : {};
         this.#topicIds.push((await this.#insist(network, () => network.topics.create(name, 1, true, config))).topicId);
       }
+      // If this topic exists, each new leader opens the history, and must be able to stop at any moment of that.
+      await this.#insist(network, () => network.topics.create(historyTopicName, 1, true));
       for (const name of ['producer-1', 'producer-2']) this.#run(name, (own) => this.#produce(own, name));
       this.#run('reader', (own) => this.#readAgainAndAgain(own));
       this.#run('prober', (own) => Promise.all(this.#addresses.map((address) => this.#probe(own, address))));
