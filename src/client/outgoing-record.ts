@@ -2,6 +2,7 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isBytes, nearestName, shown } from '../base/options.js';
 import { type NewRecord, type RecordHeader, recordProblem } from '../batch/record.js';
 import type { Delay } from './delayed.js';
+import { checkAwaited } from './payload.js';
 
 /**
  * A record to send. Strings are sent as UTF-8, and bytes are sent unchanged. Use `json` to encode other values. Don't
@@ -17,7 +18,7 @@ export interface OutgoingRecord extends Delay {
   readonly partition?: number;
 }
 
-/** Encodes `value` as JSON in UTF-8. Throws INVALID if that is impossible: a function, a cycle, a bigint. */
+/** Encodes `value` as JSON in UTF-8. Throws INVALID for a function, a cycle, a bigint or a promise. */
 export function json(value: unknown): Uint8Array {
   let text: string | undefined;
   try {
@@ -28,6 +29,7 @@ export function json(value: unknown): Uint8Array {
     throw invalid(`the value can't be written as JSON (${why}): pass plain data`);
   }
   if (text === undefined) throw invalid(`a ${typeof value} can't be written as JSON: pass plain data`);
+  checkAwaited(value, text, 'the value');
   return Buffer.from(text, 'utf8');
 }
 

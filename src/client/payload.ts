@@ -4,6 +4,7 @@
  * codec. Without a codec, it becomes JSON in UTF-8.
  */
 
+import { types } from 'node:util';
 import { payloadBytesMax } from '../base/artifact-limits.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isBytes, shown } from '../base/options.js';
@@ -42,6 +43,12 @@ export function checkCodecOption(given: unknown): void {
 
 /** The start of the JSON for `{ ...bytes }`, if the bytes begin with `{"`. The `arguments` of a job are such bytes. */
 const spreadJson = '{"0":123,"1":34,';
+
+/**
+ * The name of a processor's result in errors. A result may be an object that contains a promise, such as a library's
+ * response, because the work is done by then. An array of promises is refused, because their work is not done.
+ */
+export const resultsName = 'the results';
 
 const noBytes = new Uint8Array(0);
 
@@ -90,6 +97,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
       `${what} can't be written as JSON (JSON.stringify gives undefined for this ${typeof value}): pass plain data or bytes`,
     );
   }
+  if (what !== resultsName || Array.isArray(value)) checkAwaited(value, text, what);
   if (text.startsWith(spreadJson)) {
     const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
     throw new TaskdError(
@@ -98,6 +106,20 @@ function encodeJson(value: unknown, what: string): Uint8Array {
     );
   }
   return shortAscii(text) ?? Buffer.from(text, 'utf8');
+}
+
+/**
+ * Throws INVALID if `value` is or contains a promise, which is the sign of a forgotten `await`. `json` is the value's
+ * JSON text. A promise appears there as `{}`, so most values need no search.
+ */
+export function checkAwaited(value: unknown, json: string, what: string): void {
+  if (!json.includes('{}')) return;
+  JSON.stringify(value, function (this: unknown, key, each: unknown) {
+    if (!types.isPromise(each)) return each;
+    const problem = each === value ? 'a Promise' : `a value with a Promise at ${shown(key)}`;
+    const remedy = Array.isArray(this) ? 'use await Promise.all(…)' : 'await it first';
+    throw new TaskdError(ErrorCode.INVALID, `${what} can't be ${problem}: ${remedy}`);
+  });
 }
 
 /** Fast path for short ASCII strings, where a loop beats `Buffer.from`. Returns undefined for other strings. */

@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import { decodePayload, type PayloadCodec } from '../client/payload.js';
@@ -131,6 +132,7 @@ export function checkProcessor(name: string, given: unknown): asserts given is P
 
 function problemOf(given: unknown): string {
   if (typeof given === 'function') {
+    if (types.isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
     const isClass = /^class\b/.test(Function.prototype.toString.call(given));
     return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
   }
@@ -138,7 +140,7 @@ function problemOf(given: unknown): string {
     return "is an object with a process() method, which a processor file can't export: export a function, or pass the object in the worker's 'processors' option";
   const { bytes, run } = (given ?? {}) as Partial<BytesProcessor>;
   if (typeof run !== 'function') return `is ${shown(given)}, not a function: give (args, context) => result`;
-  if (bytes === true) return '';
+  if (bytes === true) return problemOf(run);
   return 'is an object with a run() method but without bytes: true; add that property, or give a function to get arguments as JSON';
 }
 

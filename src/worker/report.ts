@@ -2,7 +2,7 @@ import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import { describeThrown } from '../base/thrown.js';
 import { aheadMsMax } from '../client/job-definition.js';
-import { encodePayload, type PayloadCodec } from '../client/payload.js';
+import { encodePayload, type PayloadCodec, resultsName } from '../client/payload.js';
 import { taskd } from '../wire/generated/messages.js';
 import { type ErrorCopy, errorFromCopy } from './error-copy.js';
 import { errorTextMax, NonRetryable, type StopCause } from './run-error.js';
@@ -29,7 +29,7 @@ export const detached: unique symbol = Symbol('detached');
  */
 export function resultReport(value: unknown, codec?: PayloadCodec): Report {
   try {
-    const result = encodePayload(value, 'the results', codec);
+    const result = encodePayload(value, resultsName, codec);
     // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.
     return { run: 0, token: 0, ranMs: 0, outcome: taskd.Outcome.OUTCOME_SUCCEEDED, result };
   } catch (error) {

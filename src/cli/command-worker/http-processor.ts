@@ -181,6 +181,8 @@ function networkProblem({ code, message }: NodeJS.ErrnoException): string {
 }
 
 function bodyText({ headers, start, bytes }: HttpAnswer): string {
+  const encoding = headers['content-encoding'] ?? 'identity';
+  if (bytes > 0 && /gzip|br|deflate|zstd/i.test(encoding)) return `(${bytes} bytes with Content-Encoding ${encoding})`;
   const [, charset = 'utf-8'] = /charset="?([\w-]+)/i.exec(headers['content-type'] ?? '') ?? [];
   let text: string;
   try {

@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
 import { shown } from '../../base/options.js';
@@ -79,7 +80,7 @@ export class Consumer {
 
   /** Calls `handler` for each record. Resolves after `close`; rejects if the consumer can't continue. */
   run(handler: RecordHandler): Promise<void> {
-    if (typeof handler !== 'function') return Promise.reject(notAHandler('run', handler, 'record'));
+    if (!isCallable(handler)) return Promise.reject(notAHandler('run', handler, 'record'));
     return this.#run(false, (handling) => handler(handling.records[0]!, new SingleContext(handling)));
   }
 
@@ -88,7 +89,7 @@ export class Consumer {
    * of the batch are retried, except those that were passed to `context.deadLetter`.
    */
   runBatch(handler: BatchHandler): Promise<void> {
-    if (typeof handler !== 'function') return Promise.reject(notAHandler('runBatch', handler, 'records'));
+    if (!isCallable(handler)) return Promise.reject(notAHandler('runBatch', handler, 'records'));
     if (this.#settings.retriesInPlace) {
       const message = "runBatch can't retry in place, because a batch may hold several records of one key: use run";
       return Promise.reject(new TaskdError(ErrorCode.INVALID, message));
@@ -275,7 +276,13 @@ export class Consumer {
   }
 }
 
+/** False for a generator function too: a call would return at once, without running its body. */
+const isCallable = (given: unknown): boolean => typeof given === 'function' && !types.isGeneratorFunction(given);
+
 function notAHandler(method: string, given: unknown, parameter: string): TaskdError {
   const remedy = `give a function, as in ${method}(async (${parameter}) => { … })`;
-  return new TaskdError(ErrorCode.INVALID, `the handler is ${shown(given)}: ${remedy}`);
+  return new TaskdError(
+    ErrorCode.INVALID,
+    `the handler is ${types.isGeneratorFunction(given) ? 'a generator' : shown(given)}: ${remedy}`,
+  );
 }

@@ -36,6 +36,7 @@ t.test('a handler that is no function is refused, and failures of a handler are 
     message: /the handler is an object.*give a function/,
   });
   await t.rejects(consumer.runBatch(undefined as never), { message: /the handler is undefined/ });
+  await t.rejects(consumer.run(async function* () {} as never), { message: /the handler is a generator/ });
   let calls = 0;
   void consumer.run(() => {
     calls++;

@@ -1,5 +1,6 @@
 /** Common mistakes in calls of the client. Each is refused, and changes nothing. */
 import t from 'tap';
+import { json } from '../../../src/client/outgoing-record.js';
 import { onStage } from '../../scheduler/policy-world.js';
 
 t.test('the bytes of arguments are decoded by client.decode, and refused if they were spread', (t) =>
@@ -29,5 +30,25 @@ t.test('options in an argument that the call does not have are refused', (t) =>
     ]) {
       await t.rejects(call() as Promise<unknown>, { message: /takes (two|three) arguments: put / });
     }
+  }),
+);
+
+t.test('a forgotten await is refused, instead of being stored as {}', (t) =>
+  onStage(async ({ client, worker }) => {
+    const load = async () => 1;
+    const submit = (given: unknown) => client.runs.submit('a', { processor: 'p', arguments: given });
+    await t.rejects(submit(load()), { message: /the arguments can't be a Promise: await it/ });
+    await t.rejects(submit({ order: { user: load() } }), { message: /a Promise at "user": await it/ });
+    await t.rejects(client.runs.map('a', { processor: 'p', items: [load()] }), {
+      message: /item 0 can't be a Promise/,
+    });
+    t.throws(() => json({ user: load() }), { message: /a Promise at "user"/ });
+    await worker({ p: (args) => ((args as { isList?: true }).isList ? [load()] : { done: {}, later: load() }) });
+    t.match(await client.runs.result((await submit({ isList: true })).id), { state: 'DEAD', error: /Promise\.all/ });
+    t.match(
+      await client.runs.result((await submit({ empty: {} })).id),
+      { state: 'SUCCEEDED' },
+      'as in the first release',
+    );
   }),
 );
