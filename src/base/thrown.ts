@@ -6,6 +6,24 @@ const errorsMax = 5;
 const keysMax = 50;
 const own: ReadonlySet<string> = new Set(['name', 'message', 'stack', 'cause']);
 
+/** The errors with which user code decides about a retry. */
+export type RetryErrorName = 'NonRetryable' | 'RetryAfter';
+
+/** The key of a `RetryErrorName` on the prototype of its class. It is the same in every copy of this package. */
+export const retryErrorKey: symbol = Symbol.for('taskd.retryError');
+
+/**
+ * True if `thrown` is an error with this name, or belongs to a subclass that has changed the name. `instanceof` would
+ * fail if the program has loaded this package twice.
+ */
+export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
+  try {
+    return (thrown as Error).name === name || Reflect.get(thrown as Error, retryErrorKey) === name;
+  } catch {
+    return false;
+  }
+}
+
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
  * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is

@@ -42,28 +42,34 @@ const fieldNames: ReadonlySet<string> = new Set<keyof OutgoingRecord>([
   'delayMs',
   'delayLevel',
 ]);
-/** Names that other message queues use for a record's value. */
-const valueNames: ReadonlySet<string> = new Set(['message', 'payload', 'data', 'body']);
+/** The further fields of a record that a consumer has received. Such a record can be sent again. */
+const consumedNames: ReadonlySet<string> = new Set(['topic', 'offset', 'timestampMs', 'attempt', 'failure']);
 /** Cache of unknown field names that have already passed the typo check. */
 const otherNames = new Set<string>();
 const otherNamesMax = 1_000;
 
 /**
- * Throws INVALID if `record` is not an object, or if the name of a field looks misspelt. Without this check, a typo in
- * `value` or `delayMs` would silently drop the value or the delay. Other unknown fields are ignored, so that a record
- * received from a consumer, which has extra fields, can be sent again.
+ * Throws INVALID if `record` is not an object, or if ignoring an unknown field would silently drop the value or the
+ * delay. That is assumed if the field's name looks misspelt, or if the record has no value. Other unknown fields are
+ * ignored, as they were in the first release.
  */
 function checkRecord(record: OutgoingRecord): void {
   if (typeof record !== 'object' || record === null || Array.isArray(record) || ArrayBuffer.isView(record)) {
     throw invalid(`a record is ${shown(record)}: give an object, { value }`);
   }
   for (const name in record) {
-    if (fieldNames.has(name) || otherNames.has(name)) continue;
-    const meant = valueNames.has(name) && record.value === undefined ? 'value' : nearestName(name, [...fieldNames]);
+    if (fieldNames.has(name) || consumedNames.has(name)) continue;
+    if (record.value !== undefined && otherNames.has(name)) continue;
+    const meant = name === 'runAtMs' ? 'deliverAtMs' : nearestName(name, [...fieldNames]);
     if (meant !== undefined && record[meant as keyof OutgoingRecord] === undefined) {
       throw invalid(`a record has no field ${name}: did you mean ${meant}?`);
     }
-    if (otherNames.size < otherNamesMax && !valueNames.has(name) && meant === undefined) otherNames.add(name);
+    if (record.value === undefined) {
+      throw invalid(
+        `a record has no field ${name}: did you mean value? To send an object, write { value: json(object) }`,
+      );
+    }
+    if (otherNames.size < otherNamesMax && meant === undefined) otherNames.add(name);
   }
 }
 

@@ -98,14 +98,14 @@ export interface UnsuccessfulRun extends EndedRun {
 }
 
 /** A part of a run, as `runs.parts` yields it. */
-export interface Part {
+export interface Part<R = unknown> {
   readonly index: number;
   /** Id of the part's latest run. Undefined until the part is created. */
   readonly id: string | undefined;
   /** State of the part's latest run. Undefined until the part is created. */
   readonly state: RunState | undefined;
-  /** The part's decoded result, like `EndedRun.value`. */
-  readonly value: unknown;
+  /** The part's decoded result, like `EndedRun.value`. Undefined unless the part has succeeded. */
+  readonly value: R | undefined;
   readonly result: Uint8Array;
   readonly error: string;
   /** For a broadcast: the part's worker. Otherwise empty. */

@@ -156,8 +156,11 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
     ) as Promise<Submitted<never>>;
   }
 
-  /** Yields a run's parts in index order, with their results. Throws NOT_FOUND if the run ended too long ago. */
-  async *parts(id: string, from = 0): AsyncIterable<Part> {
+  /**
+   * Yields a run's parts in index order, with their results. Throws NOT_FOUND if the run ended too long ago. The type
+   * parameter names the parts' processor, and gives `value` its type.
+   */
+  async *parts<P extends ProcessorName<T> = never>(id: string, from = 0): AsyncIterable<Part<ValueOf<T, P>>> {
     const { shard, run } = parseRunId(id);
     checkInteger(from, 'from', 0, mapItemsMax);
     let range = this.#folders.of(shard, run);
@@ -177,7 +180,7 @@ export class Runs<T extends TaskMap<T> = AnyTasks> {
           view,
           view.resultArtifact ? await this.#payloads.result(app, view.resultArtifact) : view.result,
           this.#codec,
-        );
+        ) as Part<ValueOf<T, P>>;
       }
       from += parts.length;
       if (from >= total) return;

@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { shown } from '../base/options.js';
-import { describeThrown } from '../base/thrown.js';
+import { describeThrown, isRetryError } from '../base/thrown.js';
 import { aheadMsMax } from '../client/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../client/payload.js';
 import { taskd } from '../wire/generated/messages.js';
@@ -85,7 +85,7 @@ function reportOf(thrown: unknown, stopCause: StopCause | undefined): Report {
   const error = describeThrown(thrown, errorTextMax);
   if (stopCause !== undefined) return { outcome: stoppedOutcome[stopCause], error };
   const outcome = taskd.Outcome.OUTCOME_FAILED;
-  if (isNamed(thrown, 'RetryAfter')) {
+  if (isRetryError(thrown, 'RetryAfter')) {
     const { delayMs } = thrown as { delayMs?: unknown };
     if (typeof delayMs === 'number' && delayMs <= aheadMsMax) {
       return { outcome, error, retryAfterMs: Math.max(0, Math.round(delayMs)) };
@@ -93,19 +93,11 @@ function reportOf(thrown: unknown, stopCause: StopCause | undefined): Report {
     const problem = `RetryAfter has the delay ${shown(delayMs)}: give a number of milliseconds, at most ${aheadMsMax}`;
     return { outcome, error: `${problem}\n${error}`.slice(0, errorTextMax) };
   }
-  return { outcome, error, nonRetryable: isNamed(thrown, 'NonRetryable') || isTaskdError(thrown, ErrorCode.INVALID) };
-}
-
-/**
- * True if `thrown` is an error with this name. `instanceof` would fail if the program has loaded this package twice, or
- * has thrown the error in another thread.
- */
-function isNamed(thrown: unknown, name: string): boolean {
-  try {
-    return (thrown as Error | undefined)?.name === name;
-  } catch {
-    return false;
-  }
+  return {
+    outcome,
+    error,
+    nonRetryable: isRetryError(thrown, 'NonRetryable') || isTaskdError(thrown, ErrorCode.INVALID),
+  };
 }
 
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */

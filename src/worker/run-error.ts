@@ -1,3 +1,5 @@
+import { retryErrorKey } from '../base/thrown.js';
+
 /**
  * Throw this in a processor if another attempt would fail too. The run becomes a dead letter without further attempts.
  */
@@ -15,6 +17,9 @@ export class RetryAfter extends Error {
     this.delayMs = delayMs;
   }
 }
+
+Object.defineProperty(NonRetryable.prototype, retryErrorKey, { value: 'NonRetryable' });
+Object.defineProperty(RetryAfter.prototype, retryErrorKey, { value: 'RetryAfter' });
 
 /** The `reason` of an aborted `context.signal`. */
 export class AttemptStopped extends Error {

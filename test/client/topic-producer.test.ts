@@ -60,6 +60,8 @@ t.test('an invalid record or topic is refused immediately, with the limit', asyn
   await t.rejects(send({ value: 'x', delay: 500 }), { message: 'a record has no field delay: did you mean delayMs?' });
   await t.rejects(send({ value: 'x', headres: {} }), { message: /did you mean headers/ });
   await t.rejects(send({ key: 'k', payload: 'x' }), { message: /did you mean value/ });
+  await t.rejects(send({ customer: 'c7', total: 5 }), { message: /no field customer: .*value: json\(object\)/ });
+  await t.rejects(send({ value: 'x', runAtMs: 1 }), { message: /did you mean deliverAtMs/ });
   await t.rejects(send({ value: 'x', deliverAtMs: 1_893_456_000 }), { message: /looks like seconds/ });
   const again = { topic: 'other', offset: 7, timestampMs: 5, attempt: 1, failure: undefined, value: 'x', partition: 1 };
   t.equal((await send(again)).partition, 1, 'a record from a consumer may be sent on');

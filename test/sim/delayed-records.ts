@@ -2,8 +2,8 @@ const Outcome = { OPEN: 0, STORED: 1, UNKNOWN: 2, REFUSED: 3 } as const;
 const Cancel = { ASKED: 1, PROMISED: 2 } as const;
 
 /**
- * A record may be delivered out of order if its delay is shorter than `orderedLeadMs`, or if it is more than
- * `orderedLateMs` late.
+ * A record may be delivered out of order if it is more than `orderedLateMs` late, or if the broker had less than
+ * `orderedLeadMs` to move it to the last level. That time begins with the send, or with the end of an outage.
  */
 const orderedLeadMs = 500;
 const orderedLateMs = 20;
@@ -124,7 +124,8 @@ export class DelayedRecords {
       if (lateMs > this.lateMsMax) this.lateMsMax = lateMs;
       if (dueMs < latestMs) {
         this.overtaken++;
-        const isLate = lateMs > orderedLateMs || dueMs - this.#sent[id]! < orderedLeadMs;
+        const fromMs = Math.max(this.#sent[id]!, this.startedMs <= appendMs ? this.startedMs : 0);
+        const isLate = lateMs > orderedLateMs || dueMs - fromMs < orderedLeadMs;
         if (!isLate)
           this.#wrong(id, `was delivered ${lateMs} ms late, after a record that was due ${latestMs - dueMs} ms later`);
       }

@@ -17,8 +17,10 @@
  * skips these steps for a lost partition, and aborts the signals of its handlers immediately. The driver commits no
  * more progress for the partition, and moves no more of its records to a retry topic.
  */
+
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import type { Timer } from '../../runtime/clock.js';
+import { describeTopics } from '../../wire/methods.js';
 import type { BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import { Callbacks } from './callbacks.js';
 import { Committer, type Progress } from './committer.js';
@@ -220,11 +222,21 @@ export class ConsumerDriver {
     if (this.#session === undefined) void this.#groupless?.start();
     else {
       this.#session.start();
+      this.#warnOfMissingTopics().catch(() => {});
       if (autoCommit) this.#planCommit();
     }
     return new Promise((resolve, reject) => {
       this.#ended = { resolve, reject };
     });
+  }
+
+  /** A group waits for a topic that doesn't exist yet. Without this warning, a misspelt name would go unnoticed. */
+  async #warnOfMissingTopics(): Promise<void> {
+    const { group, topics: names } = this.#settings;
+    const { topics } = await this.#network.topics.ask(describeTopics, { names: [...names], verb: 'consume' });
+    for (const topic of names.filter((name) => !topics.some((each) => each.name === name))) {
+      this.#network.runtime.logger.warn({ group, topic }, 'the topic does not exist: the consumer waits for it');
+    }
   }
 
   /** Commits `offsets`, or all progress so far if `offsets` is omitted. The commit is on disk when this resolves. */

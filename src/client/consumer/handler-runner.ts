@@ -12,6 +12,7 @@
  */
 import { isTaskdError, TaskdError } from '../../base/errors.js';
 import { callHandler, type HandlerKind } from '../../base/handler-calls.js';
+import { isRetryError } from '../../base/thrown.js';
 import { Backoff } from '../../rpc/backoff.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -232,9 +233,11 @@ export class HandlerRunner {
       return;
     }
     const reason = describeError(thrown);
+    // In a batch, it is unknown which record the error is about.
+    const verdict = records.length === 1 && isRetryError(thrown, 'NonRetryable') ? 'dead' : 'retry';
     const all = records.map((record): [ConsumerRecord, Ruling] => [
       record,
-      rulings?.get(record) ?? { verdict: 'retry', reason },
+      rulings?.get(record) ?? { verdict, reason },
     ]);
     this.#move(handling, all, thrown);
   }

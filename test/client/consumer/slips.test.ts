@@ -4,6 +4,7 @@
  */
 import t from 'tap';
 import type { BatchContext, HandlerContext } from '../../../src/client/consumer/handler-context.js';
+import { NonRetryable } from '../../../src/worker/run-error.js';
 import { ConsumerRig } from './rig.js';
 
 const group = 'billing';
@@ -47,6 +48,21 @@ t.test('a handler that is no function is refused, and failures of a handler are 
   await rig.until(() => calls === 3);
   const logged = rig.log.lines.filter(({ message }) => message.startsWith('a handler failed'));
   t.match(logged, { length: 1, 0: { fields: { topic: 'orders', offset: 1, error: /a fault/ } } });
+});
+
+t.test('NonRetryable makes a dead letter at once, and a missing topic is named in a warning', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const seen: string[] = [];
+  void rig.consumer({ ...fast, topics: ['orders', 'odrers'] }).run((record) => {
+    seen.push(record.text());
+    rig.changed();
+    if (record.text() === 'a') throw new NonRetryable('never');
+  });
+  await rig.send('a', 'last');
+  await rig.until(() => seen.includes('last'));
+  t.match(await rig.dead.list(group), { length: 1, 0: { attempts: 1 } });
+  const warned = rig.log.lines.filter(({ message }) => message.startsWith('the topic does not exist'));
+  t.match(warned, { length: 1, 0: { fields: { topic: 'odrers' } } });
 });
 
 t.test('retry and deadLetter accept any reason', async (t) => {
