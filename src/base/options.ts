@@ -113,6 +113,10 @@ function invalid(message: string): TaskdError {
  */
 export const isBytes: (value: unknown) => value is Uint8Array = types.isUint8Array;
 
+/** Like `isBytes`, these two also work for values from another realm. */
+export const isPromise: (value: unknown) => boolean = types.isPromise;
+export const isGeneratorFunction: (value: unknown) => boolean = types.isGeneratorFunction;
+
 /**
  * Returns a copy of `value`, down to `depth` levels. Use it for options that taskd reads after an `await`, because the
  * user's code could change them in the meantime.

@@ -4,10 +4,9 @@
  * codec. Without a codec, it becomes JSON in UTF-8.
  */
 
-import { types } from 'node:util';
 import { payloadBytesMax } from '../base/artifact-limits.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { isBytes, shown } from '../base/options.js';
+import { isBytes, isPromise, shown } from '../base/options.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 
 /** Arguments or results of a run: bytes, or anything that `JSON.stringify` or the codec accepts. */
@@ -115,7 +114,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
 export function checkAwaited(value: unknown, json: string, what: string): void {
   if (!json.includes('{}')) return;
   JSON.stringify(value, function (this: unknown, key, each: unknown) {
-    if (!types.isPromise(each)) return each;
+    if (!isPromise(each)) return each;
     const problem = each === value ? 'a Promise' : `a value with a Promise at ${shown(key)}`;
     const remedy = Array.isArray(this) ? 'use await Promise.all(…)' : 'await it first';
     throw new TaskdError(ErrorCode.INVALID, `${what} can't be ${problem}: ${remedy}`);

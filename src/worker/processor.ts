@@ -1,6 +1,5 @@
-import { types } from 'node:util';
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { shown } from '../base/options.js';
+import { isGeneratorFunction, shown } from '../base/options.js';
 import { decodePayload, type PayloadCodec } from '../client/payload.js';
 import type { RunLinks } from '../client/run-links.js';
 import type { AnyTasks, Arriving, ProcessorName, TaskMap } from '../client/tasks.js';
@@ -132,7 +131,7 @@ export function checkProcessor(name: string, given: unknown): asserts given is P
 
 function problemOf(given: unknown): string {
   if (typeof given === 'function') {
-    if (types.isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
+    if (isGeneratorFunction(given)) return 'is a generator, whose body would never run: remove the *';
     const isClass = /^class\b/.test(Function.prototype.toString.call(given));
     return isClass ? 'is a class: give a function that creates an instance and calls it' : '';
   }

@@ -67,7 +67,7 @@ t.test('taskctl stores a folder, sends only what is new, and fetches an equal co
   t.match(await taskctl('artifacts', 'get', 'shop', digestOf('new'), '-'), { out: 'new' });
   t.match(await taskctl('artifacts', 'stat', 'shop', digest), { code: 0, out: /folder/ });
   t.match(await taskctl('artifacts', 'stat', 'other', digest), { code: 3 }, 'another app does not have it');
-  t.match(await taskctl('artifacts', 'ls', 'shop'), { err: /6 artifacts in all/ });
+  t.match(await taskctl('artifacts', 'ls', 'shop'), { err: /6 artifacts in total/ });
   t.match(await taskctl('artifacts', 'gc', 'shop'), { out: /deleted 0 artifacts/ });
   t.match(await taskctl('artifacts', 'rm', 'shop', digestOf('new')), { err: /is in use/ });
   t.match(await taskctl('artifacts', 'rm', 'shop', second.digest), { out: /deleted 2 artifacts/ });

@@ -1,7 +1,6 @@
-import { types } from 'node:util';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
-import { shown } from '../../base/options.js';
+import { isGeneratorFunction, shown } from '../../base/options.js';
 import { type BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import { ConsumerDriver, type ConsumerState } from './consumer-driver.js';
@@ -277,12 +276,12 @@ export class Consumer {
 }
 
 /** False for a generator function too: a call would return at once, without running its body. */
-const isCallable = (given: unknown): boolean => typeof given === 'function' && !types.isGeneratorFunction(given);
+const isCallable = (given: unknown): boolean => typeof given === 'function' && !isGeneratorFunction(given);
 
 function notAHandler(method: string, given: unknown, parameter: string): TaskdError {
   const remedy = `give a function, as in ${method}(async (${parameter}) => { … })`;
   return new TaskdError(
     ErrorCode.INVALID,
-    `the handler is ${types.isGeneratorFunction(given) ? 'a generator' : shown(given)}: ${remedy}`,
+    `the handler is ${isGeneratorFunction(given) ? 'a generator' : shown(given)}: ${remedy}`,
   );
 }
