@@ -73,6 +73,14 @@ export function instantMs(value: unknown, what: string): number {
   return ms;
 }
 
+/** Like `instantMs`, for the time at which something is due. Also refuses a number that is probably a delay. */
+export function dueInstantMs(value: unknown, what: string): number {
+  if (typeof value === 'number' && value >= 1_000 && value < secondsMin) {
+    throw invalid(`${what} is ${value}, which is a time in January 1970: for a delay, use delayMs`);
+  }
+  return instantMs(value, what);
+}
+
 function invalid(message: string): TaskdError {
   return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -33,8 +33,14 @@ export function checkOptions(
  * Throws INVALID if `call` got options in an argument that it doesn't have, as other libraries expect them. They would
  * be ignored otherwise. `remedy` says where they belong.
  */
-export function checkNotMisplaced(misplaced: unknown, call: string, count: 'two' | 'three', remedy: string): void {
-  if (typeof misplaced === 'object' && misplaced !== null) throw invalid(`${call} takes ${count} arguments: ${remedy}`);
+export function checkNotMisplaced(
+  misplaced: unknown,
+  call: string,
+  count: 'one' | 'two' | 'three',
+  remedy: string,
+): void {
+  if (typeof misplaced !== 'object' || misplaced === null) return;
+  throw invalid(`${call} takes ${count} argument${count === 'one' ? '' : 's'}: ${remedy}`);
 }
 
 /** Formats a value for an error message. Strings are quoted, to distinguish "5" from 5. Access tokens are redacted. */

@@ -86,7 +86,7 @@ export interface DaemonConfig {
   /** Absolute paths of the modules that add strategies to the scheduler. */
   readonly pluginFiles?: readonly string[];
   readonly zeroCopy: ZeroCopyMode;
-  /** Create a missing topic when a client sends to it. Only possible in standalone mode. */
+  /** Create a missing topic when a client sends to it, or reads it without a group. Only possible in standalone mode. */
   readonly autoCreateTopics: boolean;
   readonly produceQuota: QuotaRates;
   readonly fetchQuota: QuotaRates;

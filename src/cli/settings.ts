@@ -196,7 +196,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   autoCreate: {
     flag: '--auto-create <on|off>',
     env: 'TASKD_AUTO_CREATE',
-    help: 'create a missing topic, with one partition, when a client sends to it (default: on)',
+    help: 'create a missing topic, with one partition, when a client sends to it, or reads it without a group (default: on)',
     commands: ['standalone'],
   },
   produceQuota: {

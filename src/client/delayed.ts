@@ -7,7 +7,7 @@ import {
   parseDelayedId,
 } from '../base/delay-level.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { instantMs } from '../base/option-values.js';
+import { dueInstantMs } from '../base/option-values.js';
 import { shown } from '../base/options.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
@@ -43,7 +43,7 @@ export function deliverAtOf(delay: Delay, nowMs: number): number | undefined {
     throw invalid(`delayMs is ${shown(delayMs)}: give a number of milliseconds, 0 or more`);
   }
   const atMs =
-    deliverAtMs === undefined ? nowMs + (delayMs ?? levelMs(delayLevel!)) : instantMs(deliverAtMs, 'deliverAtMs');
+    deliverAtMs === undefined ? nowMs + (delayMs ?? levelMs(delayLevel!)) : dueInstantMs(deliverAtMs, 'deliverAtMs');
   if (atMs - nowMs > delayMsMax) {
     const days = delayMsMax / (24 * 60 * minuteMs);
     throw invalid(`a record can be delayed by at most ${days} days, not by ${Math.ceil((atMs - nowMs) / 86_400_000)}`);

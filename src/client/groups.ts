@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { checkBoolean } from '../base/option-values.js';
-import { checkOptions, type OptionNames } from '../base/options.js';
+import { checkNotMisplaced, checkOptions, type OptionNames } from '../base/options.js';
 import { formatAddress } from '../runtime/net.js';
 import { taskd } from '../wire/generated/messages.js';
 import { describeGroup, listGroups, movePartition, removeGroup, resetOffsets } from '../wire/methods.js';
@@ -149,7 +149,8 @@ export class Groups {
    * Changes the committed offsets of a group. The change is on disk when this resolves. Rejects with CONFLICT while the
    * group has members. Returns all selected partitions, including those whose offset did not change.
    */
-  async reset(name: string, options: OffsetReset): Promise<readonly OffsetChange[]> {
+  async reset(name: string, options: OffsetReset, misplaced?: never): Promise<readonly OffsetChange[]> {
+    checkNotMisplaced(misplaced, 'groups.reset', 'two', 'put dryRun into the second argument, beside topic');
     checkName(name, 'the group');
     checkOptions(options, 'groups.reset', resetNames);
     const { topic, dryRun = false } = options;

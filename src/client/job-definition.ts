@@ -7,7 +7,7 @@ import { formatDigest, parseDigest } from '../base/digest.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { newNameProblem } from '../base/name-rules.js';
-import { checkBoolean, checkInteger, type DateLike, instantMs } from '../base/option-values.js';
+import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
 import type { Clock } from '../runtime/clock.js';
 import { activeTraceparent, isTraceparent } from '../runtime/node/tracing.js';
@@ -307,7 +307,7 @@ export function runSubmit(
   checkOptions(submission, 'a submission', submissionNames, submissionRemedies);
   checkNewProcessor(submission.processor);
   const { delayMs } = submission;
-  const runAtMs = submission.runAtMs === undefined ? undefined : Math.ceil(instantMs(submission.runAtMs, 'runAtMs'));
+  const runAtMs = submission.runAtMs === undefined ? undefined : Math.ceil(dueInstantMs(submission.runAtMs, 'runAtMs'));
   if (runAtMs !== undefined && delayMs !== undefined) {
     throw invalid('runAtMs and delayMs are both given: give one of them, or none to run now');
   }

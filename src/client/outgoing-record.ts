@@ -50,7 +50,7 @@ const otherNamesMax = 1_000;
 
 /**
  * Throws INVALID if `record` is not an object, or if ignoring an unknown field would silently drop the value or the
- * delay. That is assumed if the field's name looks misspelt, or if the record has no value. Other unknown fields are
+ * delay. That is assumed if the field's name looks misspelt, or if the record has no field `value`. Other unknown fields are
  * ignored, as they were in the first release.
  */
 function checkRecord(record: OutgoingRecord): void {
@@ -64,7 +64,7 @@ function checkRecord(record: OutgoingRecord): void {
     if (meant !== undefined && record[meant as keyof OutgoingRecord] === undefined) {
       throw invalid(`a record has no field ${name}: did you mean ${meant}?`);
     }
-    if (record.value === undefined) {
+    if (!('value' in record) && Reflect.get(record, name) !== undefined) {
       throw invalid(
         `a record has no field ${name}: did you mean value? To send an object, write { value: json(object) }`,
       );

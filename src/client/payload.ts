@@ -96,7 +96,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
       `${what} can't be written as JSON (JSON.stringify gives undefined for this ${typeof value}): pass plain data or bytes`,
     );
   }
-  if (what !== resultsName || Array.isArray(value)) checkAwaited(value, text, what);
+  if (what !== resultsName || (Array.isArray(value) && value.some(isPromise))) checkAwaited(value, text, what);
   if (text.startsWith(spreadJson)) {
     const remedy = 'decode the bytes first, as in { ...client.decode(job.arguments), more }';
     throw new TaskdError(

@@ -51,7 +51,7 @@ export class Service {
    * the result of the call with `done`.
    */
   pick(key?: string): Instance | undefined {
-    return this.#balancer.pick(key, candidatesOf(this.#instances))?.instance;
+    return this.#balancer.pick(textOf(key), candidatesOf(this.#instances))?.instance;
   }
 
   /**
@@ -59,7 +59,7 @@ export class Service {
    * calls. Other pickers choose only the instance that `pick` would return.
    */
   pickAll(key?: string): readonly Instance[] {
-    return this.#balancer.pickAll(key, candidatesOf(this.#instances)).map(({ instance }) => instance);
+    return this.#balancer.pickAll(textOf(key), candidatesOf(this.#instances)).map(({ instance }) => instance);
   }
 
   /** Reports the result of a call to a picked instance. Call this once for each pick, even if the call failed. */
@@ -72,3 +72,6 @@ export class Service {
     this.#watch.close();
   }
 }
+
+/** A program in plain JavaScript may give a number as the key. Without this, all numbers would have the same hash. */
+const textOf = (key: string | undefined): string | undefined => (typeof key === 'number' ? String(key) : key);

@@ -156,6 +156,7 @@ export function checkManaged(name: string, given: ManagedProcessor): JsonProcess
     const message = `processor "${name}": ${hook} is ${shown(given[hook])}: give a function, or leave it out`;
     throw new TaskdError(ErrorCode.INVALID, message);
   }
+  checkProcessor(name, given.process);
   return (args, context) => given.process(args, context);
 }
 

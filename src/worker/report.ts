@@ -1,6 +1,6 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
 import { shown } from '../base/options.js';
-import { describeThrown, isRetryError } from '../base/thrown.js';
+import { describeThrown, isRetryError, retryErrorKey } from '../base/thrown.js';
 import { aheadMsMax } from '../client/job-definition.js';
 import { encodePayload, type PayloadCodec, resultsName } from '../client/payload.js';
 import { taskd } from '../wire/generated/messages.js';
@@ -28,6 +28,8 @@ export const detached: unique symbol = Symbol('detached');
  * because another attempt would have the same result.
  */
 export function resultReport(value: unknown, codec?: PayloadCodec): Report {
+  // `return new NonRetryable(…)` means `throw`. A plain object with such a name is an ordinary result.
+  if (typeof value === 'object' && value !== null && retryErrorKey in value) throw value;
   try {
     const result = encodePayload(value, resultsName, codec);
     // The zeros are placeholders, which `AttemptRunner.finish` overwrites. That is faster than adding the fields later.

@@ -159,10 +159,13 @@ t.test('a short pause keeps the fire that waits for its jitter, and repeats none
     };
     for (const name of ['j', 'k']) await client.jobs.put('a', name, job);
     await elapse(startMs + 10 - now());
+    await client.jobs.put('a', 'late', { ...job, paused: true });
+    await elapse(10);
+    await client.jobs.resume('a', 'late');
     await pauseAndResume();
     t.same(fired, []);
     for (let i = 0; i < 7; i++) await elapse(10_000).then(pauseAndResume);
-    t.same(fired.sort(), ['j', 'k']);
+    t.same(fired.sort(), ['j', 'k'], 'a job that was created after the scheduled time does not fire');
   }),
 );
 

@@ -62,6 +62,7 @@ t.test('the options of a worker are checked', async (t) => {
     [{ processors: { p: 7 } }, /"p" is 7, not a function/],
     [{ processors: { p: undefined } }, /"p" is undefined, not a function/],
     [{ processors: { async *p() {} } }, /"p" is a generator/],
+    [{ processors: { p: { async *process() {} } } }, /"p" is a generator/],
     [{ processors: { p: class Greeter {} } }, /"p" is a class: give a function/],
     [{ processors: { p: { run: () => 1 } } }, /without bytes: true/],
     [{ processors: [() => 1] }, /processors is an array: give an object/],

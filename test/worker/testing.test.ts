@@ -40,6 +40,7 @@ t.test('errors have the same effect as in a worker', async (t) => {
   t.same(await runProcessor(failing(error)), { ...failed, error });
   t.match(await runProcessor(failing(new RetryAfter(500, 'later'))), { ...failed, retryAfterMs: 500 });
   t.match(await runProcessor(failing(new NonRetryable('never'))), { ...failed, isRetryable: false });
+  t.match(await runProcessor(() => new NonRetryable('returned')), { ...failed, isRetryable: false });
   const renamed = (error: Error) => failing(Object.assign(error, { name: 'CardDeclined' }));
   t.match(await runProcessor(renamed(new NonRetryable('never'))), { ...failed, isRetryable: false });
   t.match(await runProcessor(renamed(new RetryAfter(60_000, 'later'))), { ...failed, retryAfterMs: 60_000 });

@@ -96,7 +96,7 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
     }
     const { 'retry-after': header, date } = answer.headers;
     // A date in `Retry-After` is by the service's clock, which may differ from this host's.
-    const delayMs = retryAfterMs(header, Date.parse(date ?? '') || Date.now());
+    const delayMs = retryAfterMs(header, httpDateMs(date ?? '') || Date.now());
     const asked = delayMs === undefined ? '' : ` (Retry-After: ${Math.ceil(delayMs / 1_000)} s)`;
     const text = `${summary}${asked}\n${body.slice(0, errorBodyLengthMax)}`.trim();
     throw isIn(args.retry, status) ? failure(text, delayMs) : finalFailure(text);
@@ -210,12 +210,14 @@ function hidden(text: string, secrets: readonly string[]): string {
  */
 export function retryAfterMs(header: string | undefined, nowMs: number): number | undefined {
   if (header === undefined) return undefined;
-  // HTTP dates are always in GMT, but the asctime format omits the zone. Add it, or `Date.parse` would use local time.
-  const dateMs = /^[A-Z][a-z]{2}.*\d\d:\d\d:\d\d/.test(header)
-    ? Date.parse(header.replace(/(?: GMT)?$/, ' GMT'))
-    : Number.NaN;
-  const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : dateMs - nowMs;
+  const ms = /^\d+$/.test(header) ? Number(header) * 1_000 : httpDateMs(header) - nowMs;
   return ms > 0 ? Math.min(ms, retryDelayMsMax) : undefined;
+}
+
+/** Returns NaN if `text` is not a date. */
+function httpDateMs(text: string): number {
+  // HTTP dates are always in GMT, but the asctime format omits the zone. Add it, or `Date.parse` would use local time.
+  return /^[A-Z][a-z]{2}.*\d\d:\d\d:\d\d/.test(text) ? Date.parse(text.replace(/(?: GMT)?$/, ' GMT')) : Number.NaN;
 }
 
 /** Returns what is wrong with these arguments of a run, or undefined. */

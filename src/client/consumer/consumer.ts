@@ -1,6 +1,6 @@
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { callingHandler } from '../../base/handler-calls.js';
-import { isGeneratorFunction, shown } from '../../base/options.js';
+import { checkNotMisplaced, isGeneratorFunction, isPromise, shown } from '../../base/options.js';
 import { type BrokerNetwork, TopicProducer } from '../topic-producer.js';
 import { type BlockingRecord, blockingRecords } from './blocked-keys.js';
 import { ConsumerDriver, type ConsumerState } from './consumer-driver.js';
@@ -78,8 +78,9 @@ export class Consumer {
   }
 
   /** Calls `handler` for each record. Resolves after `close`; rejects if the consumer can't continue. */
-  run(handler: RecordHandler): Promise<void> {
-    if (!isCallable(handler)) return Promise.reject(notAHandler('run', handler, 'record'));
+  async run(handler: RecordHandler, misplaced?: never): Promise<void> {
+    checkNotMisplaced(misplaced, 'run', 'one', optionsRemedy);
+    if (!isCallable(handler)) throw notAHandler('run', handler, 'record');
     return this.#run(false, (handling) => handler(handling.records[0]!, new SingleContext(handling)));
   }
 
@@ -87,15 +88,18 @@ export class Consumer {
    * Calls `handler` with the waiting records of one partition, up to `batchRecords`. If the handler throws, all records
    * of the batch are retried, except those that were passed to `context.deadLetter`.
    */
-  runBatch(handler: BatchHandler): Promise<void> {
-    if (!isCallable(handler)) return Promise.reject(notAHandler('runBatch', handler, 'records'));
+  async runBatch(handler: BatchHandler, misplaced?: never): Promise<void> {
+    checkNotMisplaced(misplaced, 'runBatch', 'one', optionsRemedy);
+    if (!isCallable(handler)) throw notAHandler('runBatch', handler, 'records');
     if (this.#settings.retriesInPlace) {
       const message = "runBatch can't retry in place, because a batch may hold several records of one key: use run";
-      return Promise.reject(new TaskdError(ErrorCode.INVALID, message));
+      throw new TaskdError(ErrorCode.INVALID, message);
     }
     return this.#run(true, (handling) => {
       // Pass a copy, because the program may change the array.
-      return handler([...handling.records], new BatchHandlerContext(handling));
+      const result: unknown = handler([...handling.records], new BatchHandlerContext(handling));
+      // `records.map(async …)` without `Promise.all` returns before the work is done.
+      return Array.isArray(result) && result.some(isPromise) ? Promise.all(result) : result;
     });
   }
 
@@ -264,9 +268,13 @@ export class Consumer {
       this.#driver?.pauseAll(isPaused);
       return;
     }
-    for (const { topic, partition } of partitions) {
-      const open = this.#partitions().find((each) => each.topic === topic && each.partition === partition);
-      if (open !== undefined) this.#driver!.pause(open, isPaused);
+    // Programs that were written for KafkaJS give `{ topic }` or `{ topic, partitions }`.
+    for (const given of partitions as readonly { topic: string; partition?: number; partitions?: number[] }[]) {
+      const numbers = given.partition === undefined ? given.partitions : [given.partition];
+      for (const open of this.#partitions()) {
+        if (open.topic === given.topic && (numbers?.includes(open.partition) ?? true))
+          this.#driver!.pause(open, isPaused);
+      }
     }
   }
 
@@ -274,6 +282,8 @@ export class Consumer {
     return this.#driver === undefined ? [] : [...this.#driver.partitions];
   }
 }
+
+const optionsRemedy = 'give options such as autoCommit to client.consumer()';
 
 /** False for a generator function too: a call would return at once, without running its body. */
 const isCallable = (given: unknown): boolean => typeof given === 'function' && !isGeneratorFunction(given);

@@ -203,7 +203,9 @@ export class JobPlanner {
       if (policy.afterEndMs > 0)
         return { accepted: true, nextFireMs: this.#afterEnd(job, policy, plan, afterMs), dialect };
       // A resumed job gets the fire whose scheduled time has passed, if its jitter delays it until after now.
-      const fromMs = job.paused ? afterMs - job.fireDelayMs(policy) : afterMs;
+      // It gets none from before its creation, which `handled` has marked.
+      const delayMs = job.paused ? job.fireDelayMs(policy) : 0;
+      const fromMs = delayMs === 0 ? afterMs : Math.max(afterMs - delayMs, job.handled.lastBefore(afterMs) ?? afterMs);
       // For an existing job, leave out the times that are already handled. Otherwise a new version could repeat a fire
       // after the clock was set back.
       const nextFireMs = job.isInForce ? job.handled.next(plan, fromMs) : plan.next(afterMs);

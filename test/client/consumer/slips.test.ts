@@ -65,6 +65,27 @@ t.test('NonRetryable makes a dead letter at once, and a missing topic is named i
   t.match(warned, { length: 1, 0: { fields: { topic: 'odrers' } } });
 });
 
+t.test('slips that would lose records are refused, and a returned array of promises is awaited', async (t) => {
+  const rig = await ConsumerRig.start(t);
+  const consumer = rig.consumer(fast);
+  await t.rejects(
+    consumer.run(() => {}, { autoCommit: false } as never),
+    { message: /run takes one argument/ },
+  );
+
+  let calls = 0;
+  void consumer.runBatch(((records: unknown[]) =>
+    records.map(async () => {
+      calls++;
+      rig.changed();
+      if (calls === 1) throw new Error('a fault');
+    })) as never);
+  await rig.send('a');
+  await rig.until(() => calls === 2);
+  consumer.pause([{ topic: 'orders' }] as never);
+  t.equal(consumer.stats.partitions.find(({ topic }) => topic === 'orders')?.isPaused, true);
+});
+
 t.test('retry and deadLetter accept any reason', async (t) => {
   const rig = await ConsumerRig.start(t);
   const rulings: Record<string, (context: HandlerContext) => void> = {

@@ -17,6 +17,7 @@ t.test('the bytes of arguments are decoded by client.decode, and refused if they
 
 t.test('options in an argument that the call does not have are refused', (t) =>
   onStage(async ({ client }) => {
+    await t.rejects(client.runs.submit('a', { processor: 'p', runAtMs: 3_600_000 }), { message: /use delayMs/ });
     const more = { delayMs: 1_000 } as never;
     const work = { processor: 'p' };
     const producer = client.producer();
@@ -25,6 +26,7 @@ t.test('options in an argument that the call does not have are refused', (t) =>
       () => client.jobs.update('a', 'j', work, more),
       () => client.runs.submit('a', work, more),
       () => client.runs.map('a', { ...work, items: [1] }, more),
+      () => client.groups.reset('g', { topic: 't', to: 'earliest' }, more),
       () => producer.send('t', { value: 'v' }, more),
       () => producer.sendAll('t', [{ value: 'v' }], more),
     ]) {
