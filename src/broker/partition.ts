@@ -294,7 +294,8 @@ export class Partition {
       // the log contains nothing but that no-op.
       this.#rolledAt = this.#log.logEnd;
       this.#log.keeper.rollNext();
-      await this.#appendControl(ControlRecord.NO_OP);
+      // Don't wait for space on a full disk: that would stop the retention of all other partitions.
+      await this.#appendControl(ControlRecord.NO_OP, undefined, true);
       return this.maintain();
     }
     await this.#state.moveLogStart(Math.min(start, this.highWatermark));
@@ -405,14 +406,14 @@ export class Partition {
   }
 
   /** Resolves when the record is committed. */
-  #appendControl(type: number, value?: Uint8Array): Promise<void> {
+  #appendControl(type: number, value?: Uint8Array, failsWhenFull = false): Promise<void> {
     const builder = new BatchBuilder();
     builder.append(value === undefined ? { type } : { type, value });
     const attributes = Attribute.CONTROL;
     const batch = builder.finish({ baseTimestamp: 0, batchClass: BatchClass.OWNER, attributes });
     const endOffset = this.#leader.append(batch, true) + 1;
     return new Promise<void>((resolve, reject) => {
-      this.whenCommitted({ endOffset, committed: resolve, failed: reject });
+      this.whenCommitted({ endOffset, failsWhenFull, committed: resolve, failed: reject });
     });
   }
 

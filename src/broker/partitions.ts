@@ -58,6 +58,7 @@ export class Partitions {
   readonly #host: { logger: Logger; snapshotBytes: number };
   readonly #counters: { readonly read: (partition: Partition) => number; removed: number }[] = [];
   readonly #byKey = new Map<number, Partition>();
+  #isStopped = false;
   readonly #opening = new Map<number, Promise<void>>();
 
   constructor(store: LogStore, logger: Logger, startId: number, shared?: SharedLogs) {
@@ -101,6 +102,7 @@ export class Partitions {
    * `worthSavingBytes` unsaved. Batches that were already appended are still acknowledged once they are on disk.
    */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     const all = [...this.#byKey.values()];
     for (const partition of all) partition.stop();
     if (this.#shared !== undefined) return;
@@ -175,6 +177,8 @@ export class Partitions {
   }
 
   async #openOnce(topicId: number, partition: number, internal: boolean): Promise<void> {
+    // A late request of a stopped broker must not take the partition away from the next broker in this process.
+    if (this.#isStopped) throw new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one');
     const leader = await (this.#shared?.lead(topicId, partition) ?? this.#openOrCreate(topicId, partition));
     const opened = new Partition(leader.log, internal, this.#host, leader);
     opened.onCommitted = (each) => this.onCommitted(each);

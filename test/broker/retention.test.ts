@@ -6,6 +6,7 @@ import { silentLogger } from '../../src/base/logger.js';
 import { fullTopicConfig } from '../../src/base/topic-config.js';
 import { Partition } from '../../src/broker/partition.js';
 import { LogStore } from '../../src/log/log-store.js';
+import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { batchOf } from '../log/batches.js';
 import { FixedRuntime } from '../log/fixed-runtime.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -187,4 +188,22 @@ t.test('records that were written with a clock that was behind are kept for thei
   made.runtime.pass(dayMs);
   await made.partition.maintain();
   t.equal(made.partition.logStart, 3);
+});
+
+t.test('retention does not wait for space on a full disk, because that would stop it for all partitions', async (t) => {
+  const world = new SimWorld(1);
+  const broker = world.process('broker');
+  let outcome: unknown;
+  broker.start(async (runtime) => {
+    const store = await LogStore.open(runtime, '/data', { segmentBytes: 10_000 });
+    const partition = new Partition(await store.create(1, 0), false, host);
+    await partition.activate();
+    partition.appendOwn(batchOf('x'), 1);
+    partition.configure(fullTopicConfig({ retentionMs: 1_000 }, false));
+    await new Promise<void>((resolve) => runtime.clock.timer(hourMs, resolve));
+    broker.disk.limitBytes = 0;
+    outcome = await partition.maintain().catch((error: unknown) => error);
+  });
+  await world.run({ untilMs: hourMs + 60_000 });
+  t.match(outcome, { code: ErrorCode.OUTCOME_UNKNOWN });
 });

@@ -40,13 +40,15 @@ export class ArtifactLog {
   #entries = 0;
   #isWriting = false;
   #isStopped = false;
+  /** Makes a running `load` reject. */
+  #cancelLoad: (error: unknown) => void = () => {};
 
   constructor(runtime: Runtime, log: TrimmableLog) {
     this.#runtime = runtime;
     this.#log = log;
   }
 
-  /** Fills the tables from the log. Rejects if the log is damaged. */
+  /** Fills the tables from the log. Rejects if the log is damaged, or if `stop` is called. */
   load(): Promise<void> {
     return new Promise((resolve, reject) => {
       const fail = (error: unknown): void => {
@@ -65,6 +67,7 @@ export class ArtifactLog {
         lost: (_logStart, error) => fail(error),
         trouble: fail,
       });
+      this.#cancelLoad = fail;
     });
   }
 
@@ -135,6 +138,7 @@ export class ArtifactLog {
 
   stop(): void {
     this.#isStopped = true;
+    this.#cancelLoad(stopping());
     for (const { reject } of this.#waiters.splice(0)) reject(stopping());
   }
 

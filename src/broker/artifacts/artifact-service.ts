@@ -26,7 +26,7 @@ import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import * as methods from '../../wire/methods.js';
 import type { MirrorTerm } from '../mirror/mirror-term.js';
-import { stopping } from './artifact-log.js';
+import { type ArtifactLog, stopping } from './artifact-log.js';
 import { ArtifactReads } from './artifact-reads.js';
 import { type ArtifactOptions, ArtifactStore, type DiskRoom, noSuchArtifact } from './artifact-store.js';
 import { Collector, type FindNamed } from './collector.js';
@@ -72,6 +72,8 @@ export class ArtifactService {
   #opening: Promise<Parts> | undefined;
   #parts: Parts | undefined;
   #timer: Timer | undefined;
+  /** The store's log. Unlike `#parts`, it is set while the store is still being opened. */
+  #log: ArtifactLog | undefined;
   #isStopped = false;
 
   /** Registers the handlers. They answer NOT_READY until `start`. */
@@ -141,7 +143,7 @@ export class ArtifactService {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
-    this.#parts?.store.log.stop();
+    this.#log?.stop();
   }
 
   registerMetrics(metrics: MetricSet): void {
@@ -213,6 +215,8 @@ export class ArtifactService {
     // object, which uses the same folder, and requests of the old term may still be running.
     const runtime = { ...this.#runtime, files: mirrorTerm?.lifetime.guard(files) ?? files };
     const store = new ArtifactStore(runtime, host.folder, await host.openLog(), host.options, host.room);
+    if (this.#isStopped) throw stopping();
+    this.#log = store.log;
     const isNamed = await store.open(mirrorTerm);
     if (this.#isStopped) throw stopping();
     const parts = {
