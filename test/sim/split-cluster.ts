@@ -179,8 +179,16 @@ export class SplitCluster {
     const isOld = name === 'old-worker';
     const worker = `${name}#${runtime.process.pid}`;
     let running = 0;
-    const work = async (task: Task, { runId: run, leaseToken, attempt }: RunContext): Promise<{ key: string }> => {
+    const work = async (task: Task, context: RunContext): Promise<{ key: string }> => {
+      const { runId: run, leaseToken, attempt } = context;
       let isRunning = true;
+      let hasSlot = true;
+      const freeSlot = (): void => {
+        if (hasSlot) running--;
+        hasSlot = false;
+      };
+      // This processor ignores its signal. The worker then frees its slot after 10 s.
+      if (!isOld) context.signal.addEventListener('abort', () => void elapse(runtime, 9_999).then(freeSlot));
       if (++running > slots && !isOld)
         this.#world.fail(new Error(`${worker} executes ${running} runs in ${slots} slots`));
       if (isMine()) {
@@ -196,7 +204,7 @@ export class SplitCluster {
       }
       await elapse(runtime, task.workMs);
       isRunning = false;
-      running--;
+      freeSlot();
       if (task.fate === 'dies') throw new NonRetryable(`${task.key} dies`);
       if (task.fate === 'is retried' && attempt === 1) throw new Error(`${task.key} fails once`);
       return { key: task.key };

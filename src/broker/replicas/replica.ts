@@ -218,7 +218,8 @@ export class Replica {
     const driver = this.#driver;
     if (driver === undefined) return;
     const { raft, disk } = driver;
-    if (raft.isEstablished) this.#handOver(raft);
+    // A damaged leader may never become established, because it can't read the records that its followers lack.
+    if (raft.isEstablished || (raft.role === 'leader' && this.#damage !== undefined)) this.#handOver(raft);
     driver.pump();
     const isLeader = raft.isEstablished && this.#damage === undefined;
     if (isLeader) this.#isBehind = false;
