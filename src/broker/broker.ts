@@ -292,7 +292,7 @@ export class Broker {
       new Scrub(this.#runtime.clock, this.#runtime.logger, scrubBytesPerSecond, () => partitions.all());
     const history = new HistoryService(clock, (stopping) => {
       const topic = cluster.shard.topicNamed(historyTopicName);
-      if (topic === undefined || partitions.find(topic.topicId, 0) === undefined) return undefined;
+      if (topic === undefined || partitions.findExisting(topic.topicId, 0) === undefined) return undefined;
       const { history: options = historyDefaults } = this.#options;
       const log = this.taskLog(topic.topicId, 0);
       return HistoryStore.open(this.#runtime, `${dataFolder}/history`, log, options, {

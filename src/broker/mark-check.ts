@@ -28,7 +28,7 @@ export async function answerMarks(
  * specific error anyway.
  */
 async function isReplaced(partitions: Partitions, mark: taskd.LogMark): Promise<boolean> {
-  const partition = partitions.find(mark.topicId, mark.partition);
+  const partition = partitions.findExisting(mark.topicId, mark.partition);
   if (partition === undefined || partition.problem !== undefined) return false;
   partition.assertServing();
   if (mark.offset >= partition.highWatermark) return true;

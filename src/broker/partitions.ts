@@ -83,14 +83,26 @@ export class Partitions {
     throw this.absence(topicId, partition);
   }
 
+  /**
+   * Like `find`, but throws NOT_READY while the partition waits for its replicas. Use this if an answer would treat a
+   * missing partition as one without records.
+   */
+  findExisting(topicId: number, partition: number): Partition | undefined {
+    const found = this.find(topicId, partition);
+    if (found === undefined && this.#isWaiting(topicId, partition)) throw this.absence(topicId, partition);
+    return found;
+  }
+
   /** The error for a partition that `find` doesn't return: NOT_READY while it waits for replicas, else NOT_FOUND. */
   absence(topicId: number, partition: number): TaskdError {
     const name = `partition ${partition} of the topic with id ${topicId}`;
-    if (this.#shared === undefined || !this.#opening.has(partitionKey(topicId, partition))) {
-      return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}`);
-    }
+    if (!this.#isWaiting(topicId, partition)) return new TaskdError(ErrorCode.NOT_FOUND, `this broker has no ${name}`);
     const message = `${name} is waiting for its replicas: see "taskctl cluster health"`;
     return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
+  }
+
+  #isWaiting(topicId: number, partition: number): boolean {
+    return this.#shared !== undefined && this.#opening.has(partitionKey(topicId, partition));
   }
 
   all(): Iterable<Partition> {

@@ -173,10 +173,10 @@ export class DelayLevels implements MoverHost, LastLevelHost {
     const nowMs = this.runtime.clock.wallMs();
     admitCancel(dueMs, nowMs);
     const last = this.#lastLevels[partition];
-    const stored = this.#partitions.find(this.#levels[level]?.topicId ?? 0, partition);
+    const stored = this.#partitions.findExisting(this.#levels[level]?.topicId ?? 0, partition);
     // A record gets its id when it is first stored. At that time, its partition number already exists in the level that
     // stores the record, and also in the last level. So if either partition is missing, no record has this id.
-    const ofLast = this.destination(lastDelayLevel, partition);
+    const ofLast = this.#partitions.findExisting(this.#levels[lastDelayLevel]?.topicId ?? 0, partition);
     if (ofLast === undefined || stored === undefined) return false;
     if (last === undefined) {
       ofLast.assertWritable();

@@ -14,7 +14,10 @@ const searchesMax = 16;
 
 const retryMs = 10_000;
 
-/** Opens the store, and gives up if `stopping` is aborted. Returns undefined if there is no history yet. */
+/**
+ * Opens the store, and gives up if `stopping` is aborted. Returns undefined if there is no history yet. Throws
+ * NOT_READY while its partition waits for replicas.
+ */
 type OpenStore = (stopping: AbortSignal) => Promise<HistoryStore> | undefined;
 
 /** Serves history search requests. */
@@ -86,10 +89,10 @@ export class HistoryService {
     return { runs, next: next ?? null };
   }
 
-  #opened(): Promise<HistoryStore | undefined> {
+  async #opened(): Promise<HistoryStore | undefined> {
     // Refuse requests after `stop`. They would reopen the store, and nothing would close it.
     const { signal } = this.#stopping;
-    if (signal.aborted) return Promise.reject(signal.reason as TaskdError);
+    if (signal.aborted) throw signal.reason;
     if (this.#store === undefined) {
       this.#store = this.#open(signal);
       this.#store?.then(

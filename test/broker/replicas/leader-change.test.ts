@@ -3,8 +3,9 @@ import { ErrorCode } from '../../../src/base/errors.js';
 import { historyTopicName } from '../../../src/base/history-limits.js';
 import { BatchClass } from '../../../src/batch/header.js';
 import { Producer } from '../../../src/client/producer.js';
-import { describeTopics } from '../../../src/wire/methods.js';
+import { checkMarks, describeTopics, searchHistory } from '../../../src/wire/methods.js';
 import { addressesOf, networkOf, type SimBroker } from '../../sim/replicas/brokers.js';
+import { DelayedSends } from '../../support/delayed-sends.js';
 import { ClusterRig } from './cluster-rig.js';
 
 const termOf = ({ set }: SimBroker): number => set!.control.raft!.term;
@@ -104,4 +105,54 @@ await t.test('a broker that loses the lead while it opens the history can stop',
   t.not(rig.leader, brief);
   brief.process.stop();
   await rig.until(() => brief.isStopped);
+});
+
+/** Kills the leader. The next leader can't open the topic's partitions until the returned function is called. */
+async function changeLeaderWithout(rig: ClusterRig, topicId: number): Promise<() => void> {
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  const { leader, followers } = rig;
+  for (const replica of followers.flatMap(({ set }) => [...set!.all()])) {
+    const lead = replica.lead.bind(replica);
+    if (replica.topicId === topicId) replica.lead = () => released.then(lead);
+  }
+  leader.process.kill();
+  await rig.pass(6_000);
+  return release;
+}
+
+await t.test('a partition that waits for its replicas is not taken for an empty one', async (t) => {
+  for (const name of [historyTopicName, 'taskd.jobs']) {
+    const rig = await ClusterRig.start();
+    const { topicId } = await rig.call(({ topics }) => topics.create(name, 1, true));
+    await rig.pass(500);
+    await changeLeaderWithout(rig, topicId);
+    const marks = [{ topicId, partition: 0, offset: 99, appendMs: 1 }];
+    const outcome = await rig.call(({ callers }) => {
+      const caller = callers.to(rig.leader.address);
+      const call =
+        name === 'taskd.jobs' ? caller.call(checkMarks, { marks }) : caller.call(searchHistory, { app: 'a' });
+      return call.catch((error: unknown) => error);
+    });
+    t.match(outcome, { code: ErrorCode.NOT_READY, message: /waiting for its replicas/ }, name);
+  }
+});
+
+await t.test('a cancel waits until the new leader has loaded the delayed records', async (t) => {
+  for (const isLast of [true, false]) {
+    const rig = await ClusterRig.start();
+    const { delayedId } = await rig.call(async (network) => {
+      const { topicId } = await network.topics.create('target', 1, true);
+      const producer = new Producer(network.runtime, network.callers, network.topics, {});
+      const dueMs = network.runtime.clock.wallMs() + 3_600_000;
+      return new DelayedSends(network).send(producer, topicId, 0, { value: Buffer.from('later') }, dueMs);
+    });
+    const stored = isLast ? '__delay.last' : `__delay.${delayedId!.split(':')[1]}`;
+    const { topicId } = await rig.call(({ topics }) => topics.named(stored));
+    const release = await changeLeaderWithout(rig, topicId);
+    rig.leader.process.runtime.clock.timer(1_000, release);
+    t.equal(await rig.call((network) => new DelayedSends(network).cancel(delayedId!)), true, stored);
+  }
 });
