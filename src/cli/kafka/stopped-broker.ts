@@ -13,6 +13,7 @@ import { ControlRecord } from '../../broker/partition-state.js';
 import { PartitionTaskLog } from '../../broker/partition-task-log.js';
 import { Partitions } from '../../broker/partitions.js';
 import type { CommittedBatch, TaskLog } from '../../coordinator/task-log.js';
+import { brokersName } from '../../log/data-folder.js';
 import { LogStore } from '../../log/log-store.js';
 import type { PartitionLog } from '../../log/partition-log.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -24,8 +25,19 @@ export class StoppedBroker {
   readonly #partitions: Partitions;
   readonly #cluster: Cluster;
 
-  /** Opens the data folder, and creates it if it is missing. Rejects with the same errors as `LogStore.open`. */
+  /**
+   * Opens the data folder, and creates it if it is missing. Rejects with CONFLICT if it belongs to a replicated broker,
+   * and with the errors of `LogStore.open`.
+   */
   static async open(runtime: Runtime, folder: string): Promise<StoppedBroker> {
+    if (await runtime.files.exists(`${folder}/${brokersName}`)) {
+      const risk = 'it may lack acknowledged records, and the other brokers could go on without it';
+      const remedy = 'restore the cluster to one broker, and empty the folders of the others';
+      throw new TaskdError(
+        ErrorCode.CONFLICT,
+        `${folder} belongs to a replicated broker, so ${risk}: ${remedy}. See "Moving replicated brokers" in docs/kafka.md`,
+      );
+    }
     const store = await LogStore.open(runtime, folder);
     const partitions = new Partitions(store, runtime.logger, 1);
     await partitions.openTopic(clusterTopic);
