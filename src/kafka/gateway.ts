@@ -115,8 +115,10 @@ export class Gateway {
     client.queues.send(purpose, partition, encodeBatches(batches, sequence, client.runtime.clock.wallMs())).then(
       (stored) => call.reply(stored),
       (error: unknown) => {
-        if (isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.OUTCOME_UNKNOWN)) client.brokers.failed(error);
-        call.fail(error);
+        if (!isTaskdError(error, ErrorCode.NOT_READY, ErrorCode.OUTCOME_UNKNOWN)) return call.fail(error);
+        client.brokers.failed(error);
+        // An error with a hint is Kafka's own answer, which other schedulers would get too.
+        call.fail(error.hint === '' ? tryElsewhere(error) : error);
       },
     );
   }
@@ -155,7 +157,7 @@ export class Gateway {
    */
   #ask<T>(request: () => Promise<T>): Promise<T> {
     return this.#parts.client.brokers.persist(answerMs, request).catch((error: Error) => {
-      throw unavailable(error.message);
+      throw tryElsewhere(unavailable(error.message));
     });
   }
 
@@ -223,6 +225,11 @@ export class Gateway {
     if (assignment?.planner.plan === undefined) throw unavailable('the shards have not been assigned yet: try again');
     return assignment;
   }
+}
+
+/** Makes a client look for another scheduler before it retries. This one may be the only one that can't reach Kafka. */
+function tryElsewhere({ code, message, retryAfterMs }: TaskdError): TaskdError {
+  return new TaskdError(code, message, { retry: Retry.OTHER, retryAfterMs });
 }
 
 function settle<A>(call: ServerCall<A>, answer: A | Promise<A>): void {

@@ -81,6 +81,8 @@ export class KafkaCluster {
   readonly #settings: KafkaSettings;
   readonly #waitMs: number;
   readonly #opened: [rule: TopicRule, logs: readonly KafkaTaskLog[]][] = [];
+  /** The `retention.ms` of each topic at its last lookup, by its name in Kafka. */
+  readonly #retentionsMs = new Map<string, number>();
   #log: ShardRuntime<void> | undefined;
   /**
    * Pending calls of `refresh`. Each waits for a *check* that begins at `sinceMs` or later. A check reads the cluster's
@@ -230,6 +232,12 @@ export class KafkaCluster {
     return { name, uuid, topicId: own.topicId, logs: this.#follow(found, rule, own.bases) };
   }
 
+  /** How long Kafka keeps the records of an open topic. A change in Kafka shows here within `recheckMs`. */
+  retentionMs(name: string): number {
+    const ms = this.#retentionsMs.get(this.#kafkaName(name))!;
+    return ms >= 0 ? ms : Number.POSITIVE_INFINITY;
+  }
+
   close(): void {
     this.#timer?.cancel();
     this.#log?.close();
@@ -289,6 +297,7 @@ export class KafkaCluster {
     const { errorCode, errorMessage, configs } = results[0]!;
     if (errorCode !== 0) throw lasting(refusal(errorCode, `the settings of the topic ${topic}`, errorMessage));
     const values = new Map(configs.map(({ name, value }) => [name, value ?? '']));
+    this.#retentionsMs.set(topic, Number(values.get('retention.ms') || -1));
     const inSyncMin = Number(values.get('min.insync.replicas'));
     for (const [, logs] of this.#opened)
       for (const { partition } of logs) if (partition.topic === topic) partition.inSyncMin = inSyncMin;

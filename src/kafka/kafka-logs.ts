@@ -65,8 +65,15 @@ export async function openKafkaLogs(
   const jobs = topic(jobsTopicName);
   const beats = topic(beatsTopicName).logs[0]!;
   const { uuid, logs } = topic(historyTopicName);
+  // The index follows the topic's retention. `--history-time` applies only when the topic is created.
+  const kept: HistoryOptions = {
+    ...options.history,
+    get retentionMs() {
+      return cluster.retentionMs(historyTopicName);
+    },
+  };
   const history = new HistoryService(runtime.clock, (stopping) =>
-    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), options.history, { stopping }),
+    HistoryStore.open(runtime, `${folder}/${uuid}`, withoutTrouble(logs[0]!), kept, { stopping }),
   );
   let assignment: BeatAssignment | undefined;
   let checked: Promise<void> | undefined;
