@@ -483,7 +483,7 @@ t.test('dlq replay --all skips conflicts, pauses, and prints what it replayed be
   t.capture(performance, 'now', () => 0);
   const client = fakeClient([]);
   let hasPaused = false;
-  client.bulk.runs = async () => ({ ids: ['3:3', '3:2', '3:1'], apply: () => Promise.reject() });
+  client.bulk.runs = async () => ({ ids: ['3:1', '3:2', '3:3'], apply: () => Promise.reject() });
   client.dead.replay = async (id) => {
     setImmediate(() => (hasPaused = true));
     t.equal(hasPaused, id === '3:3');

@@ -113,7 +113,7 @@ Examples:
           return replayDeadRecords(session, owner, { ids: [id] }, flags);
         }
         const { output } = session;
-        const ids = id === undefined ? (await selectDead(session, 'replay', flags)).ids.toReversed() : [id];
+        const ids = id === undefined ? (await selectDead(session, 'replay', flags)).ids : [id];
         if (flags.dryRun) {
           if (id !== undefined) await checkReplayable(session, id);
           output.list(
