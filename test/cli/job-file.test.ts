@@ -188,13 +188,23 @@ t.test('either all jobs of a file are put, or none', async (t) => {
   }
   const last = '- { app: mail, name: last, processor: p }';
   await t.rejects(put(last, 'last'), {
-    message: /^f:3, job mail\/last: refused \(all jobs in the file are unchanged\)/,
+    message: /^f:3, job mail\/last: refused \(these jobs were changed .*: mail\/old, mail\/new\)$/,
   });
   unchanged('refused by the server');
   await t.rejects(put(last, '', 'last'), { message: /^f:3, job mail\/last: no answer/ });
   unchanged('no answer from the server');
   t.equal((await put(last)).length, 3);
   t.strictSame([...jobs.keys()], ['mail/old', 'mail/new', 'mail/last']);
+});
+
+t.test('a rollback neither puts nor names a job that the file leaves as it is', async (t) => {
+  const client = keeping(new Map(), 'bad');
+  const same = '- { app: mail, name: same, processor: p }';
+  await applyJobs(client, parseJobFile(same, 'f'));
+  const puts = t.capture(client.jobs, 'put', client.jobs.put);
+  const entries = parseJobFile(`${same}\n- { app: mail, name: bad, processor: p }`, 'f');
+  await t.rejects(applyJobs(client, entries), { message: /refused \(nothing was changed\)$/ });
+  t.equal(puts().length, 2);
 });
 
 t.test('arguments that contradict argumentsBase64 are refused', async (t) => {

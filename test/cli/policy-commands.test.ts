@@ -109,8 +109,13 @@ t.test('a file may reverse an edge, and a refused file leaves all settings as th
     const policies = async () => (await client.jobs.list('a')).map(policyOf);
     const before = await policies();
     await t.rejects(put('name: x, every: 1h', 'name: y, after: z', 'name: z, after: y'), {
-      message: /dependency cycle.*unchanged/,
+      message: /dependency cycle: y after z after y \(nothing was changed/,
     });
+    const refusing = t.capture(client.jobs, 'put', function (this: typeof client.jobs, app, name, job) {
+      return Object.getPrototypeOf(this).put.call(this, app, name, name === 'z' ? { ...job, expectedVersion: 1 } : job);
+    });
+    await t.rejects(put('name: x, every: 1h', 'name: z'), { message: /changed and then restored.*: a\/x\)$/ });
+    refusing.restore();
     t.same(await policies(), before);
     await t.rejects(put('name: x', 'name: y, every: 1h, calendars: off'), { message: /no calendar off.*nothing was/ });
     await client.jobs.put('a', 'old', withFormat1({ processor: 'p', cron: '0 3 * * *', overlap: 'skip' }));
@@ -118,6 +123,41 @@ t.test('a file may reverse an edge, and a refused file leaves all settings as th
     t.same([old!.dialect, policyOf(old!)], ['format-1', { jitterMs: 1_000 }], 'omitted settings get their defaults');
     t.throws(() => put('name: x, every: 1h, everyMs: 5'), /every and everyMs mean the same/);
     t.throws(() => put('name: x, after: [{ app: b, name: c }]'), /f:1, job a\/x: after: give exactly app and job/);
+  }),
+);
+
+t.test('a file with a cycle or an unshared job is refused before it changes a job', (t) =>
+  onStage(async ({ client }) => {
+    const put = (...entries: string[]) =>
+      applyJobs(client, parseJobFile(entries.map((each) => `- { processor: p, ${each} }`).join('\n'), 'f'));
+    await put('app: a, name: report, after: [x, y]', 'app: a, name: last, after: report', 'app: b, name: own');
+    const before = await client.jobs.list('a');
+    const change = 'app: a, name: report, after: [y, z]';
+    const follower = 'app: a, name: new, after: [{ app: b, job: own }]';
+    const cases: [string, RegExp][] = [
+      ['app: a, name: z, after: last', /cycle: report after z after last after report \(nothing was changed/],
+      [follower, /job a\/new: the job b\/own is not shared.*add "a" to its sharedWith \(nothing was changed/],
+    ];
+    for (const [entry, message] of cases) {
+      await t.rejects(put('app: a, name: poll, afterEnd: 1h', change, entry), { message });
+      t.same(await client.jobs.list('a'), before);
+    }
+    t.same(await client.runs.list('a'), []);
+    t.equal((await put(follower, 'app: b, name: own, sharedWith: a')).length, 2, 'the file itself may share the job');
+  }),
+);
+
+t.test('dlq replay --all begins with the oldest run', (t) =>
+  onStage(async (stage) => {
+    const ids: string[] = [];
+    for (const _ of range(12)) ids.push((await stage.client.runs.submit('a', { processor: 'p', key: 'k' })).id);
+    const worker = await stage.worker({ p: fail });
+    await stage.elapse(1_000);
+    await worker.drain();
+    await taskctl(stage, 'dlq replay --all a');
+    const replays = await stage.client.runs.list('a', { states: ['READY'] });
+    const origins = await Promise.all(replays.map(async ({ id }) => (await stage.client.runs.get(id)).replayOf));
+    t.same(origins.reverse(), ids);
   }),
 );
 

@@ -47,7 +47,7 @@ export function addJobPut(jobs: Command, withSession: WithSession): void {
     )
     .option(
       '--file <path>',
-      'create or change all jobs in a YAML or JSON file; if one of them is refused, none is changed; "-" reads standard input',
+      'create or change all jobs in a YAML or JSON file; if one is refused, the others are restored; "-" reads standard input',
       parsePath,
     );
   addSettingFlags(put, names, true)
