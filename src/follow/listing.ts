@@ -122,15 +122,25 @@ export function listFiles(
         isSelected: isSelected || other?.isSelected === true,
       });
   };
-  /** Adds the rotated files of `log` that are in `folder` or in `selection.oldFolder`. */
-  const addRotated = (group: string, log: string, folder?: string): void => {
+  /** Returns the rotated files of `log` that are in `folder` or in `selection.oldFolder`. */
+  const rotatedOf = (log: string, folder?: string): string[] => {
     const { oldFolder } = selection;
     const old = oldFolder === undefined || oldFolder.startsWith('/') ? oldFolder : inFolder(parentOf(log), oldFolder);
-    for (const each of new Set([folder, old === parentOf(log) ? undefined : old])) {
-      if (each === undefined) continue;
-      for (const name of listingOf(each).rotatedFrom(nameOf(log))) add(inFolder(each, name), group, group, false);
-    }
+    const folders = [...new Set([folder, old === parentOf(log) ? undefined : old])].filter(
+      (each) => each !== undefined,
+    );
+    return folders.flatMap((each) =>
+      listingOf(each)
+        .rotatedFrom(nameOf(log))
+        .map((name) => inFolder(each, name)),
+    );
   };
+  const addRotated = (group: string, log: string, folder?: string): void => {
+    for (const path of rotatedOf(log, folder)) add(path, group, group, false);
+  };
+  /** True if a file like worker.1.log has rotated files of its own. Then it is not a rotated file of worker.log. */
+  const hasRotated = (folder: string, name: string): boolean =>
+    rotatedOf(inFolder(folder, name), folder).some((path) => nameOf(path) !== `${name}.gz`);
   for (const folder of selection.folders(failed)) {
     const listing = listingOf(folder);
     const groups = new Set<string>();
@@ -144,7 +154,8 @@ export function listFiles(
       const bySuffix = basesOf(plain).find((base) =>
         isFollowed(base, logName.test(base) && (isOwn || !followedNames.has(base))),
       );
-      const isRotated = (base: string): boolean => base !== plain && !isGroup(inFolder(folder, plain));
+      const isRotated = (base: string): boolean =>
+        base !== plain && !isGroup(inFolder(folder, plain)) && !(isOwn && hasRotated(folder, plain));
       const byInfix = [plain.replace(infix, '$1')].find((base) => isRotated(base) && isFollowed(base, false));
       const base = bySuffix ?? byInfix ?? (isOwn ? plain : undefined);
       if (base === undefined) continue;

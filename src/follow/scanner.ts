@@ -86,9 +86,10 @@ export class Scanner {
     this.selected = listed.filter(({ isSelected }) => isSelected).length;
     const isFirst = this.#skipped === undefined;
     this.#skipped ??= new Map();
+    const before = byGroup(listed);
+    this.#splitGroups(before);
     const unknown = byGroup(await this.#recognise(listed));
     if (isFirst) for (const [group, files] of unknown) this.#skipped.set(group, files);
-    const before = byGroup(listed);
     const proposals = new Map<string, Proposal>();
     for (const { saved, isSought } of this.#sources.all())
       if (isSought) unknown.set(saved.group, unknown.get(saved.group) ?? []);
@@ -115,6 +116,20 @@ export class Scanner {
   #list(): Found[] {
     const sources = this.#sources;
     return listFiles(this.#selection, sources.groups, (path, error) => sources.warn(path, error));
+  }
+
+  /**
+   * A file like worker.1.log is listed in the group of worker.log until it has rotated files of its own. Then this
+   * moves its sources to its own group, so that steps 2 and 3 compare them with those files.
+   */
+  #splitGroups(listed: ReadonlyMap<string, unknown>): void {
+    for (const source of this.#sources.all()) {
+      const { group, name } = source.saved;
+      if (name === group) continue;
+      // `name` may be in another folder than `group`, if the log was first found under another path.
+      const own = group.slice(0, -nameOf(group).length) + nameOf(name);
+      if (own !== group && listed.has(own)) this.#sources.move(source, own);
+    }
   }
 
   /** Step 1. Returns the files that hold no known source, and may hold a new one. */
