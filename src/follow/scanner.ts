@@ -24,8 +24,16 @@ const soughtMs = 1_000;
  * If a gzip file is incomplete, assume that it is still being written. Give up once it hasn't changed for this long.
  */
 const incompleteMs = 10_000;
+/** How long a source in the state `gone` is remembered, and how many of them in each group. */
 const goneMsMax = 24 * 3_600_000;
 const groupGoneMax = 16;
+/**
+ * A gone source is *absent* if its folder has no file of its group. The folder may return with all its files, for
+ * example when a volume is mounted. So absent sources are remembered for longer. `absentMax` limits only the number of
+ * those that are older than `goneMsMax`, in all groups together.
+ */
+const absentMsMax = 30 * 24 * 3_600_000;
+const absentMax = 2_000;
 
 /** When the follower was first started, and whether to skip the content that existed at that time. */
 export interface Beginning {
@@ -107,9 +115,11 @@ export class Scanner {
       else {
         for (const source of added) this.#sources.close(source);
         isComplete = false;
+        // The group's files may have returned, and not be matched to their sources yet.
+        before.delete(group);
       }
     }
-    this.#forgetOld();
+    this.#forgetOld(before);
     return isComplete;
   }
 
@@ -380,13 +390,24 @@ export class Scanner {
     }
   }
 
-  #forgetOld(): void {
-    const oldMs = this.#clock.wallMs() - goneMsMax;
-    for (const own of [...this.#sources.groups.values()]) {
-      const gone = own.filter(({ saved }) => saved.state === 'gone');
-      for (const [i, source] of gone.entries()) {
-        if (source.saved.goneMs < oldMs || i < gone.length - groupGoneMax) this.#sources.forget(source);
+  /** `listed` has the files of each group whose scan was completed. */
+  #forgetOld(listed: ReadonlyMap<string, readonly Found[]>): void {
+    const nowMs = this.#clock.wallMs();
+    const isOld = ({ saved }: Source): boolean => saved.goneMs < nowMs - goneMsMax;
+    const absent: Source[] = [];
+    for (const [group, own] of [...this.#sources.groups]) {
+      const deleted: Source[] = [];
+      for (const source of own.filter(({ saved }) => saved.state === 'gone')) {
+        if (listed.get(group)?.some(({ path }) => parentOf(path) === parentOf(source.saved.path))) deleted.push(source);
+        else if (isOld(source)) absent.push(source);
       }
+      for (const [i, source] of deleted.entries()) {
+        if (isOld(source) || i < deleted.length - groupGoneMax) this.#sources.forget(source);
+      }
+    }
+    absent.sort((a, b) => b.saved.goneMs - a.saved.goneMs);
+    for (const [i, source] of absent.entries()) {
+      if (i >= absentMax || source.saved.goneMs < nowMs - absentMsMax) this.#sources.forget(source);
     }
   }
 }
