@@ -133,6 +133,11 @@ export class ArtifactStore {
     return missing;
   }
 
+  /** The longest lease that an artifact gets if no client asks for more than `leaseMs`. */
+  get usualLeaseMsMax(): number {
+    return this.options.leaseMs + extraMsOf(this.options.leaseMs);
+  }
+
   /** Extends the leases to at least `max(keepMs, leaseMs)` from now. Doesn't wait for the disk. */
   renew(table: ArtifactTable, rows: readonly number[], keepMs = 0): void {
     const { leaseMs } = this.options;
@@ -140,7 +145,7 @@ export class ArtifactStore {
     const changed: number[] = [];
     for (const row of rows) {
       if (table.keepUntilMs[row]! >= untilMs) continue;
-      table.keepUntilMs[row] = untilMs + Math.ceil(leaseMs / 4);
+      table.keepUntilMs[row] = untilMs + extraMsOf(leaseMs);
       changed.push(row);
     }
     this.log.changed(table, changed);
@@ -357,3 +362,6 @@ function includes(sorted: Float64Array, value: number): boolean {
   }
   return sorted[low] === value;
 }
+
+/** The time that each renewal adds to the requested lease. */
+const extraMsOf = (leaseMs: number): number => Math.ceil(leaseMs / 4);

@@ -73,7 +73,7 @@ export class Collector {
   /**
    * Deletes one artifact regardless of its lease, unless it is referenced. If the deleted artifact is a folder, its
    * unreferenced files are deleted too. The exception is a file for which a client has requested a long lease: one that
-   * ends more than `2 * leaseMs` from now.
+   * ends more than `usualLeaseMsMax` from now.
    */
   remove(app: string, digest: Uint8Array): Promise<Collected> {
     return this.#inTurn(async () => {
@@ -83,7 +83,7 @@ export class Collector {
         table.holders.get(row) === 'folder' ? await this.#store.namedBy(table, table.file(row), 'folder') : undefined;
       await this.#revoke(table, rowsOf(table, digest), total);
       if (files === undefined || total.removed === 0) return total;
-      const usualMs = this.#clock.wallMs() + 2 * this.#store.options.leaseMs;
+      const usualMs = this.#clock.wallMs() + this.#store.usualLeaseMsMax;
       for (let at = 0; at < files.length; at += namedArtifactsMax * digestBytes) {
         const rows = new Set(rowsOf(table, files.subarray(at, at + namedArtifactsMax * digestBytes)));
         const usual = [...rows].filter((each) => table.keepUntilMs[each]! <= usualMs);
