@@ -7,6 +7,7 @@ import { freePort, runProgram, startTaskd } from '../../scripts/programs.js';
 import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
 import { TaskdClient } from '../../src/client/client.js';
+import { Staged } from '../../src/runtime/node/local-files.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
 import { temporaryFolder } from '../support/broker-node.js';
 
@@ -195,4 +196,35 @@ t.test('get keeps kinds, modes and the working directory, and renews the lease',
   fs.symlinkSync(Buffer.from('caf\xe9', 'latin1'), at('empty/latin'));
   await t.rejects(client.artifacts.put('shop', at('empty')), { message: /latin is not UTF-8/ });
   while ((await client.artifacts.get('shop', file.digest, at('secret'))).keepUntilMs === keepUntilMs);
+});
+
+t.test('removing a folder spares a file with a longer lease', async (t) => {
+  const { folder, client } = await open(t);
+  const tree = join(folder, 'tree');
+  fs.mkdirSync(tree);
+  for (const name of ['model', 'other']) fs.writeFileSync(join(tree, name), name);
+  await client.artifacts.put('shop', join(tree, 'model'), { keepMs: 72 * 3_600_000 });
+  await client.artifacts.remove('shop', (await client.artifacts.put('shop', tree)).digest);
+  const kept = (await client.artifacts.list('shop')).artifacts.map(({ digest }) => digest);
+  t.same(kept, [digestOf('model')]);
+});
+
+t.test('get fills a folder in place after an interrupted get', async (t) => {
+  const { folder, servers, client } = await open(t);
+  const [tree, here] = [join(folder, 'tree'), join(folder, 'here')];
+  for (const path of [tree, here]) fs.mkdirSync(path);
+  fs.writeFileSync(join(tree, 'a'), 'whole');
+  const { digest } = await client.artifacts.put('shop', tree);
+  const before = process.cwd();
+  process.chdir(here);
+  const interrupted = new Staged(process.cwd());
+  process.chdir(before);
+  interrupted.makeFolder('');
+  interrupted.create('a', Buffer.from('half'));
+  for (let i = 0; i < 2; i++) {
+    const argv = ['--server', servers, 'artifacts', 'get', 'shop', digest, '.'];
+    t.match(await runProgram('taskctl', argv, { cwd: here, environment: { XDG_CACHE_HOME: folder } }), { code: 0 });
+  }
+  t.equal(interrupted.publish(), false, 'a slower get does not write into the filled folder');
+  t.equal(fs.readFileSync(join(here, 'a'), 'utf8'), 'whole');
 });

@@ -70,7 +70,7 @@ export const pathExists = (path: string): boolean => fs.existsSync(path);
 /**
  * Lists `root` itself, and then its contents, recursively. Entries are sorted by name, and a folder comes before its
  * contents. If `root` is a link, it is followed. Links inside `root` are listed, but not followed. Rejects with
- * TOO_LARGE if `root` contains more than `entriesMax` entries.
+ * TOO_LARGE if `root` contains more than `entriesMax` entries. Leaves out unfinished downloads of `root` itself.
  */
 export async function scan(root: string, entriesMax: number): Promise<LocalEntry[]> {
   const entries: LocalEntry[] = [];
@@ -92,7 +92,8 @@ export async function scan(root: string, entriesMax: number): Promise<LocalEntry
         entries.push({ path, kind: 'link', size: 0, stamp: '', target: target.toString() });
       } else if (stats.isDirectory()) {
         entries.push({ path, kind: 'folder', size: 0, stamp: '', target: '' });
-        for (const name of fs.readdirSync(full).sort().reverse()) pending.push(path === '' ? name : `${path}/${name}`);
+        const names = path === '' ? namesWithoutStaged(full) : fs.readdirSync(full);
+        for (const name of names.sort().reverse()) pending.push(path === '' ? name : `${path}/${name}`);
       } else {
         throw new TaskdError(ErrorCode.INVALID, `${full} is a pipe, a socket or a device: only files can be stored`);
       }
@@ -139,6 +140,16 @@ export function readTextIfAny(path: string): Promise<string | undefined> {
   return fs.promises.readFile(path, 'utf8').catch(() => undefined);
 }
 
+const stagedPrefixOf = (target: string): string => `.${basename(target).slice(0, 60)}.`;
+
+/** Lists a folder, except for the temporary folders in which a `Staged` builds, or was building, its content. */
+function namesWithoutStaged(folder: string): string[] {
+  const prefix = stagedPrefixOf(folder);
+  const isStaged = (name: string): boolean =>
+    name.startsWith(prefix) && /^[0-9a-f]{12}\.part$/.test(name.slice(prefix.length));
+  return fs.readdirSync(folder).filter((name) => !isStaged(name));
+}
+
 /**
  * A file or folder that is built under a temporary name, so that incomplete content never appears at the target path.
  *
@@ -161,7 +172,7 @@ export class Staged {
       (target === process.cwd() || this.#replaced.dev !== fs.statSync(dirname(target)).dev);
     this.#temporary = join(
       this.#isInside ? target : dirname(target),
-      `.${basename(target).slice(0, 60)}.${randomBytes(6).toString('hex')}.part`,
+      `${stagedPrefixOf(target)}${randomBytes(6).toString('hex')}.part`,
     );
     this.#guard(() => fs.mkdirSync(dirname(target), { recursive: true }));
   }
@@ -189,6 +200,7 @@ export class Staged {
   /** Moves the staged content to the target path. Returns false if a non-empty folder is already there. */
   publish(): boolean {
     try {
+      if (this.#isInside && namesWithoutStaged(this.#target).length > 0) return false;
       if (this.#replaced !== undefined) fs.chmodSync(this.#temporary, this.#replaced.mode);
       for (const name of this.#isInside ? fs.readdirSync(this.#temporary) : ['']) {
         fs.renameSync(join(this.#temporary, name), join(this.#target, name));
