@@ -1,4 +1,5 @@
 /** Turns a command's output into log lines, and keeps the end of each stream. Memory use is bounded. */
+import { isUtf8 } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
 import { logAttemptBytesMax, logLineBytesMax } from '../../base/run-log-limits.js';
 
@@ -81,12 +82,12 @@ export class CommandOutput {
       this.#addText(source, bytes);
       return;
     }
-    // A NUL byte indicates binary output. Keep only the lines before the first NUL and those after the last NUL.
+    // A NUL byte indicates binary output. Between the first NUL and the last one, keep only the lines of text.
     const from = bytes.lastIndexOf(0x0a, firstNul) + 1;
     const to = bytes.indexOf(0x0a, bytes.lastIndexOf(0)) + 1 || bytes.length;
-    this.#binaryBytes += to - from;
     // Copy the kept lines. A view of a few bytes would keep the whole chunk in memory.
-    const text = Buffer.concat([bytes.subarray(0, from), bytes.subarray(to)]);
+    const text = Buffer.concat([bytes.subarray(0, from), textLinesOf(bytes.subarray(from, to)), bytes.subarray(to)]);
+    this.#binaryBytes += bytes.length - text.length;
     if (text.length > 0) this.#addText(source, text);
   }
 
@@ -132,4 +133,28 @@ export class CommandOutput {
     }
     return { stdout: stdout.text(), stderr: stderr.text(), notes };
   }
+}
+
+/** Returns the whole lines that are valid UTF-8 and have no NUL. */
+function textLinesOf(bytes: Buffer): Buffer {
+  if (!bytes.includes(0x0a)) return Buffer.alloc(0);
+  const kept = Buffer.allocUnsafe(bytes.length);
+  let lineStart = 0;
+  let end = 0;
+  let hasNul = false;
+  let isAscii = true;
+  // Copy byte by byte, because a native call for each line is slow if the lines are very short.
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i]!;
+    kept[end++] = byte;
+    if (byte === 0) hasNul = true;
+    else if (byte >= 0x80) isAscii = false;
+    else if (byte === 0x0a) {
+      if (!hasNul && (isAscii || isUtf8(kept.subarray(lineStart, end)))) lineStart = end;
+      else end = lineStart;
+      hasNul = false;
+      isAscii = true;
+    }
+  }
+  return kept.subarray(0, lineStart);
 }
