@@ -125,22 +125,24 @@ t.test('commands that misbehave are ended, with their whole group, and other run
   const deaf = await submit({ command: script('deaf.sh', "trap '' TERM; sleep 600 & echo ready; sleep 600") });
   await firstLine(deaf);
   await client.runs.cancel(deaf);
-  const [hung, leaving, flood, binary, daemon] = await Promise.all([
+  const [hung, leaving, failing, flood, binary, daemon] = await Promise.all([
     run({ command: script('hang.sh', 'sleep 600 & timeout 600 sleep 600') }, { ...once, timeoutMs: 500 }),
     run({ command: script('leave.sh', 'sleep 600 &') }),
+    run({ command: script('fail-and-leave.sh', '[ $RUN_ATTEMPT = 2 ] && exit; sleep 600 & exit 1') }),
     run({ command: script('flood.sh', 'exec yes') }),
     run({ command: script('binary.sh', 'head -c 5000000 /dev/zero; echo broken >&2; exit 1') }, once),
     run({ command: script('daemon.sh', 'setsid sleep 600 &') }),
   ]);
   t.match(hung, { state: 'TIMED_OUT', error: /hang.sh was ended: the attempt's time is over/ });
   t.match(leaving, { state: 'DEAD', attempt: 1, error: /exited with 0, but sleep \(\d+\) still ran/ });
+  t.match(failing, { state: 'SUCCEEDED', attempt: 2 });
   t.match(flood, { state: 'DEAD', attempt: 1, error: /printed more than 1 GiB/ });
   t.match(binary, { state: 'DEAD', error: /exited with 1; 5000000 bytes of binary output are left out\nbroken$/ });
   t.match(daemon, { state: 'SUCCEEDED', value: { notes: [/has left the command's group/] } });
   t.match(await client.runs.result(deaf), { state: 'CANCELLED', error: /got SIGKILL/ });
   for (const pid of processesOf(daemon.id)) process.kill(pid);
   t.same(
-    [deaf, hung.id, leaving.id, flood.id].flatMap((id) => processesOf(id)),
+    [deaf, hung.id, leaving.id, failing.id, flood.id].flatMap((id) => processesOf(id)),
     [],
   );
 });
