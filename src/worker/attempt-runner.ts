@@ -48,7 +48,8 @@ export class AttemptRunner {
   readonly #retryRule: RetryRule | undefined;
   #ruleWarnedMs = Number.NEGATIVE_INFINITY;
   readonly #kind: HandlerKind<Attempt> = {
-    call: (attempt) => (attempt.argumentsArtifact === '' ? attempt.call() : this.#loadAndCall(attempt)),
+    call: (attempt) =>
+      attempt.argumentsArtifact === '' ? attempt.call('', this.#runtime.logger) : this.#loadAndCall(attempt),
     returned: (attempt, value) => this.#succeeded(attempt, value),
     threw: (attempt, error) => this.#failed(attempt, error),
   };
@@ -153,7 +154,7 @@ export class AttemptRunner {
     if (attempt.stopCause !== undefined) throw attempt.signal.reason;
     attempt.setArguments(bytes);
     this.#startTimeout(attempt);
-    return await attempt.call();
+    return await attempt.call('', this.#runtime.logger);
   }
 
   #succeeded(attempt: Attempt, value: unknown): void {

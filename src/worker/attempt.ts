@@ -1,9 +1,11 @@
-import { type PayloadCodec, parsePayload, payloadText, resultValue } from '../client/payload.js';
+import type { Logger } from '../base/logger.js';
+import { type PayloadCodec, payloadText, resultValue } from '../client/payload.js';
 import { byInput, linksOf } from '../client/run-links.js';
 import { inRemoteSpan, inSpan, isTracing } from '../runtime/node/tracing.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { AttemptContext } from './attempt-context.js';
 import type { AttemptLog, LogLine } from './attempt-log.js';
+import { parseJsonArguments } from './json-arguments.js';
 import { HeldLease } from './lease-core.js';
 import type { Processor, Related } from './processor.js';
 import { ProcessorPool } from './processor-pool.js';
@@ -149,18 +151,25 @@ export class Attempt extends HeldLease {
   /**
    * Calls the processor, and propagates its errors. Throws INVALID if the processor expects JSON and the arguments are
    * not JSON. If another thread or process has already started the attempt's span, pass its traceparent as `span`.
+   * Warnings about the arguments go to the run's log, and to `logger`.
    */
-  call(span = ''): unknown {
-    if (!isTracing()) return this.#call();
-    if (span !== '') return inRemoteSpan(span, () => this.#call());
+  call(span = '', logger?: Logger): unknown {
+    if (!isTracing()) return this.#call(logger);
+    if (span !== '') return inRemoteSpan(span, () => this.#call(logger));
     const attributes = () => ({ 'taskd.run': this.runId, 'taskd.attempt': this.attempt, 'taskd.job': this.job });
-    return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call());
+    return inSpan(`process ${this.processorName}`, this.traceparent, attributes, () => this.#call(logger));
   }
 
-  #call(): unknown {
+  #call(logger: Logger | undefined): unknown {
     const processor = this.processor;
     const context = new AttemptContext(this);
-    if (typeof processor === 'function') return processor(parsePayload(this.#text, 'the arguments'), context);
+    if (typeof processor === 'function') {
+      const args = parseJsonArguments(this.#text, (message) => {
+        context.log(message);
+        logger?.warn({ run: this.runId, processor: this.processorName }, message);
+      });
+      return processor(args, context);
+    }
     if (processor !== undefined) return processor.run(this.#bytes, context);
     throw new Error(`this worker has no processor "${this.processorName}"`);
   }

@@ -1,7 +1,8 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { checkOptions, type OptionNames, shown } from '../base/options.js';
-import { decodePayload, type PayloadCodec } from '../client/payload.js';
+import { decodePayload, type PayloadCodec, payloadText } from '../client/payload.js';
 import { programFile } from '../runtime/node/program-file.js';
+import { parseJsonArguments } from './json-arguments.js';
 import { checkProcessor, type FileProcessor, type Processor } from './processor.js';
 
 const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true };
@@ -78,6 +79,7 @@ export function inlineProcessor(name: string, options: FileProcessor, codec?: Pa
       });
       const processor = await loading;
       if (typeof processor !== 'function') return processor.run(bytes, context);
+      if (codec === undefined) return processor(parseJsonArguments(payloadText(bytes), context.log), context);
       return processor(decodePayload(bytes, 'the arguments', codec), context);
     },
   };
