@@ -1,13 +1,19 @@
-/** Parses points in time as people write them. Times without an offset are in the local time zone (TZ). */
+/**
+ * Parses points in time as people write them. Times without an offset are in the local time zone (TZ), except those of
+ * a job's schedule, which are in the job's zone.
+ */
 import { InvalidArgumentError } from 'commander';
+import { isTaskdError } from '../base/errors.js';
+import { readZone } from '../timer/zone-names.js';
+import { ZoneOffsets } from '../timer/zone-offsets.js';
 import { parsePeriod } from './quantities.js';
 import { isoInstant } from './shown-instants.js';
 import { systemZoneMismatch } from './system-zone.js';
 import { plainText } from './typed-text.js';
 
-const forms =
-  'write 2030-01-31T08:00:00Z, 2030-01-31 08:00 (local time), 2030-01-31 (its local midnight), now, "10m ago", "in 2h", ' +
-  'or @1764120000 (seconds since 1970)';
+const localForms = '2030-01-31 08:00 (local time), 2030-01-31 (its local midnight)';
+const jobForms = "2030-01-31 08:00 (in the job's zone), 2030-01-31 (its midnight there)";
+const dayMs = 86_400_000;
 
 const months = 'January February March April May June July August September October November December'.split(' ');
 const weekdays = 'Sunday Monday Tuesday Wednesday Thursday Friday Saturday'.split(' ');
@@ -38,11 +44,56 @@ interface Fields {
   readonly offset?: string | undefined;
 }
 
+/** A date or time without an offset. It is a point in time only together with a zone. */
+interface WallTime {
+  /** The point in time that it would be in UTC. */
+  readonly wallMs: number;
+  readonly isDate: boolean;
+  readonly text: string;
+}
+
+/** A time of a job's schedule, before the job's zone is known. A number is milliseconds since 1970. */
+export type JobTime = number | WallTime;
+
+/** The settings that determine a job's zone. Without `zone`, it is UTC. */
+export interface JobZone {
+  readonly zone?: string | undefined;
+  readonly dialect?: string | undefined;
+}
+
+export const jobTimeHelp = "A time without Z or an offset is in the job's zone, or in UTC if the job has no zone.";
+
 /**
  * Parses a point in time to milliseconds since 1970. Throws if `text` is ambiguous or not a time. The error message
  * shows the accepted forms.
  */
 export function parseInstant(text: string): number {
+  const time = parseTime(text, localForms);
+  if (typeof time === 'number') return time;
+  checkLocalZone();
+  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  return inZone(time, zone, (atMs) => new Date(atMs).getTimezoneOffset() * -60_000);
+}
+
+/** Like `parseInstant`, but leaves a time without an offset to `jobInstant`. */
+export function parseJobTime(text: string): JobTime {
+  return parseTime(text, jobForms);
+}
+
+/** Converts `time` to milliseconds since 1970, in the job's zone. An error message begins with `what`. */
+export function jobInstant(what: string, time: JobTime, { zone, dialect }: JobZone): number {
+  if (typeof time === 'number') return time;
+  try {
+    const name = zone || 'UTC';
+    const offsets = dialect === 'format-1' ? ZoneOffsets.of(name) : readZone(name).zone;
+    return inZone(time, name, (atMs) => offsets.segmentAt(Math.floor(atMs / 1_000)).offsetSec * 1_000);
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError) && !isTaskdError(error)) throw error;
+    throw new InvalidArgumentError(`${what}: ${error.message}`);
+  }
+}
+
+function parseTime(text: string, wallForms: string): number | WallTime {
   const plain = plainText(text);
   if (plain.toLowerCase() === 'now') return Date.now();
   const relative = /^(?:(?<ahead>in |\+)(?<wait>.+)|(?<age>\d.*) ago|-(?<minus>\d.*))$/i.exec(plain)?.groups;
@@ -54,8 +105,16 @@ export function parseInstant(text: string): number {
   const seconds = /^@(\d{1,10}(?:\.\d{1,9})?)$/.exec(plain)?.[1];
   if (seconds !== undefined) return Math.round(Number(seconds) * 1_000);
   const fields = fieldsOf(plain);
-  if (fields === undefined) throw new InvalidArgumentError(`${why(plain)}${forms}.`);
-  const ms = instantOf(fields, plain);
+  if (fields === undefined) {
+    const others = 'now, "10m ago", "in 2h", or @1764120000 (seconds since 1970)';
+    throw new InvalidArgumentError(`${why(plain)}write 2030-01-31T08:00:00Z, ${wallForms}, ${others}.`);
+  }
+  const wallMs = wallMsOf(fields, plain);
+  if (fields.offset !== undefined) return since1970(wallMs - offsetMs(fields.offset));
+  return { wallMs, isDate: fields.clock === undefined, text: plain };
+}
+
+function since1970(ms: number): number {
   if (ms < 0) throw new InvalidArgumentError('it is before 1970.');
   return ms;
 }
@@ -94,7 +153,7 @@ function fieldsFrom(groups: Readonly<Record<string, string | undefined>>): Field
   if (date.month === 0) return undefined;
   if (weekday !== undefined) {
     const midnight = new Date(Date.UTC(date.year, date.month - 1, date.day));
-    // Skip the weekday check for a date that doesn't exist, such as 30 February. `instantOf` rejects such a date.
+    // Skip the weekday check for a date that doesn't exist, such as 30 February. `wallMsOf` rejects such a date.
     if (midnight.getUTCDate() === date.day && numberOf(weekdays, weekday) !== midnight.getUTCDay()) {
       throw new InvalidArgumentError(
         `${day} ${month} ${year} is a ${weekdays[midnight.getUTCDay()]}, not "${weekday}": correct the date or the weekday.`,
@@ -116,7 +175,7 @@ function numberOf(names: readonly string[], typed: string): number {
   return names.findIndex((name) => [name, name.slice(0, 3)].some((each) => each.toLowerCase() === word));
 }
 
-function instantOf({ year, month, day, clock, offset }: Fields, plain: string): number {
+function wallMsOf({ year, month, day, clock }: Fields, plain: string): number {
   const [hour, minute, second, ms] = clock ?? [0, 0, 0, 0];
   // Round-trip the fields through a UTC timestamp. If they change, the date doesn't exist.
   const wallMs = Date.UTC(year, month - 1, day, hour, minute, second, ms);
@@ -131,22 +190,19 @@ function instantOf({ year, month, day, clock, offset }: Fields, plain: string): 
   ) {
     throw new InvalidArgumentError(`${plain} is not a valid date or time.`);
   }
-  if (offset !== undefined) return wallMs - offsetMs(offset);
-  checkLocalZone();
+  return wallMs;
+}
+
+/** Returns the instant at which the clocks of `zone` show the time. Throws unless there is exactly one. */
+function inZone({ wallMs, isDate, text }: WallTime, zone: string, offsetMsAt: (atMs: number) => number): number {
+  const near = [wallMs - dayMs, wallMs + dayMs].map((at) => wallMs - offsetMsAt(at));
+  const matches = [...new Set(near)].filter((at) => at + offsetMsAt(at) === wallMs).sort((a, b) => a - b);
   // A date without a time means the first moment of that day, even if a clock change skips or repeats midnight.
-  if (clock === undefined) return new Date(year, month - 1, day).getTime();
-  const dayMs = 86_400_000;
-  const near = [wallMs - dayMs, wallMs + dayMs].map((at) => wallMs + new Date(at).getTimezoneOffset() * 60_000);
-  const matches = [...new Set(near)].filter((at) => at - new Date(at).getTimezoneOffset() * 60_000 === wallMs);
-  if (matches.length === 1) return matches[0]!;
-  const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  if (isDate || matches.length === 1) return since1970(matches[0] ?? near[0]!);
   throw new InvalidArgumentError(
     matches.length === 0
-      ? `${plain} does not exist in ${zone}, because the clocks are set forward past it. Give another time, or one with an offset.`
-      : `${plain} occurs twice in ${zone}, because the clocks are set back: write ${matches
-          .sort((a, b) => a - b)
-          .map((at) => isoInstant(at))
-          .join(' or ')}.`,
+      ? `${text} does not exist in ${zone}, because the clocks are set forward past it. Give another time, or one with an offset.`
+      : `${text} occurs twice in ${zone}, because the clocks are set back: write ${matches.map(isoInstant).join(' or ')}.`,
   );
 }
 

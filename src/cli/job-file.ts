@@ -4,7 +4,7 @@
  */
 import { InvalidArgumentError } from 'commander';
 import type { JobDefinition } from '../client/job-definition.js';
-import { clientOptions, type Form, jobSettings, optionName, settingNames } from './job-settings.js';
+import { clientOptions, type Form, jobSettings, optionName, settingNames, withInstants } from './job-settings.js';
 import { jsonText, payloadValue } from './json.js';
 import { parseDigestText } from './quantities.js';
 import { readTextFile } from './text-file.js';
@@ -110,6 +110,7 @@ interface JobSettings {
   readonly app: string;
   readonly name: string;
   readonly processor: string;
+  readonly zone?: string;
   readonly dialect?: 'cron' | 'quartz' | 'format-1';
   readonly arguments?: unknown;
   readonly argumentsBase64?: Uint8Array;
@@ -159,7 +160,8 @@ function valueIn({ settings, place }: ListEntry, key: string): unknown {
 function entryOf(entry: ListEntry): JobFileEntry {
   const { settings, place, notes } = entry;
   const { app, name, processor, dialect, paused, ...rest } = settings as unknown as JobSettings;
-  const values = Object.fromEntries(names.map((key) => [key, valueIn(entry, key)]));
+  const given = Object.fromEntries(names.map((key) => [key, valueIn(entry, key)]));
+  const values = withInstants(given, { zone: rest.zone, dialect }, (key) => `${place}: ${key}`);
   if (dialect === 'format-1') values['dialect'] = undefined;
   if (
     rest.arguments !== undefined &&

@@ -20,7 +20,7 @@ import {
   shareMax,
   strategies,
 } from '../wire/policy-rules.js';
-import { parseInstant } from './instants.js';
+import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
 import { exactDuration, parseCount, parseDurationTo, parseRetryDelays } from './quantities.js';
 import { shownInstant } from './shown-instants.js';
 import { parseChoice, parseCronText, parseSwitch, parseZone, plainText, splitList, undamaged } from './typed-text.js';
@@ -67,7 +67,7 @@ function period(minMs: number, maxMs: number): Form {
   return { placeholder: '<duration>', parse, parsePrinted: anyCount, show: exactDuration };
 }
 
-const instant: Form = { placeholder: '<instant>', parse: parseInstant, show: shownInstant };
+const instant: Form = { placeholder: '<instant>', parse: parseJobTime, show: shownInstant };
 
 /** Returns `text` unchanged. Throws if it is empty, or was decoded from bytes that are not valid UTF-8. */
 export function parseText(text: string): string {
@@ -189,7 +189,7 @@ const parts = { group: 'Parts:' };
 export const jobSettings: Readonly<Record<string, Setting>> = {
   cron: { ...when, placeholder: '<expression>', parse: parseCronText, help: 'when to run, in 5 or 6 fields' },
   dialect: { ...when, ...choice(['cron', 'quartz']), help: 'syntax of the cron expression: cron or quartz' },
-  zone: { ...when, placeholder: '<name>', parse: parseZone, help: 'IANA time zone of the cron expression and the calendars (default: UTC)' },
+  zone: { ...when, placeholder: '<name>', parse: parseZone, help: 'IANA time zone of the cron expression, the calendars, --start and --end (default: UTC)' },
   every: { ...when, ...period(everyMsMin, periodMsMax), option: 'everyMs', help: 'fire at this interval, counted from --start or from 1970' },
   afterEnd: { ...when, ...period(1, periodMsMax), option: 'afterEndMs', help: 'fire at once, and then this long after each run has ended' },
   after: { ...when, ...references, help: 'fire when each of these jobs has succeeded; APP::JOB is a job of another app' },
@@ -232,6 +232,18 @@ export function settingNames(kind: 'job' | 'run'): string[] {
 
 export function optionName(name: string): string {
   return jobSettings[name]!.option ?? name;
+}
+
+/**
+ * Returns the parsed settings with `start` and `end` as milliseconds since 1970. `label` names a setting in an error
+ * message.
+ */
+export function withInstants<T extends object>(values: T, zone: JobZone, label: (name: string) => string): T {
+  const instants = ['start', 'end'].flatMap((name) => {
+    const time = Reflect.get(values, name) as JobTime | 'none' | undefined;
+    return typeof time === 'object' ? [[name, jobInstant(label(name), time, zone)]] : [];
+  });
+  return { ...values, ...Object.fromEntries(instants) };
 }
 
 /**

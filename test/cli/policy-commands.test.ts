@@ -304,3 +304,35 @@ t.test('apps split and apps merge', (t) =>
     t.notMatch((await taskctl(stage, 'apps ls')).out, /,|by hand/);
   }),
 );
+
+t.test("times without an offset are in the job's zone, or else in UTC, whatever TZ is", (t) => {
+  const before = process.env['TZ'];
+  process.env['TZ'] = 'America/Denver';
+  t.teardown(() => void (before === undefined ? delete process.env['TZ'] : (process.env['TZ'] = before)));
+  const entry = (more: string) => parseJobFile(`{ app: a, name: j, processor: p, ${more} }`, 'f')[0]!.job;
+  t.has(entry('start: 2040-01-01 09:00, zone: Asia/Tokyo'), { startMs: Date.UTC(2040, 0, 1) });
+  t.has(entry('end: 2040-01-01'), { endMs: Date.UTC(2040, 0, 1) });
+  t.has(entry('end: 2040-01-01 09:00, zone: CET, dialect: format-1'), { endMs: Date.UTC(2040, 0, 1, 8) });
+  // The clocks skip this midnight.
+  t.has(entry('end: 2018-11-04, zone: America/Sao_Paulo'), { endMs: Date.UTC(2018, 10, 4, 3) });
+  t.throws(() => entry('end: 2040-01-01, zone: Tokyo'), /f:1, job a\/j: end: .*Asia\/Tokyo/);
+  t.throws(() => entry('end: 2025-10-26 02:30, zone: Europe/Berlin'), /end: .*occurs twice in Europe\/Berlin/);
+  return onStage(async (stage) => {
+    const put = async (flags: string) => {
+      await taskctl(stage, `jobs put a j ${flags}`);
+      return stage.client.jobs.get('a', 'j');
+    };
+    const first = '--processor p --cron @daily --zone Asia/Tokyo --start 2040-01-01T09:00';
+    t.has(await put(first), { startMs: Date.UTC(2040, 0, 1) });
+    t.has(await put('--end 2041-01-01T09:00'), { endMs: Date.UTC(2041, 0, 1) });
+    t.has(await put('--zone none --end 2041-01-01T09:00'), { endMs: Date.UTC(2041, 0, 1, 9) });
+    t.has(await put('--zone +02:00 --end 2041-01-01T09:00'), { endMs: Date.UTC(2041, 0, 1, 7) });
+    const skipped = await taskctl(stage, 'jobs put a j --zone Europe/Berlin --start 2025-03-30T02:30');
+    t.match(skipped, { code: 2, err: /--start: .*does not exist in Europe\/Berlin/ });
+    await put('--zone Asia/Tokyo --start none --end none');
+    for (const command of ['fires', 'backfill --dry-run']) {
+      const { out } = await taskctl(stage, `--json jobs ${command} a j --from 2020-01-01 --to 2020-01-01T12:00`);
+      t.same(JSON.parse(out), [{ fire: '2019-12-31T15:00:00.000Z' }], command);
+    }
+  });
+});

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { backfillMax } from '../../client/jobs.js';
 import { periodMsMax } from '../../wire/policy-rules.js';
-import { parseInstant } from '../instants.js';
+import { type JobTime, jobInstant, jobTimeHelp, parseJobTime } from '../instants.js';
 import { fireText } from '../job-views.js';
 import { jobNames } from '../new-names.js';
 import { counted, parseCount } from '../quantities.js';
@@ -11,14 +11,14 @@ import { isoInstant, shownInstant } from '../shown-instants.js';
 import type { CommandContext, WithSession } from './session.js';
 
 interface FiresFlags {
-  readonly from?: number;
-  readonly to?: number;
+  readonly from?: JobTime;
+  readonly to?: JobTime;
   readonly limit?: number;
 }
 
 interface BackfillFlags {
-  readonly from: number;
-  readonly to: number;
+  readonly from: JobTime;
+  readonly to: JobTime;
   readonly dryRun?: true;
 }
 
@@ -26,18 +26,25 @@ export function addJobFires(jobs: Command, withSession: WithSession): void {
   jobs
     .command('fires <app> <name>')
     .description("list a job's scheduled times, past or future")
-    .option('--from <instant>', 'the start of the period (default: now)', parseInstant)
-    .option('--to <instant>', 'the end of the period, inclusive', parseInstant)
+    .option('--from <instant>', 'the start of the period (default: now)', parseJobTime)
+    .option('--to <instant>', 'the end of the period, inclusive', parseJobTime)
     .option('--limit <n>', 'maximum number to list (default: 10; with --to: 1000)', parseCount(1, 100_000))
     .addHelpText(
       'after',
-      '\nExamples:\n  taskctl jobs fires reports nightly\n  taskctl jobs fires reports nightly --from "7d ago" --to now',
+      `
+Examples:
+  taskctl jobs fires reports nightly
+  taskctl jobs fires reports nightly --from "7d ago" --to now
+
+${jobTimeHelp}`,
     )
     .action((app: string, name: string, flags: FiresFlags) =>
       withSession(async (session) => {
         const { client, output, nowMs } = session;
-        const { from = nowMs, to = from + periodMsMax, limit = flags.to === undefined ? 10 : 1_000 } = flags;
         const job = await client.jobs.get(...(await jobNames(client, app, name)));
+        const from = jobInstant('--from', flags.from ?? nowMs, job);
+        const to = jobInstant('--to', flags.to ?? from + periodMsMax, job);
+        const { limit = flags.to === undefined ? 10 : 1_000 } = flags;
         const fires = await client.jobs.fires(job.app, job.name, { fromMs: from, toMs: to, limit: limit + 1 });
         showFires(session, fires.slice(0, limit), job.zone);
         if (fires.length > limit && flags.to !== undefined) output.note('the period has more fires: raise --limit');
@@ -48,11 +55,11 @@ export function addJobFires(jobs: Command, withSession: WithSession): void {
   jobs
     .command('backfill <app> <name>')
     .description('create a run for each scheduled time in a period, even if the job already ran at that time')
-    .requiredOption('--from <instant>', 'the start of the period', parseInstant)
+    .requiredOption('--from <instant>', 'the start of the period', parseJobTime)
     .requiredOption(
       '--to <instant>',
       'the end of the period, inclusive; a date means the start of that day',
-      parseInstant,
+      parseJobTime,
     )
     .option('--dry-run', 'only list the times')
     .addHelpText(
@@ -60,12 +67,15 @@ export function addJobFires(jobs: Command, withSession: WithSession): void {
       `
 Examples:
   taskctl jobs backfill reports nightly --from "7d ago" --to now --dry-run
-  taskctl jobs backfill reports nightly --from 2025-11-01 --to "2025-11-30 23:59"`,
+  taskctl jobs backfill reports nightly --from 2025-11-01 --to "2025-11-30 23:59"
+
+${jobTimeHelp}`,
     )
-    .action((app: string, name: string, { from, to, dryRun }: BackfillFlags) =>
+    .action((app: string, name: string, flags: BackfillFlags) =>
       withSession(async (session) => {
         const { client, output, nowMs } = session;
         const job = await client.jobs.get(...(await jobNames(client, app, name)));
+        const [from, to] = [jobInstant('--from', flags.from, job), jobInstant('--to', flags.to, job)];
         const period = { fromMs: from, toMs: to };
         const fires = await client.jobs.fires(job.app, job.name, { ...period, limit: backfillMax + 1 });
         if (fires.length > backfillMax) {
@@ -74,7 +84,7 @@ Examples:
         }
         const [first, last] = [shownInstant(from, nowMs), shownInstant(to, nowMs)];
         output.understood(`${counted(fires.length, 'fire')} from ${first} to ${last}`);
-        if (dryRun) return showFires(session, fires, job.zone);
+        if (flags.dryRun) return showFires(session, fires, job.zone);
         output.list(
           await client.jobs.backfill(job.app, job.name, period),
           [

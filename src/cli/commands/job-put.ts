@@ -5,7 +5,8 @@ import type { JobChange } from '../../client/job-change.js';
 import type { JobDefinition } from '../../client/job-definition.js';
 import { resultValue } from '../../client/payload.js';
 import { applyJobs, stillPaused } from '../apply-jobs.js';
-import { optionName, scheduleNames, settingNames } from '../job-settings.js';
+import { jobTimeHelp } from '../instants.js';
+import { optionName, scheduleNames, settingNames, withInstants } from '../job-settings.js';
 import { changedJobColumns, jobFields, jobJson, noteJobs } from '../job-views.js';
 import { parseArguments } from '../json.js';
 import { appName, checkZone, findJob, newName, processorName } from '../new-names.js';
@@ -63,6 +64,7 @@ Examples:
   taskctl jobs put --file jobs.yaml
 
 The value "none" restores a setting's default. A job without a schedule runs only with "jobs run".
+${jobTimeHelp}
 If a job has no --key, then --concurrency and --rate apply to that job's runs only.
 If a name in a list contains "," or "::", write JSON: --after '["a,b", {"app":"billing","job":"export"}]'
 
@@ -119,9 +121,11 @@ The output of "jobs ls --json" and "jobs get --json" is a valid file, too.`,
 /** Parses --if-version. A job's version is an offset in its shard's log, so it can be very large. */
 const parseVersion = parseCount(0, Number.MAX_SAFE_INTEGER);
 
-async function putOne(session: CommandContext, app: string, name: string, flags: PutFlags): Promise<undefined> {
+async function putOne(session: CommandContext, app: string, name: string, given: PutFlags): Promise<undefined> {
   const { client, output, nowMs } = session;
-  const before = flags.ifVersion === 0 ? undefined : await findJob(client, app, name);
+  const before = given.ifVersion === 0 ? undefined : await findJob(client, app, name);
+  const zone = given.zone === undefined ? before : { zone: given.zone === 'none' ? '' : given.zone };
+  const flags = withInstants(given, zone ?? {}, flagOf);
   const cron = flags.cron ?? before?.cron;
   if (flags.zone !== 'none' && (cron === undefined || cron === '' || cron === 'none')) checkZone(flags.zone);
   let job: Job;
