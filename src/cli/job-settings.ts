@@ -4,6 +4,7 @@
  * `afterEnd` becomes `--after-end`.
  */
 import { InvalidArgumentError } from 'commander';
+import { newNameProblem } from '../base/name-rules.js';
 import { attemptsMax, priorityMax, retryDelayMsMax, timeoutMsMax } from '../client/job-definition.js';
 import { type JobReference, missedNames, overlapNames, type Rate } from '../client/policy.js';
 import {
@@ -23,13 +24,27 @@ import {
 import { type JobTime, type JobZone, jobInstant, parseJobTime } from './instants.js';
 import { exactDuration, parseCount, parseDurationTo, parseRetryDelays } from './quantities.js';
 import { shownInstant } from './shown-instants.js';
-import { parseChoice, parseCronText, parseSwitch, parseZone, plainText, splitList, undamaged } from './typed-text.js';
+import {
+  fileResidue,
+  parseChoice,
+  parseCronText,
+  parseSwitch,
+  parseZone,
+  plainText,
+  splitList,
+  undamaged,
+} from './typed-text.js';
 
 /** The syntax of a setting's value. */
 export interface Form {
   /** Stands for the value in the help text, such as `<duration>`. */
   readonly placeholder: string;
   parse(text: string): unknown;
+  /**
+   * Replaces `parse` for flags. Job files can't use this stricter parser, because they must accept all that `jobs get`
+   * prints.
+   */
+  parseFlag?(text: string): unknown;
   /** Only for lists: parses one entry of a YAML list. */
   parseEntry?(text: string): unknown;
   /** Builds the value, or an entry of the list, from a mapping in a job file. */
@@ -74,6 +89,26 @@ export function parseText(text: string): string {
   if (text === '') throw new InvalidArgumentError('it is empty, perhaps because a variable is unset: give a value.');
   return undamaged(text);
 }
+
+/** Parses a key or a worker's id to search for. It may be any text, because the client library accepts any. */
+export function parseKey(text: string): string {
+  const problem = fileResidue(text);
+  if (problem !== '') throw new InvalidArgumentError(`it ${problem}.`);
+  return parseText(text);
+}
+
+/** Parses a key or a worker's id to store. Refuses invisible characters, and whitespace at either end. */
+export function parseNewKey(text: string): string {
+  const problem = newNameProblem(parseKey(text).normalize('NFC'));
+  if (problem !== '') throw new InvalidArgumentError(`it ${problem}.`);
+  return text;
+}
+
+const freeText = (placeholder: string, parse = parseText): Form => ({
+  placeholder,
+  parse,
+  parseFlag: (text) => parse(parseNewKey(text)),
+});
 
 /** Parses the name of an app, job, processor or calendar. taskctl stores these in Unicode's composed form. */
 export function parseName(text: string): string {
@@ -207,19 +242,19 @@ export const jobSettings: Readonly<Record<string, Setting>> = {
   priority: { ...tries, ...count(0, priorityMax), help: '0 to 9; higher priorities start first' },
   attempts: { ...tries, ...count(1, attemptsMax), option: 'attemptsMax', parsePrinted: parseCount(0, attemptsMax), help: 'maximum number of attempts' },
   delays: { ...tries, ...delays, option: 'delaysMs', help: 'delays before the 2nd, 3rd … attempt, such as 1s,10s,1m' },
-  idempotencyKey: { ...once, placeholder: '<key>', parse: parseText, help: 'create no new run if the app already has a run with this key' },
+  idempotencyKey: { ...once, ...freeText('<key>'), help: 'create no new run if the app already has a run with this key' },
   idempotencyTime: { ...once, ...period(0, idempotencyMsMax), option: 'idempotencyMs', help: 'keep the idempotency key for this long, and at least until the run ends (default: 24h)' },
-  key: { ...limits, placeholder: '<key>', parse: parseText, help: 'groups runs, for example by customer; runs with different keys take turns' },
+  key: { ...limits, ...freeText('<key>'), help: 'groups runs, for example by customer; runs with different keys take turns' },
   concurrency: { ...limits, ...count(1, concurrencyMax), help: 'maximum number of runs at the same time' },
   rate: { ...limits, ...rate, help: 'maximum number of attempts started per sliding window, such as 10/1s' },
   share: { ...limits, ...count(1, shareMax), help: 'number of runs with this key that start per turn (default: 1)' },
   strategy: { ...where, ...strategy, help: `${strategies.join(', ')} or plugin:NAME (default: least-dispatched)` },
   tags: { ...where, ...names(parseText), help: 'only workers that have all these tags' },
-  worker: { ...where, placeholder: '<id>', parse: parseText, help: 'only the worker with this id' },
-  workerZone: { ...where, placeholder: '<name>', parse: parseText, help: 'prefer workers in this zone' },
+  worker: { ...where, ...freeText('<id>'), help: 'only the worker with this id' },
+  workerZone: { ...where, ...freeText('<name>'), help: 'prefer workers in this zone' },
   parts: { ...parts, ...count(1, partsMax), help: 'split each run into this many parts, and call the processor for each' },
   broadcast: { ...parts, placeholder: '[on|off]', parse: parseSwitch, show: () => 'yes', help: 'run one part on each connected worker' },
-  summary: { ...parts, placeholder: '<processor>', parse: parseName, help: 'the processor that runs when all parts have ended' },
+  summary: { ...parts, ...freeText('<processor>', parseName), help: 'the processor that runs when all parts have ended' },
 };
 
 /** The keys of the settings that say when a job fires. A job has at most one of them. */

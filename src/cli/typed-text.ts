@@ -43,6 +43,12 @@ export function undamaged(text: string): string {
   );
 }
 
+/** Says why `text` seems to be an uncleaned line of a Windows file. Returns '' if it doesn't. */
+export function fileResidue(text: string): string {
+  if (text.endsWith('\r')) return 'ends with a carriage return, perhaps from a file with Windows line ends: remove it';
+  return text.startsWith('\ufeff') ? 'begins with a byte-order mark, perhaps from the start of a file: remove it' : '';
+}
+
 export function parseCronText(text: string): string {
   return filled(plainText(text));
 }

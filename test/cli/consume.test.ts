@@ -27,6 +27,10 @@ async function taskctl(argv: string[], failure?: Error) {
   return ended;
 }
 
+t.test('produce warns about a key with a carriage return', async (t) => {
+  t.match(await taskctl(['produce', 'orders', 'x', '--key', 'k\r']), { code: 0, err: /WARNING: --key ends with a/ });
+});
+
 t.test('each command calls the client with the values of its flags', async (t) => {
   const sinceMs = Date.UTC(2030, 0, 1);
   const cases: [string[], unknown[][]][] = [

@@ -336,3 +336,18 @@ t.test("times without an offset are in the job's zone, or else in UTC, whatever 
     }
   });
 });
+
+t.test('keys and worker ids with invisible characters are refused', (t) =>
+  onStage(async (stage) => {
+    const starts = ['--idempotency-key', '--key', '--worker', '--worker-zone'].map((flag) => `runs submit a p ${flag}`);
+    for (const start of [...starts, 'jobs put a j --processor p --key', 'runs get --app a --idempotency-key']) {
+      for (const key of ['k\r', '\ufeffk']) {
+        t.match(await taskctl(stage, `${start} ${key}`), { code: 2, err: /carriage return|byte-order mark/ }, start);
+      }
+    }
+    t.match(await taskctl(stage, 'runs submit a p --key k\u200b'), { code: 2, err: /U\+200B/ });
+    // The library allows any key, and the output of "jobs get" must remain a valid file.
+    await stage.client.jobs.put('a', 'j', { processor: 'p', key: 'k\r' });
+    t.equal(parseJobFile((await taskctl(stage, '--json jobs get a j')).out, 'f')[0]!.job.key, 'k\r');
+  }),
+);

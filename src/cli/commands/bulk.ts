@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { BulkProgress, RunAction, Selection } from '../../client/bulk.js';
 import type { RunState } from '../../client/run.js';
 import { ExitCode } from '../exit-codes.js';
-import { parseText } from '../job-settings.js';
+import { parseKey } from '../job-settings.js';
 import { appName, jobNames } from '../new-names.js';
 import type { Output } from '../output.js';
 import { counted } from '../quantities.js';
@@ -42,7 +42,7 @@ export function addRunFilter(command: Command, flag: string): Command {
   return command
     .option('--job <name>', `with ${flag}: only runs of this job`)
     .option('--processor <name>', `with ${flag}: only runs of this processor`)
-    .option('--key <key>', `with ${flag}: only runs with this key`, parseText);
+    .option('--key <key>', `with ${flag}: only runs with this key`, parseKey);
 }
 
 /** Finds the runs that match the flags. Also prints how taskctl interpreted the times. */

@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { crontabText, type ExportOptions, exportJob } from '../crontab/crontab-export.js';
 import { defaultWorkerId, localZone, parseUser, thisMachine } from '../crontab/machine.js';
 import { ExitCode } from '../exit-codes.js';
-import { parseText } from '../job-settings.js';
+import { parseKey } from '../job-settings.js';
 import { appName } from '../new-names.js';
 import { parseChoice } from '../typed-text.js';
 import { parseKnownZone } from './import.js';
@@ -35,7 +35,7 @@ export function addExport(program: Command, withSession: WithSession): void {
       "the crontab's owner; also the user for jobs that don't specify one (default: you)",
       parseUser,
     )
-    .option('--worker <id>', 'skip jobs that are bound to any other worker (default: same as for import)', parseText)
+    .option('--worker <id>', 'skip jobs that are bound to any other worker (default: same as for import)', parseKey)
     .option('--zone <zone>', "the time zone in which cron runs (default: this machine's)", parseKnownZone)
     .addHelpText('after', examples)
     .action((_format: string, typedApp: string, flags: ExportFlags) => {

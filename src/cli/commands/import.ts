@@ -10,7 +10,7 @@ import { dumpBytesMax } from '../import/export-file.js';
 import { fileEntryOf, planImport, type System } from '../import/plan.js';
 import { exitCodeFor, findingsJson, noteFindings, summaryOf } from '../import/report.js';
 import { type SqlDialect, sqlDialects } from '../import/sql-dialect.js';
-import { parseText } from '../job-settings.js';
+import { parseNewKey } from '../job-settings.js';
 import { changedJobColumns, jobJson, noteJobs } from '../job-views.js';
 import { jsonText } from '../json.js';
 import { checkZone, findJob, newName } from '../new-names.js';
@@ -60,7 +60,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
     .option('--system', 'crontab: the lines have a column for the user, as in /etc/crontab')
     .option('--user <name>', 'crontab: the user whose crontab it is (default: you)', parseUser)
     .option('--scripts <folder>', 'crontab: where the scripts are written (default: see docs/crontab.md)', parsePath)
-    .option('--worker <id>', 'crontab: the worker that runs the jobs (default: HOST, or USER@HOST)', parseText)
+    .option('--worker <id>', 'crontab: the worker that runs the jobs (default: HOST, or USER@HOST)', parseNewKey)
     .addHelpText('after', examples)
     .action(async (system: System | 'crontab', paths: string[], flags: ImportFlags) => {
       const { plan, place, crontabs } = readSource(system, paths, flags, nowMs);

@@ -7,7 +7,7 @@ import { parseInstant } from '../instants.js';
 import { parsePath } from '../paths.js';
 import { parseCount, parsePeriod } from '../quantities.js';
 import { shownInstant } from '../shown-instants.js';
-import { undamaged } from '../typed-text.js';
+import { fileResidue, undamaged } from '../typed-text.js';
 import type { CommandContext, WithSession } from './session.js';
 
 interface ProduceFlags {
@@ -60,6 +60,8 @@ Examples:
       if (flags.delay !== undefined && flags.at !== undefined) command.error('error: give --delay or --at, not both');
       const one = value ?? (flags.file === undefined ? undefined : readWhole(flags.file));
       return withSession(async (session) => {
+        const residue = fileResidue(flags.key ?? '');
+        if (residue !== '') session.output.note(`WARNING: --key ${residue}`);
         if (flags.at !== undefined)
           session.output.understood(`will be delivered at ${shownInstant(flags.at, session.nowMs)}`);
         if (one === undefined) await produceLines(session, topic, flags, lines());

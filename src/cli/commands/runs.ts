@@ -4,7 +4,7 @@ import { aheadMsMax } from '../../client/job-definition.js';
 import type { Run, RunState, Submitted } from '../../client/run.js';
 import { ExitCode } from '../exit-codes.js';
 import { parseInstant } from '../instants.js';
-import { clientOptions, parseText, settingNames } from '../job-settings.js';
+import { clientOptions, parseKey, settingNames } from '../job-settings.js';
 import { isClear } from '../job-views.js';
 import { parseArguments, payloadValue } from '../json.js';
 import { appName, jobNames, processorName } from '../new-names.js';
@@ -131,7 +131,7 @@ Examples:
     .addArgument(runIdArgument('[id]'))
     .description('show all details of a run')
     .option('--app <name>', 'with --idempotency-key: the app of the run')
-    .option('--idempotency-key <key>', 'the run that has this key, instead of an id', parseText)
+    .option('--idempotency-key <key>', 'the run that has this key, instead of an id', parseKey)
     .addHelpText(
       'after',
       '\nExamples:\n  taskctl runs get 3:1742\n  taskctl runs get --app shop --idempotency-key order-17',
@@ -161,7 +161,7 @@ function addCancel(runs: Command, withSession: WithSession): void {
     .addArgument(runIdArgument('[id]'))
     .description('cancel runs: a waiting run never starts, and the signal of a running one is aborted')
     .option('--app <name>', 'all unfinished runs of this app that match the filters, instead of an id')
-    .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseText);
+    .option('--idempotency-key <key>', 'with --app: the one run that has this key', parseKey);
   addRunFilter(cancel, '--app')
     .option(
       '--state <list>',

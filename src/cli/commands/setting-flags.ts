@@ -11,7 +11,9 @@ export function flagOf(name: string): string {
 /** Adds a flag for each of the settings. If `isResettable`, each flag also accepts `none`. */
 export function addSettingFlags(command: Command, names: readonly string[], isResettable = false): Command {
   for (const name of names) {
-    const { placeholder, help, parse, group } = jobSettings[name]!;
+    const setting = jobSettings[name]!;
+    const { placeholder, help, group } = setting;
+    const parse = setting.parseFlag ?? setting.parse;
     const option = new Option(`${flagOf(name)} ${placeholder}`, help).argParser(isResettable ? orNone(parse) : parse);
     command.addOption(option.helpGroup(group));
   }
