@@ -39,6 +39,8 @@ import {
 export interface Form {
   /** Stands for the value in the help text, such as `<duration>`. */
   readonly placeholder: string;
+  /** Set if the value is a name or a key that users choose, or a list of these. */
+  readonly isFreeText?: true;
   parse(text: string): unknown;
   /**
    * Replaces `parse` for flags. Job files can't use this stricter parser, because they must accept all that `jobs get`
@@ -106,6 +108,7 @@ export function parseNewKey(text: string): string {
 
 const freeText = (placeholder: string, parse = parseText): Form => ({
   placeholder,
+  isFreeText: true,
   parse,
   parseFlag: (text) => parse(parseNewKey(text)),
 });
@@ -138,6 +141,7 @@ function jsonString(entry: unknown): string {
 
 const names = (parseEntry: (text: string) => string): Form => ({
   placeholder: '<list>',
+  isFreeText: true,
   parse: (text) => entriesOf(text, parseEntry, (entry) => parseEntry(jsonString(entry))),
   parseEntry,
   show: (entries: readonly string[]) => entries.join(', '),
@@ -172,6 +176,7 @@ export function referenceText(reference: JobReference): string {
 
 const references: Form = {
   placeholder: '<list>',
+  isFreeText: true,
   parse: (text) =>
     entriesOf(text, parseReference, (entry) =>
       typeof entry === 'string' ? parseName(entry) : referenceFrom({ ...(entry as object) }),

@@ -85,7 +85,9 @@ export function parseChoice<const T extends string>(values: readonly T[]): (text
 /**
  * Wraps `parse` so that it also accepts `none`, which users type to remove a setting. For that input, the new parser
  * returns the string `none` rather than null, because Commander would turn null into an empty string.
+ *
+ * If `isFreeText`, `None` and `"none"` are ordinary values.
  */
-export function orNone<T>(parse: (text: string) => T): (text: string) => T | 'none' {
-  return (text) => (plainText(text).toLowerCase() === 'none' ? 'none' : parse(text));
+export function orNone<T>(parse: (text: string) => T, isFreeText = false): (text: string) => T | 'none' {
+  return (text) => ((isFreeText ? text.trim() : plainText(text).toLowerCase()) === 'none' ? 'none' : parse(text));
 }

@@ -351,3 +351,14 @@ t.test('keys and worker ids with invisible characters are refused', (t) =>
     t.equal(parseJobFile((await taskctl(stage, '--json jobs get a j')).out, 'f')[0]!.job.key, 'k\r');
   }),
 );
+
+t.test('only a bare "none" resets a value that may be any text', (t) =>
+  onStage(async (stage) => {
+    await taskctl(stage, 'jobs put a j --processor p --args "none" --key None --tags NONE --timeout None');
+    const job = await stage.client.jobs.get('a', 'j');
+    t.same([Buffer.from(job.arguments).toString(), job.key, job.tags], ['"none"', 'None', ['NONE']]);
+    await taskctl(stage, 'jobs put a j --args none --key none --tags none');
+    const reset = await stage.client.jobs.get('a', 'j');
+    t.same([reset.arguments.length, policyOf(reset)], [0, {}]);
+  }),
+);

@@ -39,7 +39,7 @@ export function addJobPut(jobs: Command, withSession: WithSession): void {
     .command('put [app] [name]')
     .description('create a job, or change the given settings of an existing one; existing runs keep their settings')
     .option('--processor <name>', 'the processor of its runs; required for a new job')
-    .option('--args <json>', `${argumentsHelp}; or "none"`, orNone(parseArguments))
+    .option('--args <json>', `${argumentsHelp}; or "none"`, orNone(parseArguments, true))
     .option('--paused', 'pause the job: it does not fire until "jobs resume"')
     .option(
       '--if-version <n>',

@@ -14,7 +14,9 @@ export function addSettingFlags(command: Command, names: readonly string[], isRe
     const setting = jobSettings[name]!;
     const { placeholder, help, group } = setting;
     const parse = setting.parseFlag ?? setting.parse;
-    const option = new Option(`${flagOf(name)} ${placeholder}`, help).argParser(isResettable ? orNone(parse) : parse);
+    const option = new Option(`${flagOf(name)} ${placeholder}`, help).argParser(
+      isResettable ? orNone(parse, setting.isFreeText) : parse,
+    );
     command.addOption(option.helpGroup(group));
   }
   return command;
