@@ -11,9 +11,16 @@ import type { ControlClient } from './control-client.js';
 /** Returns `typed` in Unicode's composed form (NFC). Throws INVALID if the rules for new names don't allow it. */
 export function newName(what: string, typed: string): string {
   const name = typed.normalize('NFC');
-  const problem = typedNameProblem(name);
+  const problem = isDots(name)
+    ? `is "${name}", which can't be part of a URL: choose another name`
+    : typedNameProblem(name);
   if (problem !== '') throw new TaskdError(ErrorCode.INVALID, `${what} ${problem}`);
   return name;
+}
+
+/** URLs treat these names as steps in a path, so the HTTP API and the console couldn't reach them. */
+function isDots(name: string): boolean {
+  return name === '.' || name === '..';
 }
 
 /** Like `newNameProblem`, but also detects stray quotes and invalid UTF-8, which shells and terminals can introduce. */
@@ -24,7 +31,7 @@ function typedNameProblem(name: string): string {
 
 /** Returns the app name to use: `typed` if that app exists, otherwise the result of `newName`. */
 export async function appName(client: ControlClient, typed: string): Promise<string> {
-  if (typedNameProblem(typed) === '') return typed;
+  if (!isDots(typed) && typedNameProblem(typed) === '') return typed;
   const apps = await client.apps.list();
   return apps.some(({ name }) => name === typed) ? typed : newName('the app', typed);
 }

@@ -362,3 +362,14 @@ t.test('only a bare "none" resets a value that may be any text', (t) =>
     t.same([reset.arguments.length, policyOf(reset)], [0, {}]);
   }),
 );
+
+t.test('new names must have a URL, and existing names are kept', (t) =>
+  onStage(async (stage) => {
+    for (const names of ['a .', 'a ..', '.. j']) {
+      t.match(await taskctl(stage, `jobs put ${names} --processor p`), { err: /URL/ }, names);
+    }
+    await stage.client.jobs.put('.', '..', { processor: 'p' });
+    t.match(await taskctl(stage, 'jobs put . .. --priority 1'), { code: 0 });
+    t.match(await taskctl(stage, 'jobs put . ... --processor p'), { code: 0 });
+  }),
+);
