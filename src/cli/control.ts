@@ -111,7 +111,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
     .configureOutput({
       writeOut: (text) => sink.out(text),
       writeErr: (text) => sink.err(text),
-      outputError: (text) => sink.err(`taskctl: ${usageError(text)}\n`),
+      outputError: (text) => sink.err(`taskctl: ${usageError(text, argv)}\n`),
     })
     .option(
       '--server <host:port,...>',
@@ -204,11 +204,17 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
 }
 
 /** Returns Commander's error message as one line. Adds a remedy for some common mistakes. */
-function usageError(text: string): string {
+function usageError(text: string, argv: readonly string[]): string {
   const line = withoutTokens(printable(text.replace(/^error: /, '').trim(), ' '));
   if (line.startsWith('unknown command')) return `${line}; see taskctl --help`;
   if (/^unknown option '-[^-]/.test(line)) {
     return `${line}; if it is a name or a value, write it at the end, after "--"`;
+  }
+  if (/^(?:too many arguments|required option)/.test(line)) {
+    const flag = argv
+      .map((word) => /^[\u2010-\u2015\u2212\uff0d]{1,2}-?([a-z][a-z-]+)(?:=|$)/.exec(word))
+      .find(Boolean);
+    if (flag) return `${flag[0].replace('=', '')} begins with a typographic dash: write --${flag[1]}`;
   }
   if (line.startsWith('too many arguments')) return `${line} Put quotes around values with spaces or * in them.`;
   return line;

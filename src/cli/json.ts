@@ -86,6 +86,9 @@ export function checkedJson(text: string, where: string): Uint8Array {
     const leadingSpace = text.length - text.trimStart().length;
     const before = text.slice(0, leadingSpace + position).split('\n');
     const place = `line ${before.length}, column ${before.at(-1)!.length + 1}`;
+    if (message.startsWith('Duplicate key')) {
+      throw new InvalidArgumentError(`${where}${message} (${place}); give each key only once.`);
+    }
     throw new InvalidArgumentError(`${where}it is not JSON: ${message} (${place}); ${remedy(json, position, where)}.`);
   }
   return Buffer.from(json);

@@ -373,3 +373,12 @@ t.test('new names must have a URL, and existing names are kept', (t) =>
     t.match(await taskctl(stage, 'jobs put . ... --processor p'), { code: 0 });
   }),
 );
+
+t.test('messages name a typographic dash, a repeated key and a space before a URL', (t) =>
+  onStage(async (stage) => {
+    const put = async (flags: string) => (await taskctl(stage, `jobs put a j --processor http ${flags}`)).err;
+    t.match(await put('\u2013paused'), /typographic dash: write --paused/);
+    t.match(await put('--args {"a":1,"a":2}'), /give each key only once/);
+    t.match(await put('--args {"url":"\\u0020http://127.0.0.1/"}'), /url.*begins with whitespace/);
+  }),
+);

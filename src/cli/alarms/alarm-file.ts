@@ -158,6 +158,7 @@ function rulesOf({ apps, jobs = ['*'], to, ...conditions }: Rule, receivers: rea
 
 function parseUrl(text: string): URL {
   if (URL.canParse(text) && /^https?:/i.test(text)) return new URL(text);
+  if (/^\s/.test(text)) throw new InvalidArgumentError('begins with whitespace: remove it');
   throw new InvalidArgumentError('must be a URL that begins with https:// or http://');
 }
 

@@ -29,6 +29,7 @@ const statuses = z.array(
 const schema = z.strictObject({
   url: z
     .string(must('text'))
+    .refine((url) => !/^\s/.test(url), { error: 'begins with whitespace: remove it', abort: true })
     .refine(
       (url) => /^https?:\/\//i.test(url) && URL.canParse(url),
       'must be a URL that begins with https:// or http://',

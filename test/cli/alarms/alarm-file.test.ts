@@ -80,6 +80,7 @@ t.test('an error names the line and the remedy, but no secret', (t) => {
     ['receivers:\n  a: { type: mail }', /:2, receivers.a.server: it is missing/],
     ['receivers:\n  a: { type: mail, server: "mail:25" }', /:2, receivers.a.from: it is missing/],
     ['receivers:\n  a: { type: mail, server: "mail:25", from: a@example.org }', /:2, receivers.a.to: it is missing/],
+    ['receivers:\n  a: { type: slack, url: " https://s3cret" }', /url: begins with whitespace/],
     ['receivers:\n  a: { type: slack, url: s3cret }', /:2, receivers.a.url: must be a URL that begins with https/],
     ['receivers:\n  a: { type: slack, url: { env: NONE } }', /the environment variable NONE is not set/],
     ['receivers:\n  a: { type: slack, url: { file: /none } }', /\/none cannot be read \(ENOENT\)/],
