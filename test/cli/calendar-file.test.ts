@@ -16,6 +16,11 @@ t.test('a list of dates', async (t) => {
     '12-25',
     '02-29',
   ]);
+  const exported = '2031-05-01 00:00:00\n"2031/5/2 0:00",2031-05-03T00:00:00.000\n2031年5月4日\n2031 年 5 月 5 日';
+  t.same(read(exported).days, ['2031-05-01', '2031-05-02', '2031-05-03', '2031-05-04', '2031-05-05']);
+  for (const time of ['09:00', '00:00:01', '00:00:00Z', '00:00 +08:00']) {
+    t.throws(() => read(`2031-05-01 ${time}`), /is not a date/, time);
+  }
   t.throws(() => read('12-25\n2030-02-29'), /f:2: "2030-02-29" is not a date/);
   t.throws(() => read('01/02/2030'), /which number is the day/);
   t.throws(() => read('2030-01-01 - 2030-01-05'), /"-" is not a date/);

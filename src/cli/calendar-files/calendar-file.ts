@@ -8,6 +8,8 @@ import { plainText } from '../typed-text.js';
 import { type CalendarFile, icsDays } from './ics-days.js';
 
 const bytesMax = 16 * 1024 * 1024;
+/** Databases and spreadsheets export a date with this time of day. */
+const midnight = /(?<=\d)(?: +|T)0?0:00(?::00(?:\.0+)?)?(?=$|[ ,;"'\]])/g;
 
 /**
  * Reads a file, or standard input if `path` is `-`. A recurrence rule without an end date is expanded through the year
@@ -26,6 +28,8 @@ export function parseCalendarFile(bytes: Buffer, path: string, nowMs: number): C
     // Brackets and quotes count as separators, so that the output of `calendars get --json` is a valid file.
     const words = plainText(line)
       .split('#', 1)[0]!
+      .replace(/(\d{4}) ?年 ?(\d\d?) ?月 ?(\d\d?) ?日/g, '$1-$2-$3 ')
+      .replace(midnight, '')
       .split(/[ ,;"'[\]]+/);
     for (const word of words) if (word !== '') days.add(parseDay(word, `${path}:${index + 1}`));
     if (days.size > calendarDaysMax) {
