@@ -110,6 +110,7 @@ export const chinese: Readonly<Record<TextKey, string>> = {
   startPaused: '暂停：任务暂不触发',
   byDefault: '默认',
   badJson: '不是 JSON：{0}',
+  badCount: '“{0}” 无效。请只用数字，例如 5 或 1000。',
   badDuration: '“{0}” 不是时长。请写成 500ms、10s、1.5h、1h30m 或 1d。',
   problem: '此任务无法触发：{0}',
   recentRuns: '此任务的运行记录',

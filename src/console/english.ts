@@ -109,6 +109,7 @@ export const english = {
   startPaused: 'Paused: the job does not fire yet',
   byDefault: 'default',
   badJson: 'Invalid JSON: {0}',
+  badCount: '“{0}” is not allowed. Use only digits, such as 5 or 1000.',
   badDuration: '“{0}” is not a duration. Use a value such as 500ms, 10s, 1.5h, 1h30m or 1d.',
   problem: 'This job cannot fire: {0}',
   recentRuns: 'Runs of this job',

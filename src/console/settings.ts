@@ -33,6 +33,12 @@ function parseArguments(given: string): unknown {
   }
 }
 
+/** Accepts only digits, because 1.000 is a thousand in many countries. */
+function parseCount(given: string): number {
+  if (/^\d+$/.test(given.trim())) return Number(given);
+  throw new Error(text('badCount', given.trim()));
+}
+
 function parseRate(given: string): Rate {
   const [, count, period = ''] = /^ *(\d+) *\/ *(\S.*)$/.exec(given.normalize('NFKC')) ?? [];
   if (count === undefined) throw new Error(text('badRate', given.trim()));
@@ -57,7 +63,7 @@ function parseNames(line: string): string[] {
 
 const exact: Kind = { control: 'text', format: String, parse: (given) => given };
 const trimmed: Kind = { ...exact, parse: (given) => given.trim() };
-const number: Kind = { control: 'number', format: String, parse: Number };
+const number: Kind = { control: 'number', format: String, parse: parseCount };
 const flag: Kind = { control: 'checkbox', format: String, parse: Boolean };
 const duration: Kind = { control: 'text', format: durationText, parse: parseDuration };
 const time: Kind = { control: 'datetime-local', format: localTimeText, parse: parseLocalTime };
@@ -69,9 +75,15 @@ const rate: Kind = {
   parse: parseRate,
 };
 const durations: Kind = {
-  control: 'text',
+  // A one-line input would turn pasted lines into a single duration, such as `1m 10s`.
+  control: 'lines',
   format: (values: number[]) => values.map(durationText).join(', '),
-  parse: (given) => given.split(commas).map(parseDuration),
+  parse: (given) =>
+    given
+      .trim()
+      .replace(/[,，、]?\s*\n/g, ',')
+      .split(commas)
+      .map(parseDuration),
 };
 const names: Kind = {
   control: 'lines',

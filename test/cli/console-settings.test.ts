@@ -1,0 +1,27 @@
+import { join } from 'node:path';
+import { runInNewContext } from 'node:vm';
+import { buildSync } from 'esbuild';
+import t from 'tap';
+
+const { outputFiles } = buildSync({
+  entryPoints: [join(import.meta.dirname, '../../../src/console/settings.ts')],
+  bundle: true,
+  write: false,
+  globalName: 'settings',
+});
+const browser = { localStorage: { getItem: () => 'en' }, document: { documentElement: {} } };
+const { parseField } = runInNewContext(`${outputFiles[0]!.text}; settings`, browser) as {
+  parseField(name: string, given: string): unknown;
+};
+
+t.test("the console's number fields accept only digits", async (t) => {
+  for (const name of ['attemptsMax', 'priority', 'queueMax', 'concurrency', 'share', 'parts']) {
+    t.equal(parseField(name, '7'), 7, name);
+    t.throws(() => parseField(name, '1.000'), { message: /“1.000”.*only digits/ }, name);
+  }
+});
+
+t.test("the console's delays are separated by commas or line breaks", async (t) => {
+  t.equal(String(parseField('delaysMs', '1m\n10s,\n\n1m 10s, 2s\n')), '60000,10000,70000,2000');
+  t.throws(() => parseField('delaysMs', '1m,,2m'), { message: /not a duration/ });
+});
