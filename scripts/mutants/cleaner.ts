@@ -61,7 +61,11 @@ export const checkpointMutants: MutantList = {
     without('parked runs are queued again', runs, 'waiting.turns.park(row);', ';'),
     without('cancelled parents stay cancelled', runs, 'group.isCancelled = saved.isCancelled;'),
     without('the runs of a job count for its overlap rule', runs, 'job.occupancy++;', ';'),
-    without('the last success of a job is saved', jobs, 'job.success = { run, cause, endedMs, isOutdated };'),
+    without(
+      'the last success of a job is saved',
+      jobs,
+      'job.success = { run, cause, endedMs, isOutdated, previousCause };',
+    ),
     without('waiting proposals are saved', jobs, 'of saved.proposals)', 'of [])'),
     without('the limits of an app are saved', jobs, 'app.limits = saved.limits ?? undefined;'),
   ],

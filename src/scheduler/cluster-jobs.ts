@@ -25,7 +25,7 @@ export class ClusterJobs implements JobDirectory {
     const { core, state, isDamaged } = this.#drivers()[bound.shard]!;
     if (state === 'reading' && !isDamaged) return 'unknown';
     const job = core.views.upstream(bound.appId, name);
-    return job && { shard: bound.shard, app, job };
+    return job && { shard: bound.shard, app, job, views: core.views };
   }
 
   /**

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { NonRetryable } from '../../src/worker/worker.js';
+import { NonRetryable, type RunContext } from '../../src/worker/worker.js';
 import { onStage, range } from './policy-world.js';
 
 t.test('a graph passes results on, and resumes at the job that failed', (t) =>
@@ -134,5 +134,29 @@ t.test('a pause keeps the successes that waited, and ignores those that happen d
     await client.jobs.resume('a', 'j');
     await succeed('y');
     t.equal(joins, 1);
+  }),
+);
+
+t.test('a job that queues all fires gets each success of its one upstream job, also if they pile up', (t) =>
+  onStage(async ({ client, worker, elapse, outage }) => {
+    const got: Record<string, unknown[]> = { all: [], together: [], latest: [], recent: [], far: [] };
+    const later = (_: unknown, { job, after = {} }: RunContext) => void got[job]!.push(Object.values(after)[0]!.value);
+    await worker({ first: (i: number) => i });
+    await client.jobs.put('a', 'first', { processor: 'first', arguments: -1, overlap: 'allow', sharedWith: ['b'] });
+    await client.runs.result((await client.jobs.run('a', 'first')).id);
+    const job = { processor: 'later', after: ['first'], overlap: 'queue-all', queueMax: 1 } as const;
+    await client.jobs.put('a', 'all', job);
+    await client.jobs.put('a', 'together', { ...job, overlap: 'allow' });
+    await client.jobs.put('a', 'latest', { processor: 'later', after: ['first'] });
+    await client.jobs.put('a', 'recent', { ...job, afterWithinMs: 30_000 });
+    await client.jobs.put('b', 'far', { ...job, after: [{ app: 'a', job: 'first' }] });
+    for (const i of range(8)) {
+      await client.runs.result((await client.jobs.run('a', 'first', { arguments: i })).id);
+      await elapse(i === 4 ? 60_000 : 100);
+    }
+    await outage(500);
+    for (const app of ['a', 'b']) await worker({ later }, { app });
+    await elapse(10_000);
+    t.same(got, { all: range(8), together: range(8), far: range(8), latest: [0, 1, 7], recent: [0, 1, 5, 6, 7] });
   }),
 );

@@ -67,8 +67,8 @@ export function restoreJob(state: ShardState, maps: IndexMaps, saved: taskd.Save
     job.skippedByReason = saved.skippedByReason;
   }
   if (saved.success != null) {
-    const { run, cause, endedMs, isOutdated } = saved.success as taskd.SavedSuccess;
-    job.success = { run, cause, endedMs, isOutdated };
+    const { run, cause, endedMs, isOutdated, previousCause } = saved.success as taskd.SavedSuccess;
+    job.success = { run, cause, endedMs, isOutdated, previousCause };
   }
   job.newestRun = saved.newestRun ?? -1;
   job.turn = saved.turn ?? -1;

@@ -8,6 +8,8 @@
  * An upstream job may be in another shard. Every scheduler replays all shards, so the owner of the downstream job's
  * shard can look up the upstream job in a local copy. A fire *consumes* the upstream successes that trigger it, so that
  * they trigger no second fire. The fire's record lists these successes, so replay doesn't depend on other shards.
+ *
+ * Normally only the latest success of an upstream job counts. But see `firesForEach`.
  */
 
 import { formatRunId } from '../../client/run-id.js';
@@ -16,12 +18,14 @@ import { referenceName } from '../../wire/policy-rules.js';
 import { jobPolicyOf } from './job-schedule.js';
 import type { Job } from './job-table.js';
 import { type EdgesOf, inputsBehind } from './rounds.js';
+import type { Views } from './views.js';
 
 /** An upstream job, with its shard and the name of its app. */
 export interface Upstream {
   readonly shard: number;
   readonly app: string;
   readonly job: Job;
+  readonly views: Pick<Views, 'firstSuccess'>;
 }
 
 /** Finds the jobs of all apps. */
@@ -94,7 +98,6 @@ export class Dependencies {
   waitsFor(job: Job, logMs: number): string {
     const behind = this.#behind(job);
     return this.#look(job, logMs, behind === 'unknown' ? noJobs : behind)
-
       .filter((each) => typeof each === 'string')
       .join('; ');
   }
@@ -120,7 +123,7 @@ export class Dependencies {
       const isStale = !isUsed && after.length > 1 && newestRun > success!.cause;
       const isOld = !isUsed && afterWithinMs > 0 && success!.endedMs < logMs - afterWithinMs;
       const isBehind = !isUsed && behind.has(upstream.job);
-      if (!isUsed && !isStale && !isOld && !isBehind) return inputOf(reference, upstream)!;
+      if (!isUsed && !isStale && !isOld && !isBehind) return nextInput(job, reference, upstream, logMs);
       const hasFailed = upstream.job.liveCount === 0 && newestRun > (success?.cause ?? -1);
       if (isBehind && !hasFailed) return `${name} to succeed in the latest round`;
       return `${name} to succeed${hasFailed ? `: its run ${formatRunId(upstream.shard, newestRun)} did not` : ''}`;
@@ -162,6 +165,25 @@ export class Dependencies {
     }
     return '';
   }
+}
+
+/**
+ * True if the job fires once for each success of its upstream job, oldest first. Several successes can be waiting, for
+ * example after this job's scheduler was paused. With several upstream jobs, it would be unclear which successes belong
+ * together.
+ */
+export function firesForEach({ policy: { after, overlap } }: Job): boolean {
+  return after.length === 1 && (overlap === taskd.Overlap.OVERLAP_QUEUE_ALL || overlap === taskd.Overlap.OVERLAP_ALLOW);
+}
+
+/** The success that the job's next fire consumes. The upstream job must have an unconsumed success. */
+function nextInput(job: Job, of: taskd.JobReference, upstream: Upstream, logMs: number): taskd.Input {
+  const latest = inputOf(of, upstream)!;
+  const usedCause = usedBy(job, of)?.cause ?? 0;
+  if (!firesForEach(job) || upstream.job.success!.previousCause <= usedCause) return latest;
+  const { afterWithinMs } = job.policy;
+  const first = upstream.views.firstSuccess(upstream.job, usedCause, afterWithinMs > 0 ? logMs - afterWithinMs : 0);
+  return first === undefined ? latest : new taskd.Input({ of, shard: upstream.shard, ...first });
 }
 
 /** True if jobs of the app `reader` may depend on this upstream job. */

@@ -1,7 +1,7 @@
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import { FieldWriter, fieldBytesMax } from '../../wire/fields.js';
 import { taskd } from '../../wire/generated/messages.js';
-import type { Dependencies } from './dependencies.js';
+import { type Dependencies, firesForEach } from './dependencies.js';
 import { overlaps } from './job-machine.js';
 import type { Fire, JobPlanner } from './job-planner.js';
 import type { Job } from './job-table.js';
@@ -196,7 +196,10 @@ export class JobDecider {
       if (inputs === 'unknown') continue;
       woken.delete(job);
       const fire = { fireMs: Math.floor(this.#wallMs), nextFireMs: undefined, merged: 0, skip: undefined };
-      if (inputs !== undefined) this.#fired(job, fire, inputs);
+      if (inputs === undefined) continue;
+      this.#fired(job, fire, inputs);
+      // Another success may be waiting. The job is checked again when this fire has been read back.
+      if (firesForEach(job)) woken.add(job);
     }
   }
 

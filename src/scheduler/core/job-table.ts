@@ -17,6 +17,8 @@ export interface Success {
   readonly endedMs: number;
   /** True if the run was a replay, and its job has consumed newer upstream successes than the run had. */
   readonly isOutdated: boolean;
+  /** The `cause` of the job's success before this one. 0 if there is none, or if a checkpoint lacked it. */
+  readonly previousCause: number;
 }
 
 /** A client's request to change a job. It waits until the owner accepts or refuses it. */

@@ -374,7 +374,8 @@ export class RunMachine {
     } else if (state === RunState.SUCCEEDED && runs.job.get(row) !== 0) {
       const job = jobs.at(runs.job.get(row));
       const isOutdated = runs.hasFlag(row, Flag.IS_REPLAY) && !hasAll(relations.inputs.get(row) ?? [], job.inputs);
-      job.success = { run: runs.id.get(row), cause, endedMs: appendMs, isOutdated };
+      const previousCause = job.success?.cause ?? 0;
+      job.success = { run: runs.id.get(row), cause, endedMs: appendMs, isOutdated, previousCause };
       if (job.isInForce) jobs.succeeded.add(job);
     }
   }

@@ -6,7 +6,7 @@ import type { Owner } from './owner.js';
 import type { PartGroup } from './part-group.js';
 import type { App } from './ready-queue.js';
 import { ladderDefaultMs } from './retry-policy.js';
-import { Flag } from './run-table.js';
+import { Flag, Trait } from './run-table.js';
 import type { SessionTable } from './session-table.js';
 import type { ShardState } from './shard-state.js';
 import type { AppSnapshot, JobSnapshot, RunFilter, RunPage, RunSnapshot, WorkerSnapshot } from './snapshots.js';
@@ -140,6 +140,24 @@ export class Views {
   upstream(appId: number, name: string): Job | undefined {
     const job = this.#state.jobs.find(appId, name);
     return job?.isInForce ? job : undefined;
+  }
+
+  /**
+   * Returns the job's oldest success that ended after the offset `cause`, and not before `sinceMs`. Finds only runs that
+   * the shard still remembers.
+   */
+  firstSuccess(job: Job, cause: number, sinceMs: number): { run: number; cause: number } | undefined {
+    const { runs, ended } = this.#state;
+    let first = 0;
+    ended.walkBack((row) => {
+      // Only successes are sure to be in the order of their ends. A dead letter is added when it leaves its list.
+      if (runs.state.get(row) !== RunState.SUCCEEDED) return true;
+      if (runs.cause.get(row) <= cause) return false;
+      if (runs.job.get(row) === job.index && !runs.hasTrait(row, Trait.PART) && runs.timer.get(row) >= sinceMs)
+        first = row;
+      return true;
+    });
+    return first === 0 ? undefined : { run: runs.id.get(first), cause: runs.cause.get(first) };
   }
 
   /** See `JobPlanner.fires`. Returns undefined if there is no such job. */

@@ -22,7 +22,7 @@ class Watched extends Harness {
     super({
       directory: {
         nameOf: () => 'shop',
-        find: (app, name) => ({ shard, app, job: this.core.views.upstream(appId, name)! }),
+        find: (app, name) => ({ shard, app, views: this.core.views, job: this.core.views.upstream(appId, name)! }),
       },
     });
     this.#rules = new AlarmRules([{ apps: ['shop'], jobs: ['*'], limits, receivers: ['chat'], ...more }]);

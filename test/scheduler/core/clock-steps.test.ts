@@ -189,7 +189,7 @@ t.test("afterWithinMs is measured by the broker's clock, whatever the scheduler'
   const h: Harness = new Harness({
     directory: {
       nameOf: () => 'a',
-      find: (app, name) => ({ shard: 0, app, job: h.core.views.upstream(appId, name)! }),
+      find: (app, name) => ({ shard: 0, app, views: h.core.views, job: h.core.views.upstream(appId, name)! }),
     },
   });
   h.acquire();

@@ -51,7 +51,7 @@ class Graph {
       nameOf: () => 'b',
       find: (app, name) => {
         const job = this.copy?.views.upstream(appId, name);
-        return this.copy === undefined ? 'unknown' : job && { shard: 0, app, job };
+        return this.copy === undefined ? 'unknown' : job && { shard: 0, app, job, views: this.copy.views };
       },
     },
   });

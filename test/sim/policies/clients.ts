@@ -126,7 +126,8 @@ export class Clients {
     }
     put('again', { afterEndMs: 4_000, overlap: this.#pick([Overlap.OVERLAP_QUEUE_ONE, Overlap.OVERLAP_SKIP]) });
     put('local', { after: [{ job: 'x' }, { job: 'y' }] });
-    put('far', { after: [{ app: other, job: 'y' }] });
+    const queueing = other === 'a' ? { overlap: Overlap.OVERLAP_QUEUE_ALL, queueMax: 1 } : {};
+    put('far', { after: [{ app: other, job: 'y' }], ...queueing });
     put('both', { after: [{ job: 'y' }, { app: other, job: 'x' }] });
   }
 

@@ -163,7 +163,7 @@ export class PolicyShard extends SimulatedShard {
     if (this.#isOtherUnknown && shard !== this.#index) return 'unknown';
     if (scheduler === undefined || !this.#isReadable(scheduler)) return 'unknown';
     const job = scheduler.core.views.upstream(appId, name);
-    return job && { shard, app, job };
+    return job && { shard, app, job, views: scheduler.core.views };
   }
 
   /** The worker leaves for good. Schedulers close its connections, as their heartbeats would. */
