@@ -237,6 +237,6 @@ export class ProcessorPool implements BytesProcessor<Uint8Array> {
       return `${what} was killed: the processor did not stop within ${killGraceMs} ms after its signal was aborted (${killedFor})`;
     }
     const earlier = runsTotal > 1 ? '; the cause may be code left running by earlier runs' : '';
-    return `${what} ${how}${earlier}`;
+    return `${what} ${how}${earlier}; the run's log has its output`;
   }
 }

@@ -83,7 +83,9 @@ await t.test("the session of a paused leader's scheduler does not begin again wi
       .reduce((sum, count) => sum + count),
     shards,
   );
-  t.equal(servers.world.log.lines.filter((line) => line.includes('was removed from its')).length, 1);
+  const removals = servers.world.log.lines.filter((line) => line.includes('was removed from its'));
+  t.equal(removals.length, 1);
+  t.match(removals[0], /warn .*a scheduler was removed .* did not run for 1250 ms/i);
 });
 
 await t.test('a scheduler that has stopped names no owner', async (t) => {

@@ -68,7 +68,9 @@ for (const runIn of ['thread', 'process'] as const) {
     t.equal(report.nonRetryable, true);
     t.match(report.error, /^NonRetryable: no such customer[\s\S]*\[cause\]: Error: the row is gone/);
 
-    await t.rejects(run('exit'), { message: new RegExp(`the ${runIn} of this run exited with code 3`) });
+    await t.rejects(run('exit'), {
+      message: new RegExp(`the ${runIn} of this run exited with code 3.*log has its output`),
+    });
 
     const waits = attemptOf(pool, 'wait');
     const stopped = (waits.call() as Promise<unknown>).catch((error: unknown) => error);

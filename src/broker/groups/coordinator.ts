@@ -46,6 +46,7 @@ import { GroupShard, type GroupVerdict, replaced, unknownMember } from './core/g
 import type { Member } from './core/member.js';
 import { partitionKeysOf, topicPartitionsOf } from './core/topic-partitions.js';
 import { GroupLog, type GroupLogOptions } from './group-log.js';
+import { logRemoval } from './group-report.js';
 import {
   groupFull,
   groupMembersMax,
@@ -443,9 +444,7 @@ export class GroupCoordinator {
   }
 
   #memberRemoved(member: Member, reason: taskd.MemberOutReason | 'replaced'): void {
-    const { group, memberId } = member;
-    const why = typeof reason === 'string' ? reason : Reason[reason].slice('MEMBER_OUT_REASON_'.length).toLowerCase();
-    this.#runtime.logger.info({ group, memberId, why }, 'a member was removed from its consumer group');
+    logRemoval(this.#runtime.logger, member, reason);
     const session = this.#sessions.get(member);
     this.#sessions.delete(member);
     if (session === undefined) return;

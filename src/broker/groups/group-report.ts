@@ -1,3 +1,5 @@
+import { schedulerSessionMs, schedulersGroup } from '../../base/group-partition.js';
+import type { Logger } from '../../base/logger.js';
 import { partitionKey, partitionOf, topicIdOf } from '../../base/partition-key.js';
 import { taskd } from '../../wire/generated/messages.js';
 import type { GroupTopics } from './broker-topics.js';
@@ -106,4 +108,24 @@ function offsetReport(group: Group, key: number, topics: GroupTopics): taskd.Gro
     lag: partitionLag(group, key, topics),
     ...(committed === undefined ? {} : { committed }),
   };
+}
+
+/** Logs that a member was removed. If it is a scheduler that didn't leave by itself, the line is a warning. */
+export function logRemoval(
+  logger: Logger,
+  { group, memberId }: Member,
+  reason: taskd.MemberOutReason | 'replaced',
+): void {
+  const why =
+    typeof reason === 'string' ? reason : taskd.MemberOutReason[reason].replace('MEMBER_OUT_REASON_', '').toLowerCase();
+  if (group !== schedulersGroup || why === 'left' || why === 'replaced') {
+    logger.info({ group, memberId, why }, 'a member was removed from its consumer group');
+    return;
+  }
+  const cause = `it has exited, was cut off, or did not run for ${schedulerSessionMs} ms`;
+  const remedy = 'if this repeats, check its CPU, memory and network';
+  logger.warn(
+    { memberId, why },
+    `a scheduler was removed from its group and loses its shards, because ${cause}: ${remedy}`,
+  );
 }
