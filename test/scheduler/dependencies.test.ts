@@ -160,3 +160,20 @@ t.test('a job that queues all fires gets each success of its one upstream job, a
     t.same(got, { all: range(8), together: range(8), far: range(8), latest: [0, 1, 7], recent: [0, 1, 5, 6, 7] });
   }),
 );
+
+t.test('a change of a job keeps the successes that wait for it, and revives no others', (t) =>
+  onStage(async ({ client, worker, elapse }) => {
+    const got: Record<string, unknown[]> = { joined: [], kept: [] };
+    await worker({ first: (i: number) => i });
+    for (const name of ['first', 'broken']) await client.jobs.put('a', name, { processor: 'first' });
+    const job = { processor: 'later', overlap: 'queue-all', queueMax: 1 } as const;
+    await client.jobs.put('a', 'joined', { ...job, after: ['first', 'broken'] });
+    await client.jobs.put('a', 'kept', { ...job, after: ['first'] });
+    for (const i of range(5)) await client.runs.result((await client.jobs.run('a', 'first', { arguments: i })).id);
+    await client.jobs.update('a', 'joined', { after: ['first'] });
+    await client.jobs.update('a', 'kept', { priority: 1 });
+    await worker({ later: (_, { job, after }) => void got[job]!.push(after!['first']!.value) });
+    await elapse(5_000);
+    t.same(got, { joined: [4], kept: range(5) });
+  }),
+);

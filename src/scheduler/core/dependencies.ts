@@ -60,6 +60,10 @@ export class Dependencies {
     const app = this.#directory.nameOf(job.appId);
     if (app === '') return 'unknown';
     const known = new Set(job.isInForce ? jobPolicyOf(job.put!).after.map(referenceName) : []);
+    // Successes before the latest one count only if the previous version fired for each of them, by the same age limit.
+    const keepsBacklog =
+      !firesForEach(jobPolicyOf(put)) ||
+      (firesForEach(job.policy) && job.policy.afterWithinMs === jobPolicyOf(put).afterWithinMs);
     const inputs: taskd.Input[] = [];
     for (const reference of references) {
       const upstream = this.#directory.find(reference.app || app, reference.job);
@@ -67,7 +71,8 @@ export class Dependencies {
       if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
       const used = usedBy(job, reference);
       const isFromPause = job.paused && (upstream?.job.success?.endedMs ?? 0) > job.pausedMs;
-      const latest = known.has(referenceName(reference)) && !isFromPause ? undefined : inputOf(reference, upstream);
+      const passed = keepsBacklog ? undefined : previousInputOf(reference, upstream);
+      const latest = known.has(referenceName(reference)) && !isFromPause ? passed : inputOf(reference, upstream);
       // `used` is the success that was consumed last. Keep it unless `latest` is newer. `latest` can be older if
       // another scheduler decided the job's last fire, and had read more of the upstream shard than we have.
       const input = latest !== undefined && latest.cause > (used?.cause ?? -1) ? latest : used;
@@ -172,7 +177,7 @@ export class Dependencies {
  * example after this job's scheduler was paused. With several upstream jobs, it would be unclear which successes belong
  * together.
  */
-export function firesForEach({ policy: { after, overlap } }: Job): boolean {
+export function firesForEach({ after, overlap }: taskd.JobPolicy): boolean {
   return after.length === 1 && (overlap === taskd.Overlap.OVERLAP_QUEUE_ALL || overlap === taskd.Overlap.OVERLAP_ALLOW);
 }
 
@@ -180,7 +185,8 @@ export function firesForEach({ policy: { after, overlap } }: Job): boolean {
 function nextInput(job: Job, of: taskd.JobReference, upstream: Upstream, logMs: number): taskd.Input {
   const latest = inputOf(of, upstream)!;
   const usedCause = usedBy(job, of)?.cause ?? 0;
-  if (!firesForEach(job) || upstream.job.success!.previousCause <= usedCause) return latest;
+  const { previousCause } = upstream.job.success!;
+  if (!firesForEach(job.policy) || (previousCause > 0 && previousCause <= usedCause)) return latest;
   const { afterWithinMs } = job.policy;
   const first = upstream.views.firstSuccess(upstream.job, usedCause, afterWithinMs > 0 ? logMs - afterWithinMs : 0);
   return first === undefined ? latest : new taskd.Input({ of, shard: upstream.shard, ...first });
@@ -206,4 +212,11 @@ function hasUnused(job: Job, reference: taskd.JobReference, { success }: Job): b
 function inputOf(of: taskd.JobReference, upstream: Upstream | undefined): taskd.Input | undefined {
   const success = upstream?.job.success;
   return success && new taskd.Input({ of, shard: upstream!.shard, run: success.run, cause: success.cause });
+}
+
+/** The upstream job's success before its latest one, if the shard still remembers it. */
+function previousInputOf(of: taskd.JobReference, upstream: Upstream | undefined): taskd.Input | undefined {
+  const cause = upstream?.job.success?.previousCause ?? 0;
+  const found = cause === 0 ? undefined : upstream!.views.firstSuccess(upstream!.job, cause - 1, 0);
+  return found?.cause === cause ? new taskd.Input({ of, shard: upstream!.shard, ...found }) : undefined;
 }

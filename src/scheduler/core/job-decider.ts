@@ -199,7 +199,7 @@ export class JobDecider {
       if (inputs === undefined) continue;
       this.#fired(job, fire, inputs);
       // Another success may be waiting. The job is checked again when this fire has been read back.
-      if (firesForEach(job)) woken.add(job);
+      if (firesForEach(job.policy)) woken.add(job);
     }
   }
 
