@@ -4,6 +4,7 @@ import { defaultWorkerId, localZone, parseUser, thisMachine } from '../crontab/m
 import { ExitCode } from '../exit-codes.js';
 import { parseKey } from '../job-settings.js';
 import { appName } from '../new-names.js';
+import { shellWord } from '../shell-word.js';
 import { parseChoice } from '../typed-text.js';
 import { parseKnownZone } from './import.js';
 import type { WithSession } from './session.js';
@@ -21,6 +22,14 @@ Examples:
   taskctl export crontab cron --system --worker web1 --zone Europe/Berlin > web1.crontab
 
 The exit code is 1 if some jobs are not exported. docs/crontab.md has the rules.`;
+
+const systemAdvice = 'install them as a new file in /etc/cron.d, with no dot in its name';
+const userAdvice =
+  '"crontab FILE" deletes the lines that are in cron now, so append them: { crontab -l; cat FILE; } | crontab -';
+
+function pauseCommand(app: string, names: readonly string[]): string {
+  return `for job in ${names.map(shellWord).join(' ')}; do taskctl jobs pause -- ${shellWord(app)} "$job"; done`;
+}
 
 /** Adds the command that prints the jobs of an app as a crontab. */
 export function addExport(program: Command, withSession: WithSession): void {
@@ -54,8 +63,9 @@ export function addExport(program: Command, withSession: WithSession): void {
           'line' in job ? job.differences.map((each) => ({ app, name, ...each })) : [],
         );
         const notExported = jobs.flatMap(({ name, ...job }) => ('line' in job ? [] : [{ app, name, ...job.refusal }]));
+        const activeJobs = jobs.flatMap((job) => ('line' in job && job.isActive ? [job.name] : []));
         const crontab = crontabText(app, jobs, options);
-        if (output.isJson) output.one({ crontab, differences, notExported, otherWorkers });
+        if (output.isJson) output.one({ crontab, activeJobs, differences, notExported, otherWorkers });
         else {
           output.frame(crontab);
           for (const [label, findings] of Object.entries({ DIFFERS: differences, 'NOT EXPORTED': notExported })) {
@@ -67,9 +77,11 @@ export function addExport(program: Command, withSession: WithSession): void {
             output.note(`the jobs of other workers are left out; --worker selects one of: ${otherWorkers.join(', ')}`);
           }
           output.note(`${jobs.length - notExported.length} of ${jobs.length} jobs exported for the worker ${worker}`);
-          output.note(
-            'cron runs any command, without an allow-list: review the lines before you install them. Afterwards, pause the jobs in taskd so that they do not run twice',
-          );
+          output.note('cron runs any command, without an allow-list: review the lines before you install them');
+          output.note(options.system ? systemAdvice : userAdvice);
+          if (activeJobs.length > 0) {
+            output.note(`then pause the jobs, so that they do not run twice: ${pauseCommand(app, activeJobs)}`);
+          }
         }
         return notExported.length > 0 || jobs.length === 0 ? ExitCode.FAILED : ExitCode.OK;
       });

@@ -21,9 +21,14 @@ export interface ExportOptions {
   readonly nowMs: number;
 }
 
-export type Exported =
-  | { readonly name: string; readonly line: string; readonly differences: readonly Finding[] }
-  | { readonly name: string; readonly refusal: Finding };
+interface Line {
+  readonly line: string;
+  /** False if the line must be commented out. */
+  readonly isActive: boolean;
+  readonly differences: readonly Finding[];
+}
+
+export type Exported = { readonly name: string } & (Line | { readonly refusal: Finding });
 
 /**
  * Job settings that a crontab line can't express. If `has(job)` is truthy, the job is still exported, and the reason
@@ -51,7 +56,7 @@ export function exportJob(job: Job, options: ExportOptions): Exported {
   }
 }
 
-function lineOf(job: Job, options: ExportOptions): { line: string; differences: Finding[] } {
+function lineOf(job: Job, options: ExportOptions): Line {
   refuseOtherKinds(job);
   const { fields, isFixedTime } = crontabTimes(job);
   const { zone, nowMs } = options;
@@ -74,7 +79,7 @@ function lineOf(job: Job, options: ExportOptions): { line: string; differences: 
     const reason = 'cron has no calendars, start dates or end dates, so the line is commented out';
     differences.push({ reason, remedy: 'let the command check the date, then remove the #' });
   }
-  return { line: job.paused || isLimited ? `# ${line}` : line, differences };
+  return { line, isActive: !job.paused && !isLimited, differences };
 }
 
 function refuseOtherKinds(job: Job): void {
@@ -105,6 +110,8 @@ function userColumn(named: string | undefined, { system, owner, defaultUser }: E
 export function crontabText(app: string, jobs: readonly Exported[], { system, owner, zone }: ExportOptions): string {
   const comment = (text: string): string => `# ${printable(text, ' ')}\n`;
   const heading = comment(`The jobs of the app ${app}, for ${system ? '/etc/cron.d' : owner}. Times are in ${zone}.`);
-  const lines = jobs.map((each) => ('line' in each ? `\n${comment(each.name)}${each.line}\n` : ''));
+  const lines = jobs.map((each) =>
+    'line' in each ? `\n${comment(each.name)}${each.isActive ? '' : '# '}${each.line}\n` : '',
+  );
   return `${heading}SHELL=/bin/sh\n${lines.join('')}`;
 }

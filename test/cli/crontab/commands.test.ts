@@ -204,3 +204,26 @@ t.test('the local zone is refused if Node.js and the C library disagree', async 
     t.equal(localZone(), zone);
   }
 });
+
+t.test('an export says how to keep the lines in cron, and pauses exactly the jobs of its active lines', (t) =>
+  onStage(async (stage) => {
+    const job = { processor: 'exec', arguments: { command: '/bin/true' }, cron: '@daily', zone: 'Europe/Berlin' };
+    const active = ["-it's * $a", 'web1/crontab/a', 'web1/user-john-doe/a'];
+    for (const name of active) await stage.client.jobs.put('cron', name, job);
+    const others = { paused: true, endMs: stage.now() + 1e9, worker: 'web2', processor: 'mail' };
+    for (const [name, value] of Object.entries(others)) {
+      await stage.client.jobs.put('cron', name, { ...job, [name]: value });
+    }
+    const run = (...more: string[]) => taskctl(stage, 'export', 'crontab', 'cron', ...here, ...more);
+    const { err } = await run();
+    t.match(err, /append .*crontab -l; cat FILE/);
+    t.match((await run('--system')).err, /new file in \/etc\/cron\.d/);
+    t.same(JSON.parse((await run('--json')).out).activeJobs, active);
+    const command = /do not run twice: (.*)/.exec(err)?.[1] ?? '';
+    const calls = String(execFileSync('sh', ['-c', `taskctl() { printf '%s\\t' "$@"; echo; }; ${command}`]));
+    for (const call of calls.split('\t\n').slice(0, -1)) await taskctl(stage, ...call.split('\t'));
+    const paused = (await stage.client.jobs.list('cron')).flatMap(({ name, paused }) => (paused ? [name] : []));
+    t.same(paused.sort(), [...active, 'paused'].sort());
+    t.notMatch((await run()).err, 'jobs pause');
+  }),
+);
