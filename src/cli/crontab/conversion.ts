@@ -57,7 +57,7 @@ interface Item {
  * Unlike cron, taskd queues runs while the worker is offline, and they all start together when the worker reconnects.
  * The small `queueMax` limits that burst.
  */
-const policy = { overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 } as const;
+export const importedPolicy = { overlap: 'allow', queueMax: 3, missed: 'skip', missedWithinMs: 300_000 } as const;
 const randomDelayMinutesMax = 1_440;
 
 export function convertCrontabs(crontabs: readonly Crontab[], options: CrontabOptions): CrontabConversion {
@@ -169,7 +169,7 @@ function setSchedule({ draft, entry, line }: Item, options: CrontabOptions): voi
       );
     }
   }
-  Object.assign(draft.job, { cron, zone }, policy);
+  Object.assign(draft.job, { cron, zone }, importedPolicy);
   const delay = Number.parseInt(line.variables.get('RANDOM_DELAY') ?? '', 10);
   if (delay > 0 && delay <= randomDelayMinutesMax) {
     draft.job.jitterMs = delay * 60_000;

@@ -5,6 +5,7 @@ import type { Finding } from '../import/draft.js';
 import { Refusal } from '../import/row.js';
 import { printable } from '../output.js';
 import { haveSameClocks } from './clock-changes.js';
+import { importedPolicy } from './conversion.js';
 import { commandText, readExecArguments } from './export-command.js';
 import { crontabTimes } from './export-schedule.js';
 import { differsAtClockChanges } from './schedule.js';
@@ -41,9 +42,16 @@ const losses: readonly (readonly [has: (job: Job) => unknown, reason: string, re
   [(job) => job.missed !== 'skip', "cron doesn't make up for missed fires", 'use anacron if that matters'],
   [(job) => job.jitterMs, 'the line has no jitter', 'let the command sleep first'],
   [(job) => job.concurrency ?? job.rate, 'cron has no limits', 'start the command with flock(1)'],
+  [hasOwnQueueMax, "cron doesn't limit the number of unfinished runs", 'start the command with flock -n'],
   [(job) => job.tags?.length, 'cron has no tags', 'install the line only on a machine with these tags'],
   [(job) => job.broadcast, 'cron has no broadcast', 'install the line on each machine'],
 ];
+
+/** The limit that the import sets doesn't count, because the original line had none. */
+function hasOwnQueueMax(job: Job): boolean {
+  const isImported = Object.entries(importedPolicy).every(([name, value]) => job[name as keyof Job] === value);
+  return job.queueMax !== undefined && !isImported;
+}
 
 export function exportJob(job: Job, options: ExportOptions): Exported {
   const { name } = job;

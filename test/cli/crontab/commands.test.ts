@@ -227,3 +227,16 @@ t.test('an export says how to keep the lines in cron, and pauses exactly the job
     t.notMatch((await run()).err, 'jobs pause');
   }),
 );
+
+t.test("an export reports a limit on unfinished runs, unless it is the import's default", (t) =>
+  onStage(async (stage) => {
+    const folder = join(t.testdir(), 'scripts');
+    await taskctl(stage, 'import', 'crontab', sample, ...here, '--scripts', folder);
+    const { name } = (await stage.client.jobs.list('cron'))[0]!;
+    await stage.client.jobs.update('cron', name, { queueMax: 1 });
+    const { out } = await taskctl(stage, 'export', 'crontab', 'cron', ...here, '--json');
+    const { differences } = JSON.parse(out);
+    t.match(differences, [{ name, reason: /unfinished runs/, remedy: /flock/ }]);
+    t.equal(differences.length, 1);
+  }),
+);
