@@ -39,16 +39,17 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
   };
   const drafts = new Map([...rows].map(([id, row]) => [id, convert(id, row)]));
   const parents = parentsOf(rows, drafts);
-  const followers: Draft[] = [];
+  const followers = new Map<string, Draft>();
   for (const [id, row] of rows) {
     const draft = drafts.get(id)!;
-    const isRunning = row.word('trigger_status') === '1';
+    // Version 2.0 doesn't say whether a job is stopped.
+    const isKnown = row.has('trigger_status');
+    const isStopped = isKnown && row.word('trigger_status') !== '1';
     const hasSchedule = row.word('schedule_type') !== 'NONE';
-    const itsParents = parents.get(id) ?? [];
+    const isChild = parents.get(id)!.length > 0;
     // In XXL-JOB, a parent job triggers its child job even if the child is stopped. So a child without an active
     // schedule is imported as a job that only runs after its parents.
-    if (itsParents.length > 0 && !(isRunning && hasSchedule)) {
-      setParents(draft, itsParents);
+    if (isChild && (isStopped || !hasSchedule)) {
       if (hasSchedule)
         draft.differs(
           'its own schedule was stopped, so that schedule is not imported',
@@ -57,20 +58,22 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
       continue;
     }
     draft.attempt(() => setSchedule(draft, row, options));
-    if (!row.has('trigger_status'))
-      draft.hold("the file doesn't say whether it was stopped", 'check that it should run');
-    if (!isRunning) draft.staysPaused = true;
-    if (itsParents.length === 0) continue;
+    if (!isKnown) draft.hold("the file doesn't say whether it was stopped", 'check that it should run');
+    if (isStopped) draft.staysPaused = true;
+    if (!isChild) continue;
     const follower = convert(id, row, ' (as child)');
-    setParents(follower, itsParents);
     draft.exclusiveWith = follower.exclusiveWith = draft;
     follower.differs(
-      'it has a schedule and is also a child, so it was split into two jobs; only the scheduled job triggers the children',
+      `it has a schedule and is also a child, so it was split into two jobs; only ${isKnown ? 'the scheduled' : 'this'} job triggers the children`,
       'remove the job that you do not need',
     );
-    followers.push(follower);
+    followers.set(id, follower);
   }
-  return { drafts: [...drafts.values(), ...followers], warnings: pageWarnings(rows.size, total) };
+  // If the scheduled half of a split job is held because it may have been stopped, the children follow the other half.
+  const starterOf = (id: string): Draft =>
+    (rows.get(id)!.has('trigger_status') ? undefined : followers.get(id)) ?? drafts.get(id)!;
+  for (const [id, ids] of parents) setParents(followers.get(id) ?? drafts.get(id)!, ids.map(starterOf));
+  return { drafts: [...drafts.values(), ...followers.values()], warnings: pageWarnings(rows.size, total) };
 }
 
 function readJobs(
@@ -144,15 +147,15 @@ function setSchedule(draft: Draft, row: Row, options: ImportOptions): void {
   } else throw new Refusal(`the schedule type ${quoted(type)} is unknown`, 'create the job yourself');
 }
 
-/** Returns the parents of each job, by the job's id. */
-function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, Draft>): Map<string, Draft[]> {
-  const parents = new Map<string, Draft[]>([...rows.keys()].map((id) => [id, []]));
+/** Returns the ids of the parents of each job, by the job's id. */
+function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, Draft>): Map<string, string[]> {
+  const parents = new Map<string, string[]>([...rows.keys()].map((id) => [id, []]));
   for (const [id, row] of rows) {
     const parent = drafts.get(id)!;
     for (const child of new Set(row.word('child_jobid').match(/\d+/g))) {
       // XXL-JOB ignores a job that is its own child.
       if (child === id) continue;
-      if (parents.has(child)) parents.get(child)!.push(parent);
+      if (parents.has(child)) parents.get(child)!.push(id);
       else parent.differs(`its child, job ${child}, is not in the file`, 'create that job with --after');
     }
   }
@@ -161,7 +164,7 @@ function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, D
 
 function setParents(draft: Draft, parents: readonly Draft[]): void {
   for (const parent of parents) draft.after.push(parent);
-  if (parents.length === 1) return;
+  if (parents.length <= 1) return;
   draft.differs(
     `in XXL-JOB each of its ${parents.length} parents starts it; in taskd it waits until all have succeeded`,
     'to run it after each parent, create one copy of this job per parent',

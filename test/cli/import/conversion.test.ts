@@ -159,3 +159,14 @@ t.test('the XML of Quartz', async (t) => {
     'a/launch': { processor: 'com.acme.Launch', ...once, priority: 5, everyMs: 86_400_000, start: launch, end: launch },
   });
 });
+
+t.test('a child in XXL-JOB 2.0 keeps its schedule in a paused job, and a chain of children still runs', async (t) => {
+  const base = { glueType: 'BEAN', executorHandler: 'p', jobCron: '0 0 2 * * ?' };
+  const list = ['a', 'b', 'c'].map((jobDesc, at) => ({ ...base, id: at, jobDesc, childJobId: at < 2 ? at + 1 : '' }));
+  const { jobs, report } = convert('xxl-job', JSON.stringify(list), { app: 'x' });
+  t.has(jobs['x/b'], { cron: base.jobCron, paused: true });
+  t.match(jobs['x/b (as child)'], { after: ['a'], paused: undefined });
+  t.match(jobs['x/c (as child)'], { after: ['b (as child)'], paused: undefined });
+  t.match(report, /^b: .*whether it was stopped/m);
+  t.notMatch(report, 'its own schedule was stopped');
+});
