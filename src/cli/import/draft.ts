@@ -8,6 +8,7 @@ import { isTaskdError } from '../../base/errors.js';
 import { newNameProblem } from '../../base/name-rules.js';
 import { attemptsMax, type JobDefinition, timeoutMsMax } from '../../client/job-definition.js';
 import { planCron } from '../../timer/cron-plan.js';
+import { isoInstant } from '../shown-instants.js';
 import type { ExportOptions } from './export-file.js';
 import { Refusal } from './row.js';
 
@@ -54,6 +55,8 @@ export class Draft {
   exclusiveWith: Draft | undefined;
   /** True if the job is imported as paused even with --active. */
   staysPaused = false;
+  /** A past fire time that the other scheduler would still make up for. Set it before the schedule. */
+  owedFireMs: number | undefined;
   readonly differences: Finding[] = [];
   /** The reason why the job is not imported, and the remedy. Undefined if the job can be imported. */
   refusal: Finding | undefined;
@@ -113,7 +116,14 @@ export class Draft {
 
   dropEndedSchedule(): void {
     for (const name of ['cron', 'zone', 'dialect', 'everyMs', 'afterEndMs'] as const) delete this.job[name];
-    this.differs('its schedule has ended, so it runs only on request', 'remove the job if you no longer need it');
+    if (this.owedFireMs === undefined) {
+      this.differs('its schedule has ended, so it runs only on request', 'remove the job if you no longer need it');
+      return;
+    }
+    this.differs(
+      `its fire at ${isoInstant(this.owedFireMs)} was still due in the dump; no fire time is left, so it runs only on request`,
+      'unless the old scheduler has run it since, run it with "taskctl jobs run"',
+    );
   }
 
   setAttempts(attempts: number): void {

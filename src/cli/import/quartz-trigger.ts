@@ -31,6 +31,8 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   }
   const missed = missedOf(row.word('misfire_instr'), type === 'SIMPLE', schedule);
   if (missed !== 'once') draft.job.missed = missed;
+  const nextMs = instantOf(row, 'next_fire_time', options);
+  if (missed !== 'skip' && nextMs > 0 && nextMs <= options.nowMs) draft.owedFireMs = nextMs;
   let period = { startMs: instantOf(row, 'start_time', options), endMs: instantOf(row, 'end_time', options) };
   if (row.has('start_time_seconds_in_future')) {
     draft.differs('its start time is dropped, because it was relative to application startup', 'set one with --start');

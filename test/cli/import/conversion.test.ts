@@ -170,3 +170,20 @@ t.test('a child in XXL-JOB 2.0 keeps its schedule in a paused job, and a chain o
   t.match(report, /^b: .*whether it was stopped/m);
   t.notMatch(report, 'its own schedule was stopped');
 });
+
+t.test('a last fire that Quartz still owes is reported', async (t) => {
+  const dueMs = Date.UTC(2030, 0) - 5_000;
+  const reportOf = (state: string, misfire: number, type = 'SIMPLE'): string => {
+    const dump = `INSERT INTO qrtz_job_details (job_name, job_class_name, is_nonconcurrent) VALUES ('j', 'p', '0');
+      INSERT INTO qrtz_triggers (trigger_name, job_name, trigger_type, trigger_state, misfire_instr, start_time,
+        next_fire_time) VALUES ('t', 'j', '${type}', '${state}', ${misfire}, ${dueMs}, ${dueMs});
+      INSERT INTO qrtz_${type}_triggers (trigger_name, repeat_count, cron_expression, time_zone_id)
+        VALUES ('t', 0, '55 59 23 31 12 ? 2029', 'UTC');`;
+    return convert('quartz', dump, { app: 'a' }).report;
+  };
+  for (const report of [reportOf('WAITING', 0), reportOf('WAITING', 1), reportOf('WAITING', 1, 'CRON')]) {
+    t.match(report, /^j: its fire at 2029-12-31T23:59:55\S* was still due/);
+    t.notMatch(report, 'has ended');
+  }
+  for (const report of [reportOf('COMPLETE', 0), reportOf('WAITING', 4)]) t.match(report, /^j: its schedule has ended/);
+});
