@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Job } from '../../client/job.js';
@@ -29,7 +30,7 @@ interface ImportFlags extends CrontabFlags {
 const examples = `
 Examples:
   taskctl import xxl-job xxl_job.sql --zone Asia/Shanghai --dry-run > jobs.json
-  taskctl import powerjob job.json --app orders --zone Asia/Shanghai
+  taskctl import powerjob job1.json job2.json --app orders --zone Asia/Shanghai
   taskctl import quartz quartz.sql --replace --active
   crontab -l | taskctl import crontab -
   taskctl import crontab --system /etc/crontab /etc/cron.d/* --dry-run
@@ -46,7 +47,7 @@ export function addImport(program: Command, withSession: WithSession, withOfflin
       'crontab, xxl-job, powerjob or quartz',
       parseChoice(['crontab', 'xxl-job', 'powerjob', 'quartz']),
     )
-    .argument('<file...>', 'crontabs, or one SQL dump, JSON or XML file; - for standard input', addPath)
+    .argument('<file...>', 'crontabs, JSON files, or one SQL dump or XML file; - for standard input', addPath)
     .option('--app <name>', 'put all jobs into this app (default: the apps in the file, or cron)', asFlag(parseApp))
     .option('--zone <zone>', 'the time zone of the old server, such as Asia/Shanghai', parseKnownZone)
     .option('--active', 'start the jobs that were enabled in the old scheduler (default: all jobs are paused)')
@@ -126,10 +127,18 @@ function readSource(system: System | 'crontab', paths: readonly string[], flags:
   }
   const misplaced = (['system', 'user', 'scripts', 'worker'] as const).find((name) => flags[name] !== undefined);
   if (misplaced !== undefined) throw new InvalidArgumentError(`--${misplaced} is only for crontabs: omit it`);
-  if (paths.length > 1) throw new InvalidArgumentError(`${paths.length} files are given: import one at a time`);
-  const path = paths[0]!;
-  const file = path === '-' ? 'standard input' : path;
-  return { plan: planImport(system, readFileBytes(path, dumpBytesMax), { ...flags, file, nowMs }), place: `${file}, ` };
+  if (system === 'quartz' && paths.length > 1) {
+    throw new InvalidArgumentError(`${paths.length} files are given: import one at a time`);
+  }
+  if (new Set(paths.map((path) => resolve(path))).size < paths.length) {
+    throw new InvalidArgumentError('a file is given twice: give it once');
+  }
+  const files = paths.map((path) => ({
+    name: path === '-' ? 'standard input' : path,
+    bytes: readFileBytes(path, dumpBytesMax),
+  }));
+  const file = files.map(({ name }) => name).join(' + ');
+  return { plan: planImport(system, files, { ...flags, file, nowMs }), place: `${file}, ` };
 }
 
 function noteZoneAndWorker(output: Output, crontabs: CrontabImport | undefined): void {

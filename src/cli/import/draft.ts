@@ -174,7 +174,8 @@ export function appOf({ app, file }: ImportOptions, named: string | undefined): 
   throw new InvalidArgumentError(`${file} doesn't name the app of each job: name one with --app`);
 }
 
-/** Returns a warning if a JSON file has only `count` of `total` jobs, because it is one page of a paginated list. */
+/** Returns a warning if the JSON files have only `count` of `total` jobs, because pages of the list are missing. */
 export function pageWarnings(count: number, total: number): string[] {
-  return total > count ? [`the file has only ${count} of ${total} jobs: export the other pages too`] : [];
+  const remedy = 'export the other pages too, and import all pages in one call';
+  return total > count ? [`the export has only ${count} of ${total} jobs: ${remedy}`] : [];
 }

@@ -17,10 +17,15 @@ export const documentBytesMax: number = 16 * 1024 * 1024;
 const archiveStarts = ['\x1f\x8b', 'PK\x03', 'PGDMP'];
 
 export interface ExportOptions {
-  /** The name of the imported file, for use in messages. */
+  /** The name of the imported file, for use in messages. Several files are named as `a.json + b.json`. */
   readonly file: string;
   /** Default: the dialect is detected. */
   readonly sqlDialect?: SqlDialect | undefined;
+}
+
+export interface InputFile {
+  readonly name: string;
+  readonly bytes: Buffer;
 }
 
 export type ExportFile =
@@ -30,8 +35,23 @@ export type ExportFile =
 
 /**
  * Detects the format of an export, and parses it. From an SQL dump, reads only the tables whose names match `wanted`.
+ * Several files must all be JSON, and their rows are joined.
  */
-export function readExport(bytes: Buffer, { file, sqlDialect }: ExportOptions, wanted: RegExp): ExportFile {
+export function readExport(files: readonly InputFile[], options: ExportOptions, wanted: RegExp): ExportFile {
+  let rows: readonly Row[] = [];
+  let total = 0;
+  for (const each of files) {
+    const source = readOneFile(each, options.sqlDialect, wanted);
+    if (files.length === 1) return source;
+    if (source.format !== 'JSON') throw new InvalidArgumentError(`${each.name} is not JSON: import it alone`);
+    rows = rows.concat(source.rows);
+    total = Math.max(total, source.total);
+    if (rows.length > rowsMax) throw new InvalidArgumentError(`the files have too many jobs: the limit is ${rowsMax}`);
+  }
+  return { format: 'JSON', rows, total };
+}
+
+function readOneFile({ name: file, bytes }: InputFile, sqlDialect: SqlDialect | undefined, wanted: RegExp): ExportFile {
   if (archiveStarts.some((start) => bytes.toString('latin1', 0, start.length) === start)) {
     throw new InvalidArgumentError(`${file} is an archive: unpack it, or convert it with pg_restore --file`);
   }
@@ -74,10 +94,10 @@ function readJson(text: string, file: string): ExportFile {
 export function byId(rows: readonly Row[] | undefined, file: string): Map<string, Row> {
   const found = new Map<string, Row>();
   for (const [at, row] of (rows ?? []).entries()) {
-    // Fall back to the row number, because PowerJob omits the id from an exported job.
-    const id = row.word('id') || String(at + 1);
+    // Fall back to the row number, because PowerJob omits the id from an exported job. The # sets it apart from ids.
+    const id = row.word('id') || `#${at + 1}`;
     if (found.has(id)) {
-      throw new InvalidArgumentError(`${file} has two rows with the id ${id}: export one database at a time`);
+      throw new InvalidArgumentError(`${file} has two rows with the id ${id}: export each job once, from one database`);
     }
     found.set(id, row);
   }

@@ -4,6 +4,7 @@
 import { checkNewProcessor, jobPut } from '../../client/job-definition.js';
 import { isoInstant } from '../shown-instants.js';
 import type { Conversion, Draft, ImportOptions } from './draft.js';
+import type { InputFile } from './export-file.js';
 import { convertPowerJob } from './powerjob.js';
 import { convertQuartz } from './quartz.js';
 import { convertXxlJob } from './xxl-job.js';
@@ -13,12 +14,12 @@ export type System = 'xxl-job' | 'powerjob' | 'quartz';
 const converters = { 'xxl-job': convertXxlJob, powerjob: convertPowerJob, quartz: convertQuartz };
 
 /**
- * Converts the exported file to drafts, the jobs that are being imported (see draft.ts). A job comes after the jobs
- * that it depends on. A draft without a `refusal` has a valid job definition. Throws InvalidArgumentError if the file
+ * Converts the exported files to drafts, the jobs that are being imported (see draft.ts). A job comes after the jobs
+ * that it depends on. A draft without a `refusal` has a valid job definition. Throws InvalidArgumentError if a file
  * as a whole can't be read.
  */
-export function planImport(system: System, bytes: Buffer, options: ImportOptions): Conversion {
-  return planConversion(converters[system](bytes, options), options.active);
+export function planImport(system: System, files: readonly InputFile[], options: ImportOptions): Conversion {
+  return planConversion(converters[system](files, options), options.active);
 }
 
 /** Orders and checks the drafts. Unless `active` is true, all jobs are paused. */

@@ -1,7 +1,7 @@
 /** Converts the jobs of PowerJob 3 and later. */
 import { InvalidArgumentError } from 'commander';
 import { appOf, type Conversion, Draft, type ImportOptions, pageWarnings } from './draft.js';
-import { byId, readExport } from './export-file.js';
+import { byId, type InputFile, readExport } from './export-file.js';
 import { isDeleted, isEnabled, setSchedule, setWork, timeTypeOf } from './powerjob-settings.js';
 import { convertWorkflow } from './powerjob-workflow.js';
 import type { Row } from './row.js';
@@ -11,9 +11,9 @@ const wanted = /(?:(?<!xxl_)job|app|workflow|workflow_node)_info$/;
 const howToExport =
   'dump the tables job_info, app_info, workflow_info and workflow_node_info, or export a job in the console';
 
-export function convertPowerJob(bytes: Buffer, options: ImportOptions): Conversion {
+export function convertPowerJob(files: readonly InputFile[], options: ImportOptions): Conversion {
   const { file } = options;
-  const source = readExport(bytes, options, wanted);
+  const source = readExport(files, options, wanted);
   const prefix = source.format === 'SQL' ? prefixOf(source.tables, 'job_info', file, howToExport) : '';
   const table = (name: string): Map<string, Row> =>
     byId(source.format === 'SQL' ? source.tables.get(prefix + name) : [], file);
@@ -28,6 +28,14 @@ export function convertPowerJob(bytes: Buffer, options: ImportOptions): Conversi
   const steps = [...table('workflow_info')]
     .filter(([, row]) => !isDeleted(row))
     .flatMap(([id, row]) => convertWorkflow({ id, row, app: appFor(row), jobs, nodes, usedJobs }, options));
+  // A script's processor is named after the job's id. Without an id, use the job's name, not its row number.
+  const labels = new Set(all.keys());
+  const labelOf = (name: string): string => {
+    let label = name;
+    for (let count = 2; labels.has(label); count++) label = `${name}-${count}`;
+    labels.add(label);
+    return label;
+  };
   const drafts = [...jobs].flatMap(([id, row]) => {
     const isStep = timeTypeOf(row) === 'WORKFLOW';
     if (isStep && usedJobs.has(id)) return [];
@@ -35,7 +43,7 @@ export function convertPowerJob(bytes: Buffer, options: ImportOptions): Conversi
     draft.staysPaused = !isEnabled(row);
     if (isStep) draft.differs('no imported workflow uses it, so it runs only on request', 'connect it with --after');
     return draft.attempt(() => {
-      setWork(draft, id, row);
+      setWork(draft, row.word('id') || labelOf(draft.name), row);
       setSchedule(draft, row, options);
     });
   });

@@ -1,6 +1,6 @@
 /** Reads the jobs and triggers of Quartz from its tables, or from a file of its XML plugin. */
 import { InvalidArgumentError } from 'commander';
-import { type ExportOptions, readExport } from './export-file.js';
+import { type ExportOptions, type InputFile, readExport } from './export-file.js';
 import { type JobData, readJobData } from './quartz-data.js';
 import { Row } from './row.js';
 import type { Tables } from './sql-dialect.js';
@@ -26,9 +26,9 @@ export interface Store {
 
 const howToExport = 'dump the tables whose names start with QRTZ_, or give a file with <job-scheduling-data>';
 
-export function readStore(bytes: Buffer, options: ExportOptions): Store {
+export function readStore(files: readonly InputFile[], options: ExportOptions): Store {
   const { file } = options;
-  const source = readExport(bytes, options, /(?:job_details|triggers)$/);
+  const source = readExport(files, options, /(?:job_details|triggers)$/);
   if (source.format === 'SQL') return storeOfTables(source.tables, file);
   if (source.format === 'XML' && source.root.name === 'job-scheduling-data') return storeOfXml(source.root);
   throw new InvalidArgumentError(`${file} is not an export of Quartz: ${howToExport}`);

@@ -2,14 +2,15 @@
 import { InvalidArgumentError } from 'commander';
 import { priorityMax } from '../../client/job-definition.js';
 import { appOf, type Conversion, Draft, type ImportOptions } from './draft.js';
+import type { InputFile } from './export-file.js';
 import { keyOf, readStore, type Stored, type Trigger } from './quartz-store.js';
 import { setSchedule } from './quartz-trigger.js';
 import { quoted, type Row } from './row.js';
 
 const defaultPriority = 5;
 
-export function convertQuartz(bytes: Buffer, options: ImportOptions): Conversion {
-  const store = readStore(bytes, options);
+export function convertQuartz(files: readonly InputFile[], options: ImportOptions): Conversion {
+  const store = readStore(files, options);
   const triggersOf = new Map<string, Trigger[]>(store.jobs.map(({ row }) => [keyOf(row, 'job'), []]));
   if (triggersOf.size < store.jobs.length) {
     throw new InvalidArgumentError(`${options.file} has two jobs with the same name and group: remove one`);

@@ -2,7 +2,7 @@
 import { InvalidArgumentError } from 'commander';
 import type { JobPolicy, Strategy } from '../../client/policy.js';
 import { appOf, type Conversion, Draft, type ImportOptions, pageWarnings, serverZone } from './draft.js';
-import { byId, readExport } from './export-file.js';
+import { byId, type InputFile, readExport } from './export-file.js';
 import { quoted, Refusal, type Row } from './row.js';
 import { prefixOf } from './sql-dump.js';
 
@@ -23,8 +23,8 @@ const strategies = new Map<string, Strategy>([
   ['CONSISTENT_HASH', 'consistent-hash'],
 ]);
 
-export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion {
-  const { rows, groups, total } = readJobs(bytes, options);
+export function convertXxlJob(files: readonly InputFile[], options: ImportOptions): Conversion {
+  const { rows, groups, total } = readJobs(files, options);
   const convert = (id: string, row: Row, suffix = ''): Draft => {
     const app = appOf(options, groups.get(row.word('job_group'))?.word('app_name'));
     // Later releases of XXL-JOB call the field `name` instead of `job_desc`.
@@ -77,11 +77,11 @@ export function convertXxlJob(bytes: Buffer, options: ImportOptions): Conversion
 }
 
 function readJobs(
-  bytes: Buffer,
+  files: readonly InputFile[],
   options: ImportOptions,
 ): { rows: Map<string, Row>; groups: Map<string, Row>; total: number } {
   const { file } = options;
-  const source = readExport(bytes, options, wanted);
+  const source = readExport(files, options, wanted);
   if (source.format === 'SQL') {
     const prefix = prefixOf(source.tables, 'info', file, howToExport);
     const table = (name: string): Map<string, Row> => byId(source.tables.get(prefix + name), file);

@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import t from 'tap';
 import { silentLogger } from '../../../src/base/logger.js';
 import { control } from '../../../src/cli/control.js';
@@ -46,7 +46,12 @@ t.test('--dry-run needs no server, prints a job file, and lists what is not impo
 t.test('the job file of --dry-run has the same jobs as the import', async (t) => {
   for (const [system, name] of samples) {
     const { out } = await taskctl(undefined, system, samplePath(name), '--zone', 'UTC', '--app', 'a', '--dry-run');
-    const { drafts } = planImport(system, sample(name), { file: name, zone: 'UTC', app: 'a', nowMs: 0 });
+    const { drafts } = planImport(system, [{ name, bytes: sample(name) }], {
+      file: name,
+      zone: 'UTC',
+      app: 'a',
+      nowMs: 0,
+    });
     const planned = drafts.filter(({ refusal }) => refusal === undefined);
     const [read, expected] = [parseJobFile(out, name), planned].map((all) =>
       all.map((each) => jobPut(0, each.name, each.job)),
@@ -103,4 +108,34 @@ t.test('a trigger of Quartz with a repeat count fires as often as it would there
       { fires: 3, nextFireMs: undefined },
     ]);
   });
+});
+
+t.test('several JSON files are imported as one list', async (t) => {
+  const job = { jobDesc: 'a', glueType: 'BEAN', executorHandler: 'p', scheduleType: 'NONE', triggerStatus: 1 };
+  const page = (id: number): string => JSON.stringify({ recordsFiltered: 2, data: [{ ...job, id, childJobId: '2' }] });
+  const script = (jobName: string, id: number | null = null): string =>
+    JSON.stringify({ id, jobName, processorType: 'SHELL', processorInfo: jobName, timeExpressionType: 'API' });
+  const folder = t.testdir({
+    1: page(1),
+    2: page(2),
+    copy: page(2),
+    a: script('a'),
+    b: script('b'),
+    c: script('c', 1),
+  });
+  const load = (system: string, ...names: string[]) =>
+    taskctl(undefined, system, ...names.map((name) => resolve(folder, name)), '--app', 'x', '--dry-run');
+  t.match((await load('xxl-job', '1')).err, /only 1 of 2 jobs.*in one call/);
+  const { out, err } = await load('xxl-job', '1', '2');
+  t.match(JSON.parse(out || '[]'), [{ name: 'a' }, { name: 'a-2', after: ['a'] }]);
+  t.notMatch(err, 'WARNING');
+  t.match(await load('xxl-job', '2', 'copy'), { code: 2, err: /two rows with the id 2/ });
+  t.match(await load('xxl-job', '1', samplePath('xxl-job.sql')), { code: 2, err: /xxl-job\.sql is not JSON/ });
+  t.match(await load('powerjob', 'a', 'a'), { code: 2, err: /given twice/ });
+
+  const processors = async (...names: string[]): Promise<string[]> =>
+    JSON.parse((await load('powerjob', ...names)).out || '[]').map((each: { processor: string }) => each.processor);
+  const separate = [...(await processors('a')), ...(await processors('b')), 'script-1'];
+  t.equal(new Set(separate).size, 3, 'each script has its own processor');
+  t.same(await processors('a', 'b', 'c'), separate);
 });

@@ -26,7 +26,10 @@ export interface Converted {
 
 export function convert(system: System, data: Buffer | string, options: Partial<ImportOptions> = {}): Converted {
   const defaults = { file: 'f', zone: 'Asia/Shanghai', active: true, nowMs: Date.UTC(2030, 0) };
-  const { drafts, warnings } = planImport(system, Buffer.from(data), { ...defaults, ...options });
+  const { drafts, warnings } = planImport(system, [{ name: 'f', bytes: Buffer.from(data) }], {
+    ...defaults,
+    ...options,
+  });
   const entries = drafts.filter(({ refusal }) => refusal === undefined).map(fileEntryOf);
   const lines = drafts.flatMap(({ name, refusal, differences }) =>
     refusal ? [`${name} REFUSED: ${refusal.reason}`] : differences.map(({ reason }) => `${name}: ${reason}`),
