@@ -121,7 +121,8 @@ export class Draft {
       return;
     }
     this.differs(
-      `its fire at ${isoInstant(this.owedFireMs)} was still due in the dump; no fire time is left, so it runs only on request`,
+      `its fire at ${isoInstant(this.owedFireMs)} was still due in the dump; ` +
+        'no fire time is left, so it runs only on request',
       'unless the old scheduler has run it since, run it with "taskctl jobs run"',
     );
   }

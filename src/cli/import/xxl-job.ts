@@ -64,7 +64,8 @@ export function convertXxlJob(files: readonly InputFile[], options: ImportOption
     const follower = convert(id, row, ' (as child)');
     draft.exclusiveWith = follower.exclusiveWith = draft;
     follower.differs(
-      `it has a schedule and is also a child, so it was split into two jobs; only ${isKnown ? 'the scheduled' : 'this'} job triggers the children`,
+      'it has a schedule and is also a child, so it was split into two jobs; ' +
+        `only ${isKnown ? 'the scheduled' : 'this'} job triggers the children`,
       'remove the job that you do not need',
     );
     followers.set(id, follower);
