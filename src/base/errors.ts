@@ -103,6 +103,11 @@ export class TaskdError extends Error {
   }
 }
 
+/** Returns an INVALID error. @internal */
+export function invalid(message: string): TaskdError {
+  return new TaskdError(ErrorCode.INVALID, message);
+}
+
 /** True for a `TaskdError`. If `codes` are given, its code must be one of them. */
 export function isTaskdError(error: unknown, ...codes: ErrorCode[]): error is TaskdError {
   return error instanceof TaskdError && (codes.length === 0 || codes.includes(error.code));

@@ -2,7 +2,7 @@
  * The rules for the fields of a service instance in the registry. Clients check an instance before they register it,
  * because some invalid values can't be encoded in Protobuf. Name servers check each request again.
  */
-import { ErrorCode, TaskdError } from './errors.js';
+import { invalid } from './errors.js';
 import { nameLengthMax } from './limits.js';
 
 /** The fields of an instance that a client registers. */
@@ -84,8 +84,4 @@ export function weightFields(weight: number): { weight: number; exactWeight: num
 
 export function weightFrom({ weight, exactWeight }: WeightFields): number {
   return exactWeight ?? (weight || defaultWeight);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

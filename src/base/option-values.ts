@@ -2,7 +2,7 @@
  * Checks option values at run time, because callers in plain JavaScript have no type checks. Without these checks, the
  * string "false" would count as true, and a Unix timestamp in seconds would be read as a date in January 1970.
  */
-import { ErrorCode, TaskdError } from './errors.js';
+import { invalid } from './errors.js';
 import { shown } from './options.js';
 
 /**
@@ -79,8 +79,4 @@ export function dueInstantMs(value: unknown, what: string): number {
     throw invalid(`${what} is ${value}, which is a time in January 1970: for a delay, use delayMs`);
   }
   return instantMs(value, what);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -3,7 +3,7 @@
  * interface has an `OptionNames` table of its valid keys.
  */
 import { types } from 'node:util';
-import { ErrorCode, TaskdError } from './errors.js';
+import { invalid } from './errors.js';
 import { withoutTokens } from './secrets.js';
 
 /** A table of all options of `O`. The compiler rejects an incomplete table. */
@@ -107,10 +107,6 @@ function editDistance(a: string, b: string): number {
     row = next;
   }
   return row[b.length]!;
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }
 
 /**

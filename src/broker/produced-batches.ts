@@ -3,7 +3,7 @@
  * The functions in this file are pure. Whatever the input, they throw only `TaskdError`s, which say what is wrong.
  */
 import { readU16, readU32 } from '../base/bytes.js';
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { moverProducerIdMin, producedExpandedBytesMax, recordBatchBytesMax } from '../base/limits.js';
 import { batchBody, Compression, compressionOf, RecordExpandedError } from '../batch/body.js';
 import {
@@ -175,8 +175,4 @@ function malformed(payload: Uint8Array, at: number, problem: BatchProblem): Task
 function expandsTooFar(): TaskdError {
   const message = `the compressed batches of this request have more than ${producedExpandedBytesMax} bytes when decompressed, which is the limit: put fewer records into a batch, and fewer batches into a request`;
   return new TaskdError(ErrorCode.TOO_LARGE, message);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 
 const allowed = /^[A-Za-z0-9._-]+$/;
@@ -30,8 +30,4 @@ export function checkTopicName(name: string): void {
   if (!allowed.test(name))
     throw invalid(`topic ${JSON.stringify(name)}: a name may contain only letters, digits, ".", "_" and "-"`);
   if (name === '.' || name === '..') throw invalid(`"${name}" is not a valid topic name`);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -6,7 +6,7 @@ import {
   delayTopicName,
   parseDelayedId,
 } from '../base/delay-level.js';
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { dueInstantMs } from '../base/option-values.js';
 import { shown } from '../base/options.js';
 import { BatchClass } from '../batch/header.js';
@@ -108,8 +108,4 @@ export async function cancelDelivery(topics: TopicDirectory, id: string): Promis
   const parts: DelayedId = parseDelayedId(id);
   const { cancelled } = await topics.ask(cancelDelayed, parts);
   return cancelled;
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

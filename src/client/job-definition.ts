@@ -4,7 +4,7 @@
  */
 
 import { formatDigest, parseDigest } from '../base/digest.js';
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import { newNameProblem } from '../base/name-rules.js';
 import { checkBoolean, checkInteger, type DateLike, dueInstantMs } from '../base/option-values.js';
@@ -164,10 +164,6 @@ export const jobRemedies: Readonly<Record<string, string>> = {
   timezone: 'did you mean zone?',
   tz: 'did you mean zone?',
 };
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
-}
 
 /** Throws INVALID if `name` is not a valid name. `what` starts the error message, for example "the job". */
 export function checkName(name: unknown, what: string): asserts name is string {

@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { isBytes, nearestName, shown } from '../base/options.js';
 import { type NewRecord, type RecordHeader, recordProblem } from '../batch/record.js';
 import type { Delay } from './delayed.js';
@@ -102,8 +102,4 @@ function bytesOf(given: unknown, what: string): Uint8Array {
   if (isBytes(given)) return given;
   const kind = given === null ? 'null' : typeof given;
   throw invalid(`${what} is of type ${kind}: give a string or bytes, or json(value) for anything else`);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

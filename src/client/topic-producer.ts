@@ -1,5 +1,5 @@
 import { delayLevelFor, delayTopicName, lastDelayLevel } from '../base/delay-level.js';
-import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { checkNotMisplaced } from '../base/options.js';
 import { BatchClass } from '../batch/header.js';
 import { type NewRecord, recordLength } from '../batch/record.js';
@@ -393,8 +393,4 @@ function isDelayed({ deliverAtMs, delayMs, delayLevel }: OutgoingRecord): boolea
 function tooMuch(): TaskdError {
   const message = `more than ${pendingBytesMax} bytes of records are waiting for topic lookups; await some sends, or room(), first`;
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 100 });
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { checkInstance, defaultWeight, type InstanceFields } from '../base/instance-rules.js';
 import { shown } from '../base/options.js';
 import { defaultNamespace, type NewInstance } from './instance.js';
@@ -139,8 +139,4 @@ function textsOf(value: Readonly<Record<string, unknown>>): Record<string, strin
   return Object.fromEntries(
     Object.entries(value).map(([key, each]) => [textOf(key, 'a key in metadata'), textOf(each, `metadata.${key}`)]),
   );
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

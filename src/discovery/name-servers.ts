@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { shown } from '../base/options.js';
 import { type Address, formatAddress, parseAddress } from '../runtime/net.js';
 import { environmentVariable } from '../runtime/node/environment.js';
@@ -72,8 +72,4 @@ function checkAddress(server: unknown): Address {
   const given =
     host === undefined && port === undefined ? shown(server) : `{ host: ${shown(host)}, port: ${shown(port)} }`;
   throw invalid(`servers: ${given} is not a valid address: expected host:port, such as ${defaultServer}`);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

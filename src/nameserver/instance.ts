@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { invalid } from '../base/errors.js';
 import { checkInstance, type InstanceFields, weightFields, weightFrom } from '../base/instance-rules.js';
 import { taskd } from '../wire/generated/messages.js';
 
@@ -83,8 +83,4 @@ export function instanceMessage(claim: InstanceClaim, health: Health): taskd.Ins
     version: claim.version,
     health: health === 'up' ? taskd.Health.HEALTH_UP : taskd.Health.HEALTH_SUSPECT,
   };
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -1,9 +1,8 @@
 /** Explains why a command's record created no run. Replay doesn't store the cause, so it is read from the state. */
 
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { formatRunId, parseRunId } from '../client/run-id.js';
 import { taskd } from '../wire/generated/messages.js';
-import { invalid } from './command-fields.js';
 import type { ShardDriver } from './shard-driver.js';
 
 const { RunState } = taskd;

@@ -4,7 +4,7 @@
  */
 
 import { formatDigest, parseDigest } from '../base/digest.js';
-import { ErrorCode, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { runArgumentsBytesMax } from '../base/limits.js';
 import { shown } from '../base/options.js';
 import { checkName, checkNewProcessor } from '../client/job-definition.js';
@@ -18,10 +18,6 @@ import { keysProblem, submitProblem } from './core/submit-rules.js';
 
 const { CronDialect } = taskd;
 const idempotencyMsDefault = 86_400_000;
-
-export function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
-}
 
 /** Returns the submit with its defaults. Throws INVALID or TOO_LARGE. */
 export function checkedSubmit(given: taskd.RunSubmit.$Properties): taskd.RunSubmit.$Properties {

@@ -4,7 +4,7 @@
  * check the client's permissions, then store the records as if the client had written them.
  */
 
-import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../base/errors.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord } from '../batch/record.js';
 import { formatRunId, parseRunId } from '../client/run-id.js';
@@ -12,7 +12,7 @@ import type { ServerCall } from '../rpc/service.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { AppDirectory } from './app-directory.js';
 import { noRunError } from './command-failures.js';
-import { checkedJobRun, checkedPut, checkedSubmit, dialectFor, invalid } from './command-fields.js';
+import { checkedJobRun, checkedPut, checkedSubmit, dialectFor } from './command-fields.js';
 import { commandKey } from './command-key.js';
 import { CommandCheck } from './command-rights.js';
 import { replayRulesArtifacts, replayRulesPolicies, replayRulesRequests } from './core/replay-rules.js';

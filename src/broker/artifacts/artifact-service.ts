@@ -16,7 +16,7 @@ import {
 } from '../../base/artifact-limits.js';
 import type { MetricSet } from '../../base/counters.js';
 import { digestBytes } from '../../base/digest.js';
-import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
 import { checkName } from '../../client/job-definition.js';
 import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
@@ -334,10 +334,6 @@ export function explained(error: unknown): unknown {
   return error.code === 'ENOSPC'
     ? new TaskdError(ErrorCode.STORAGE_FULL, "the broker's disk is full: free some space", { cause: error })
     : new TaskdError(ErrorCode.STORAGE_FAILED, `the broker can't use its disk (${error.message})`, { cause: error });
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }
 
 function tooLarge(what: string, max: number): TaskdError {

@@ -7,7 +7,7 @@
  * go to `dlq.delay` when they are due.
  */
 import { delayMsMax, lastDelayLevel } from '../../base/delay-level.js';
-import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
 import { recordBytesMax } from '../../base/limits.js';
 import type { BatchHeader } from '../../batch/header.js';
 import { recordLength, type StoredRecord } from '../../batch/record.js';
@@ -123,8 +123,4 @@ function tooLarge(): TaskdError {
 function busy(): TaskdError {
   const message = 'too many delayed records are due at the moment; try again shortly';
   return new TaskdError(ErrorCode.BUSY, message, { retry: Retry.AFTER, retryAfterMs: 200 });
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

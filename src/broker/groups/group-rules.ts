@@ -1,4 +1,4 @@
-import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, Retry, TaskdError } from '../../base/errors.js';
 import {
   commitPartitionsMax,
   groupReleaseMs,
@@ -30,8 +30,6 @@ export const listedGroupsMax = 1_000;
 
 const groupName = /^[A-Za-z0-9._-]+$/;
 const printable = /^[\x21-\x7e]+$/;
-
-const invalid = (message: string): TaskdError => new TaskdError(ErrorCode.INVALID, message);
 
 /**
  * Returns an error if a group can't have this name. The name becomes part of the names of the group's retry and

@@ -1,6 +1,6 @@
 import { artifactBytesMax, artifactPageMax, folderListBytesMax, keepMsMax } from '../../base/artifact-limits.js';
 import { digestAt, digestBytes, digestOf, formatDigest, parseDigest, parseDigests } from '../../base/digest.js';
-import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
+import { ErrorCode, invalid, isTaskdError, TaskdError } from '../../base/errors.js';
 import { inParallel } from '../../base/in-parallel.js';
 import { newNameProblem } from '../../base/name-rules.js';
 import { checkInteger, countLimit } from '../../base/option-values.js';
@@ -333,8 +333,4 @@ function checkedPath(path: unknown, otherwise: string): string {
 
 function occupied(path: string, what: string): TaskdError {
   return new TaskdError(ErrorCode.ALREADY_EXISTS, `${path} is ${what}: remove it, or give another path`);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }

@@ -1,4 +1,4 @@
-import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { invalid, type TaskdError } from '../../base/errors.js';
 import {
   groupReleaseMs,
   groupReleaseMsMax,
@@ -284,8 +284,4 @@ function oneOf<T extends string>(value: T, name: string, allowed: readonly T[]):
 function check(value: unknown, name: string, min: number, max: number): number {
   if (Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max) return value as number;
   throw invalid(`${name} is ${shown(value)}; a whole number from ${min} to ${max} is allowed`);
-}
-
-function invalid(message: string): TaskdError {
-  return new TaskdError(ErrorCode.INVALID, message);
 }
