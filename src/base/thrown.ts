@@ -1,4 +1,4 @@
-/** Formats values that user code has thrown. Accepts any value and never throws. */
+/** Formats thrown values. */
 import { inspect } from 'node:util';
 
 const causesMax = 5;
@@ -24,10 +24,15 @@ export function isRetryError(thrown: unknown, name: RetryErrorName): boolean {
   }
 }
 
+/** The message of an error, or any other value as a string. For values from user code, use `describeThrown`. */
+export function thrownMessage(thrown: unknown): string {
+  return thrown instanceof Error ? thrown.message : String(thrown);
+}
+
 /**
  * Returns a thrown value as text of at most `lengthMax` characters. An error is shown as Node.js prints it: message,
  * stack, fields, causes, and the errors of an `AggregateError`. If that is too long, the stacks are shortened. If it is
- * still too long, they are omitted.
+ * still too long, they are omitted. Accepts any value and never throws.
  */
 export function describeThrown(thrown: unknown, lengthMax: number, framesMax = 10): string {
   let text = '';

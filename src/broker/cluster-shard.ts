@@ -7,6 +7,7 @@
 
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
 import { isPartition } from '../base/partition-key.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { TopicConfig } from '../base/topic-config.js';
 import { BatchClass } from '../batch/header.js';
 import type { NewRecord, StoredRecord } from '../batch/record.js';
@@ -203,7 +204,7 @@ export class ClusterShard implements Shard<ClusterVerdict> {
           return `records of type ${record.type} are not known to this version`;
       }
     } catch (error) {
-      return `the record does not parse: ${error instanceof Error ? error.message : String(error)}`;
+      return `the record does not parse: ${thrownMessage(error)}`;
     }
   }
 

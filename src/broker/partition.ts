@@ -25,6 +25,7 @@
 
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { partitionKey } from '../base/partition-key.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { FullTopicConfig } from '../base/topic-config.js';
 import { BatchBuilder } from '../batch/builder.js';
 import { Attribute, BatchClass } from '../batch/header.js';
@@ -203,9 +204,9 @@ export class Partition {
       const noOp = this.#appendControl(ControlRecord.NO_OP).then(() => this.#begin());
       // On a full disk the no-op may take a long time. Don't wait for it: the existing records can be read meanwhile.
       await Promise.race([noOp, this.#diskFull]);
-      noOp.catch((error) => this.#failed(messageOf(error)));
+      noOp.catch((error) => this.#failed(thrownMessage(error)));
     } catch (error) {
-      this.#failed(messageOf(error));
+      this.#failed(thrownMessage(error));
       if (!(error instanceof TaskdError)) throw error;
     }
   }
@@ -478,8 +479,6 @@ export class Partition {
     this.onCommitted(this);
   }
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 function joined(first: Appended, next: Appended): Appended {
   return {

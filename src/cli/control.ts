@@ -1,6 +1,7 @@
 import { Command, CommanderError, InvalidArgumentError } from 'commander';
 import { isTaskdError } from '../base/errors.js';
 import { withoutTokens } from '../base/secrets.js';
+import { thrownMessage } from '../base/thrown.js';
 import {
   type ClusterEntry,
   copyAll,
@@ -125,10 +126,7 @@ export async function control(argv: readonly string[], world: ControlWorld): Pro
   const failed = (output: Output, error: unknown): ExitCode => {
     // A command can throw a usage error while it runs. Rethrow it to the handler at the end of `control`.
     if (error instanceof CommanderError) throw error;
-    output.failed(
-      isTaskdError(error) ? error.codeName : 'INTERNAL',
-      error instanceof Error ? error.message : String(error),
-    );
+    output.failed(isTaskdError(error) ? error.codeName : 'INTERNAL', thrownMessage(error));
     return exitCodeOf(error);
   };
   const withSession: WithSession = async (command) => {

@@ -1,6 +1,7 @@
 import { dirname } from 'node:path';
 import { MetricSet } from '../base/counters.js';
 import type { Logger } from '../base/logger.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { KafkaCluster } from '../kafka/kafka-cluster.js';
 import type { SpaceOptions } from '../log/disk-space.js';
 import type { Files } from '../runtime/files.js';
@@ -300,7 +301,7 @@ export class Daemon {
       this.#log.info({}, 'zero-copy is on: files are sent with sendfile');
       return kernel;
     } catch (error) {
-      const why = String(error instanceof Error ? error.message : error).split('\n')[0]!;
+      const why = thrownMessage(error).split('\n')[0]!;
       if (this.#config.zeroCopy === 'on') throw new ZeroCopyError(why, { cause: error });
       this.#log.info({ why }, 'zero-copy is off: sendfile does not work here');
       return undefined;
@@ -348,7 +349,7 @@ export class Daemon {
 
   #crash(error: unknown): void {
     this.#log.error({ error }, 'taskd failed; this is a bug');
-    process.stderr.write(`taskd: failed: ${error instanceof Error ? error.message : error}\n`);
+    process.stderr.write(`taskd: failed: ${thrownMessage(error)}\n`);
     process.exit(ExitCode.FAILED);
   }
 }

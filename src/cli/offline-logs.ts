@@ -1,5 +1,7 @@
 /** Examines the logs in the data folder of a stopped taskd, for `taskctl log`. */
+
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import { batchBody } from '../batch/body.js';
 import { batchClass, isControl } from '../batch/header.js';
 import { RecordError, readRecords, type StoredRecord } from '../batch/record.js';
@@ -84,7 +86,7 @@ async function examine(
     const examination = await examineLog(files, path, state);
     return { ...log, examination, verdict: verdictOf(examination), error: '' };
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
+    const why = thrownMessage(error);
     return { ...log, examination: undefined, verdict: 'unreadable', error: why };
   }
 }

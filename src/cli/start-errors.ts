@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import { FileError } from '../runtime/files.js';
 import { formatAddress, NetError } from '../runtime/net.js';
 import type { DaemonConfig } from './config.js';
@@ -83,7 +84,7 @@ export function explainStart(error: unknown, config: DaemonConfig): StartFailure
     );
     return { exitCode: isData ? ExitCode.DATA : ExitCode.FAILED, line: error.message };
   }
-  return { exitCode: ExitCode.FAILED, line: `could not start: ${error instanceof Error ? error.message : error}` };
+  return { exitCode: ExitCode.FAILED, line: `could not start: ${thrownMessage(error)}` };
 }
 
 function systemCode(error: unknown): string | undefined {

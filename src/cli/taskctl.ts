@@ -1,6 +1,7 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { silentLogger } from '../base/logger.js';
 import { withoutTokens } from '../base/secrets.js';
+import { thrownMessage } from '../base/thrown.js';
 import { TaskdClient } from '../client/client.js';
 import { type ClusterEntry, formatConnectionString } from '../discovery/connection-string.js';
 import { formatAddress } from '../runtime/net.js';
@@ -91,7 +92,7 @@ async function reach(cluster: ClusterEntry): Promise<TaskdClient> {
     // These three codes mean that no server answered. Rethrow any other `TaskdError`.
     const isSilent = isTaskdError(cause, ErrorCode.NOT_SENT, ErrorCode.CONNECTION_LOST, ErrorCode.DEADLINE);
     if (isTaskdError(cause) && !isSilent) throw cause;
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = thrownMessage(cause);
     const remedy = 'is taskd running? specify a different server with --server or TASKD_SERVER';
     const where = cluster.servers.map(formatAddress).join(', ');
     throw new TaskdError(ErrorCode.NOT_SENT, `no server answers at ${where}: ${remedy} (${why})`, { cause });

@@ -1,5 +1,6 @@
 import { ErrorCode, invalid, TaskdError } from '../base/errors.js';
 import { isBytes, nearestName, shown } from '../base/options.js';
+import { thrownMessage } from '../base/thrown.js';
 import { type NewRecord, type RecordHeader, recordProblem } from '../batch/record.js';
 import type { Delay } from './delayed.js';
 import { checkAwaited } from './payload.js';
@@ -25,7 +26,7 @@ export function json(value: unknown): Uint8Array {
     text = JSON.stringify(value);
   } catch (error) {
     // V8 describes a cycle in several lines; only the first is useful here.
-    const [why] = (error instanceof Error ? error.message : String(error)).split('\n', 1);
+    const [why] = thrownMessage(error).split('\n', 1);
     throw invalid(`the value can't be written as JSON (${why}): pass plain data`);
   }
   if (text === undefined) throw invalid(`a ${typeof value} can't be written as JSON: pass plain data`);

@@ -8,6 +8,7 @@ import { payloadBytesMax } from '../base/artifact-limits.js';
 import { newHasher } from '../base/digest.js';
 import { ErrorCode, TaskdError } from '../base/errors.js';
 import { isBytes, isPromise, shown } from '../base/options.js';
+import { thrownMessage } from '../base/thrown.js';
 import { thrownLine, wrongReturn } from '../base/user-code.js';
 
 /** Arguments or results of a run: bytes, or anything that `JSON.stringify` or the codec accepts. */
@@ -88,7 +89,7 @@ function encodeJson(value: unknown, what: string): Uint8Array {
     text = JSON.stringify(value);
   } catch (error) {
     // V8 describes a cycle in several lines; only the first is useful here.
-    const [why] = (error instanceof Error ? error.message : String(error)).split('\n', 1);
+    const [why] = thrownMessage(error).split('\n', 1);
     throw new TaskdError(ErrorCode.INVALID, `${what} can't be written as JSON (${why}): pass plain data or bytes`);
   }
   if (text === undefined) {

@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import { SeededRandom } from '../runtime/seeded-random.js';
 import type { Instance } from './instance.js';
@@ -128,7 +129,7 @@ class Trial {
     } catch (error) {
       const isWrite = error instanceof TypeError && /read only|not extensible|delete property/.test(error.message);
       const hint = isWrite ? '; lists and candidates are frozen, a picker must not write to them' : '';
-      return this.fail(`${what} threw "${error instanceof Error ? error.message : String(error)}"${hint}`);
+      return this.fail(`${what} threw "${thrownMessage(error)}"${hint}`);
     }
   }
 

@@ -19,10 +19,10 @@
  * Free space is measured every second. Between two measurements, appended bytes are subtracted. The measurement
  * uses the path of the file `meta`, so it also notices if the folder was moved, deleted, emptied or unmounted.
  */
+import { thrownMessage } from '../base/thrown.js';
 import { FileError } from '../runtime/files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { ReserveFile } from './reserve-file.js';
-import { describe } from './storage-error.js';
 
 export interface SpaceOptions {
   /** Refuse users' records when less than this is free. Default: 5 % of the disk, at most 10 GiB. */
@@ -186,7 +186,7 @@ export class DiskSpace {
   #grow(reserve: ReserveFile, bytes: number): void {
     if (!this.#isWatching || this.#isStopped) return;
     reserve.grow(Math.floor(bytes)).catch((error) => {
-      this.#runtime.logger.warn({ error: describe(error) }, 'a reserve file could not be created');
+      this.#runtime.logger.warn({ error: thrownMessage(error) }, 'a reserve file could not be created');
     });
   }
 
@@ -194,7 +194,7 @@ export class DiskSpace {
     try {
       return await reserve.release();
     } catch (error) {
-      this.#runtime.logger.error({ error: describe(error) }, 'a reserve file could not be deleted');
+      this.#runtime.logger.error({ error: thrownMessage(error) }, 'a reserve file could not be deleted');
       return false;
     }
   }
@@ -223,7 +223,10 @@ export class DiskSpace {
         if (!this.#isStopped) this.onGone(error);
         return;
       }
-      this.#runtime.logger.warn({ folder: this.#folder, error: describe(error) }, 'free disk space could not be read');
+      this.#runtime.logger.warn(
+        { folder: this.#folder, error: thrownMessage(error) },
+        'free disk space could not be read',
+      );
     }
     if (!this.#isStopped) this.#runtime.clock.timer(measureMs, () => void this.#measure());
   }

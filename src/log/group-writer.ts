@@ -30,11 +30,12 @@
  */
 
 import { writeGroupBytesMax } from '../base/limits.js';
+import { thrownMessage } from '../base/thrown.js';
 import type { Clock } from '../runtime/clock.js';
 import { FileError, type FileHandle, type Files } from '../runtime/files.js';
 import type { Device } from './device.js';
 import { Segment, segmentName } from './segment.js';
-import { describe, fullRetryMs, type Shortage, shortageOf } from './storage-error.js';
+import { fullRetryMs, type Shortage, shortageOf } from './storage-error.js';
 import { type GroupPart, WriteGroup } from './write-group.js';
 
 /**
@@ -372,7 +373,7 @@ export class GroupWriter {
       if (!(error instanceof FileError && error.code === 'ENOSPC')) throw error;
       // `#writeWhenRoom` would retry after ENOSPC, but a failed sync must never be retried. So wrap the error in a
       // plain `Error`, which stops the writer.
-      throw new Error(`the folder could not be synced: ${describe(error)}`, { cause: error });
+      throw new Error(`the folder could not be synced: ${thrownMessage(error)}`, { cause: error });
     }
     segment.handle = handle;
     segment.isOnDisk = true;

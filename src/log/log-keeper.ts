@@ -1,3 +1,4 @@
+import { thrownMessage } from '../base/thrown.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { indexPath, isIndexName, removeIndex } from './index-file.js';
@@ -15,7 +16,6 @@ import {
   snapshotName,
   writeSnapshot,
 } from './snapshot-file.js';
-import { describe } from './storage-error.js';
 
 /** Begin a new segment when the first batch of the last segment is this old. */
 const segmentMsMax = 24 * 3_600_000;
@@ -287,7 +287,7 @@ export class LogKeeper {
   }
 
   #leave(file: string, error: unknown): void {
-    const fields = { file, error: describe(error) };
+    const fields = { file, error: thrownMessage(error) };
     this.#runtime.logger.warn(fields, 'an obsolete file could not be removed; taskd will try again when it restarts');
   }
 

@@ -24,7 +24,9 @@
  *
  * If a crash interrupts recovery, the next start does the same steps again.
  */
+
 import type { Logger } from '../base/logger.js';
+import { thrownMessage } from '../base/thrown.js';
 import { type BatchHeader, headerBytes, matchesLocalCheck, readHeader } from '../batch/header.js';
 import type { FileHandle, Files } from '../runtime/files.js';
 import { type Gap, Gaps, gapAfter } from './gaps.js';
@@ -35,7 +37,7 @@ import type { CleanEnd, ReplicaState } from './replica-state.js';
 import { Segment, segmentBase, segmentName } from './segment.js';
 import { endOfContent, readRange, type ScanEnd, type ScanPoint, scanSegment } from './segment-scan.js';
 import { isSnapshotName } from './snapshot-file.js';
-import { describe, remedyOf, restore, shortageOf } from './storage-error.js';
+import { remedyOf, restore, shortageOf } from './storage-error.js';
 import { findTruncationPoint, truncateFiles } from './truncation.js';
 
 const copyBytes = 1 << 20;
@@ -72,7 +74,7 @@ export async function recover(files: Files, folder: string, state: ReplicaState,
     if (error instanceof Damage) return recovery.abandon(error.message);
     const shortage = shortageOf(error);
     const advice = shortage === undefined ? 'repair the disk' : `${shortage}: ${remedyOf(shortage)}`;
-    const problem = `${folder} could not be recovered (${describe(error)}); the log is read-only; ${advice}, then start taskd again`;
+    const problem = `${folder} could not be recovered (${thrownMessage(error)}); the log is read-only; ${advice}, then start taskd again`;
     return { ...(await recovery.abandon(problem)), problem, isReadable: false };
   }
 }

@@ -1,4 +1,5 @@
 import type { Logger } from '../base/logger.js';
+import { thrownMessage } from '../base/thrown.js';
 import { type BatchHeader, headerBytes, matchesLocalCheck, readHeader } from '../batch/header.js';
 import type { FileHandle, Files } from '../runtime/files.js';
 import type { Runtime } from '../runtime/runtime.js';
@@ -7,7 +8,6 @@ import { encodeIndex, indexPath, type LoadedIndex, loadIndex, writeIndex } from 
 import type { Segment } from './segment.js';
 import { readRange, type ScanEnd, type ScanPoint, scanSegment } from './segment-scan.js';
 import { SparseIndex } from './sparse-index.js';
-import { describe } from './storage-error.js';
 
 /**
  * Loads and builds the indexes of one log's segments. An index is loaded from its file if the file matches the segment.
@@ -100,7 +100,10 @@ export class SegmentIndexes {
       await writeIndex(this.#files, indexPath(segment.path), encodeIndex(all, segment.index));
       segment.isIndexStored = true;
     } catch (error) {
-      this.#logger.info({ file: segment.path, error: describe(error) }, 'the index of a segment could not be written');
+      this.#logger.info(
+        { file: segment.path, error: thrownMessage(error) },
+        'the index of a segment could not be written',
+      );
     }
   }
 

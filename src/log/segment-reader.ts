@@ -1,4 +1,5 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import { type BatchHeader, headerBytes, readBatch, readHeader } from '../batch/header.js';
 import type { FileHandle, OpenMode } from '../runtime/files.js';
@@ -10,7 +11,7 @@ import type { SegmentPosition } from './replica-state.js';
 import type { Segment } from './segment.js';
 import { SegmentIndexes } from './segment-indexes.js';
 import { readRange } from './segment-scan.js';
-import { describe, restore } from './storage-error.js';
+import { restore } from './storage-error.js';
 
 /** Extra bytes to read, because the index is sparse and may point to an earlier batch than the requested one. */
 const slackBytes = 8 * 1024;
@@ -215,7 +216,7 @@ export class SegmentReader {
       if (segment.indexedFrom === 0) await this.#indexes.store(segment);
       else await this.#withFile(segment, (handle) => this.#indexes.ensure(segment, handle));
     } catch (error) {
-      const fields = { file: segment.path, error: describe(error) };
+      const fields = { file: segment.path, error: thrownMessage(error) };
       this.#runtime.logger.info(fields, 'a full segment could not be indexed');
     } finally {
       segment.release();

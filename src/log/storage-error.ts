@@ -1,4 +1,5 @@
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import { FileError } from '../runtime/files.js';
 
 /** A temporary reason for a failed write. The write can be retried later. */
@@ -13,17 +14,13 @@ export function shortageOf(error: unknown): Shortage | undefined {
 export const restore =
   'stop taskd and run "taskctl log inspect" to see what can still be read; then restore the data folder from a copy, or move it away and start with an empty one';
 
-export function describe(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
 export function remedyOf(shortage: Shortage): string {
   return shortage === 'the disk is full' ? 'free some space' : 'raise its limit (ulimit -n), or close connections';
 }
 
 /** Returns an error whose message says what failed, why (from `cause`), and what to do. */
 export function storageFailed(what: string, remedy: string, cause?: unknown): TaskdError {
-  const said = cause === undefined ? '' : ` (${describe(cause)})`;
+  const said = cause === undefined ? '' : ` (${thrownMessage(cause)})`;
   const shortage = shortageOf(cause);
   const advice = shortage === undefined ? remedy : `${shortage}: ${remedyOf(shortage)}, then start taskd again`;
   return new TaskdError(ErrorCode.STORAGE_FAILED, `${what}${said}; ${advice}`, { cause });

@@ -7,9 +7,11 @@
  * Bytes that `take` has returned are never overwritten. The next frames are written after them. When the slab is nearly
  * full, the writer allocates a new one.
  */
+
 import { writeU32 } from '../base/bytes.js';
 import { crc32 } from '../base/crc32.js';
 import { assert, ErrorCode, TaskdError } from '../base/errors.js';
+import { thrownMessage } from '../base/thrown.js';
 import { bytesOf, FileRegion, type Piece, releasePieces } from '../runtime/file-region.js';
 import { Encoded } from './encoded.js';
 import { crcBytes, Flag, headerBytes } from './frame.js';
@@ -91,7 +93,7 @@ export class FrameWriter {
     } catch (error) {
       writer.pos = begin;
       if (error instanceof TaskdError) throw error;
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = thrownMessage(error);
       throw new TaskdError(ErrorCode.INVALID, `a message that can't be encoded: ${reason}`, { cause: error });
     }
   }

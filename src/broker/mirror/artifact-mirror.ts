@@ -12,7 +12,9 @@
  * - Each term uses higher file numbers than all earlier terms. So a page from a deposed leader can't delete a file that
  *   was uploaded to a later leader: the page doesn't count that file's number as settled.
  */
+
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import { thrownMessage } from '../../base/thrown.js';
 import { copyMirrorFiles, keepMirrorArtifacts } from '../../wire/methods.js';
 import { type ArtifactFiles, artifactName } from '../artifacts/artifact-files.js';
 import type { ArtifactLog } from '../artifacts/artifact-log.js';
@@ -198,6 +200,6 @@ function noMajority(cause: unknown): TaskdError {
   if (isTaskdError(cause, ErrorCode.STORAGE_FULL)) {
     return new TaskdError(cause.code, `${what}, because a follower's disk is full: free some space`, { cause });
   }
-  const message = `${what} (${cause instanceof Error ? cause.message : cause}): try again`;
+  const message = `${what} (${thrownMessage(cause)}): try again`;
   return new TaskdError(ErrorCode.NOT_READY, message, { retry: Retry.AFTER, retryAfterMs: retryMs, cause });
 }

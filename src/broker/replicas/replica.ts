@@ -19,12 +19,13 @@
  * empty one. It neither campaigns nor votes until it has caught up. Note that the Raft flag `HardState.isDamaged` is
  * set for an emptied replica, not for a damaged one.
  */
+
 import { ErrorCode, isTaskdError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { partitionKey } from '../../base/partition-key.js';
+import { thrownMessage } from '../../base/thrown.js';
 import type { Gap } from '../../log/gaps.js';
 import type { PartitionLog } from '../../log/partition-log.js';
-import { describe } from '../../log/storage-error.js';
 import type { Raft } from '../../raft/raft.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { clusterTopic } from '../cluster-shard.js';
@@ -371,7 +372,7 @@ export class Replica {
 
   #fail(error: unknown): void {
     if (this.#isStopped) return;
-    this.#failure = describe(error);
+    this.#failure = thrownMessage(error);
     const fields = { topicId: this.topicId, partition: this.partition, reason: this.#failure };
     this.#host.logger.error(fields, 'a replica has failed: repair the disk, then restart this broker');
     this.#host.wake(this);

@@ -2,6 +2,7 @@ import { closeSync, openSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ErrorCode, TaskdError } from '../../base/errors.js';
+import { thrownMessage } from '../../base/thrown.js';
 import type { StoredRecord } from '../../batch/record.js';
 import { brokersName, type StoppedFolder } from '../../log/data-folder.js';
 import { type Fault, goodBatches } from '../../log/examination.js';
@@ -257,7 +258,7 @@ function openTarget(path: string): number {
   try {
     return openSync(path, 'wx');
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = thrownMessage(cause);
     throw new TaskdError(ErrorCode.INVALID, `${path} can't be created (${why}); name a file that does not exist yet`);
   }
 }

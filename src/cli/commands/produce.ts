@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { Argument, type Command, InvalidArgumentError } from 'commander';
+import { thrownMessage } from '../../base/thrown.js';
 import type { OutgoingRecord } from '../../client/outgoing-record.js';
 import type { Delivered } from '../../client/producer.js';
 import { gathering } from '../flag-rules.js';
@@ -75,7 +76,7 @@ function readWhole(path: string): Uint8Array {
   try {
     return readFileSync(path);
   } catch (error) {
-    throw new InvalidArgumentError(`--file: ${error instanceof Error ? error.message : String(error)}`);
+    throw new InvalidArgumentError(`--file: ${thrownMessage(error)}`);
   }
 }
 

@@ -2,8 +2,10 @@
  * Traces runs with OpenTelemetry, if the program has registered a tracer. Each attempt gets a span, whose parent is the
  * span that submitted the run.
  */
+
 import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';
+import { thrownMessage } from '../../base/thrown.js';
 
 /**
  * @opentelemetry/api adds this key to `globalThis` when the program registers a component such as a tracer provider. We
@@ -71,7 +73,7 @@ export function inSpan(
   const options = { kind: SpanKind.CONSUMER, attributes: attributes() };
   const span = trace.getTracer('taskd').startSpan(name, options, parent);
   const failed = (error: unknown): void => {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = thrownMessage(error);
     span.recordException(error instanceof Error ? error : message);
     span.setStatus({ code: SpanStatusCode.ERROR, message });
     span.end();

@@ -1,3 +1,4 @@
+import { thrownMessage } from '../../base/thrown.js';
 import { nextTurn } from '../node/turn.js';
 import { captureUnhandled } from '../node/unhandled.js';
 import { EventLoop } from './event-loop.js';
@@ -145,7 +146,7 @@ export class SimWorld {
 
   #report(): Error {
     const cause = this.#failure!.error;
-    const what = cause instanceof Error ? cause.message : String(cause);
+    const what = thrownMessage(cause);
     return new Error(`seed ${this.seed}, at ${this.nowMs.toFixed(3)} ms: ${what}`, { cause });
   }
 }

@@ -1,3 +1,4 @@
+import { thrownMessage } from '../../base/thrown.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import type { AlarmMessage, AlarmOutlet } from './alarm-rules.js';
@@ -168,7 +169,7 @@ export class AlarmSender {
       await this.#outlet.send(name, message);
       return undefined;
     } catch (error) {
-      return (error instanceof Error ? error.message : String(error)).slice(0, errorLengthMax);
+      return thrownMessage(error).slice(0, errorLengthMax);
     }
   }
 }

@@ -3,7 +3,9 @@
  * writes a record to the topic taskd.alarms whenever an alarm starts or ends. A single scheduler sends all
  * notifications: the owner of the first shard whose log isn't damaged.
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { thrownMessage } from '../../base/thrown.js';
 
 import { BatchClass } from '../../batch/header.js';
 import { ShardRuntime } from '../../coordinator/shard-runtime.js';
@@ -133,7 +135,7 @@ export class Alarms {
     this.#options.outlet.send(receiver, message).then(
       () => call.reply({}),
       (error: unknown) => {
-        const why = error instanceof Error ? error.message : String(error);
+        const why = thrownMessage(error);
         call.fail(new TaskdError(ErrorCode.INVALID, `the message to ${receiver} was not delivered: ${why}`));
       },
     );

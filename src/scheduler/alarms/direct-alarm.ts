@@ -2,6 +2,7 @@
  * An alarm about the health of the cluster. It is sent directly to all receivers when its condition begins and ends.
  * Unlike other alarms, it needs no alarm rule and isn't written to the alarms topic first.
  */
+import { thrownMessage } from '../../base/thrown.js';
 import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { AlarmMessage, AlarmOutlet, DirectAlarmKind } from './alarm-rules.js';
@@ -98,7 +99,7 @@ export class DirectAlarm {
         (thrown: unknown) => {
           if (this.#failing.has(receiver)) return;
           this.#failing.add(receiver);
-          const error = thrown instanceof Error ? thrown.message : String(thrown);
+          const error = thrownMessage(thrown);
           this.#runtime.logger.warn({ receiver, kind: this.#kind, error }, 'an alarm was not delivered: retrying');
         },
       )

@@ -5,8 +5,10 @@
  * `GroupVerdict`. From time to time, a snapshot of all groups is written as a series of records called *pieces*; see
  * group-log.ts.
  */
+
 import { ErrorCode, Retry, TaskdError } from '../../../base/errors.js';
 import { isPartition, partitionKey } from '../../../base/partition-key.js';
+import { thrownMessage } from '../../../base/thrown.js';
 import { BatchClass } from '../../../batch/header.js';
 import type { NewRecord, StoredRecord } from '../../../batch/record.js';
 import type { Shard } from '../../../coordinator/shard-runtime.js';
@@ -70,7 +72,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     try {
       return this.#apply(record.type, record.value ?? nothing, record.offset + 1, batch.appendTimestampMs);
     } catch (error) {
-      return isVoid(`the record does not parse: ${error instanceof Error ? error.message : String(error)}`);
+      return isVoid(`the record does not parse: ${thrownMessage(error)}`);
     }
   }
 
@@ -130,7 +132,7 @@ export class GroupShard implements Shard<GroupVerdict> {
     try {
       return this.#piece(taskd.GroupPiece.decode(value ?? nothing), offset, bytes);
     } catch (error) {
-      return isVoid(`the record does not parse: ${error instanceof Error ? error.message : String(error)}`);
+      return isVoid(`the record does not parse: ${thrownMessage(error)}`);
     }
   }
 
