@@ -9,6 +9,11 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
   return bytes.length === 0 ? seed : zlibCrc32(bytes, seed);
 }
 
+/** CRC-32 of `text` in UTF-8, as eight hexadecimal digits. */
+export function crc32Hex(text: string): string {
+  return crc32(Buffer.from(text)).toString(16).padStart(8, '0');
+}
+
 /** Up to this many bytes, a table in JavaScript is faster than a call into zlib. */
 const tableBytesMax = 96;
 

@@ -80,3 +80,7 @@ export function dueInstantMs(value: unknown, what: string): number {
   }
   return instantMs(value, what);
 }
+
+export function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}

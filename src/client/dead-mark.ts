@@ -13,6 +13,7 @@
  * searches the retry topic for copies, beginning at the offset in the mark. It copies only the dead letters for which
  * it finds no copy, so none is lost or copied twice.
  */
+import { isCount } from '../base/option-values.js';
 import type { ConsumerRecord } from './consumer/consumer-record.js';
 
 export const markHeader = 'taskd.mark';
@@ -55,10 +56,6 @@ export function markOf(record: Pick<ConsumerRecord, 'headers'>): Mark | undefine
   if (kind === 'replayed' || kind === 'purged') return { kind, offsets };
   if (kind !== 'replaying' || !isCount(partition) || !isCount(from)) return undefined;
   return { kind, offsets, partition, from };
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 /** A dead letter with a *replaying* mark but no *replayed* mark. */

@@ -9,7 +9,7 @@
  * check 89abcdef           CRC-32 of everything above
  * ```
  */
-import { crc32 } from '../base/crc32.js';
+import { crc32Hex } from '../base/crc32.js';
 
 export const metaFormat = 1;
 export const metaFileBytesMax = 4_096;
@@ -26,7 +26,7 @@ const whole =
 
 export function encodeMeta(meta: Meta): Uint8Array {
   const text = `taskd data folder\nformat ${metaFormat}\ncluster ${meta.clusterId}\ndisk ${meta.diskId}\n`;
-  return Buffer.from(`${text}check ${checkOf(text)}\n`);
+  return Buffer.from(`${text}check ${crc32Hex(text)}\n`);
 }
 
 /**
@@ -39,14 +39,10 @@ export function decodeMeta(bytes: Uint8Array): Meta | number | undefined {
   if (format === null) return undefined;
   if (Number(format[1]) !== metaFormat) return Number(format[1]);
   const match = whole.exec(text);
-  if (match === null || checkOf(match[1]!) !== match[4]) return undefined;
+  if (match === null || crc32Hex(match[1]!) !== match[4]) return undefined;
   return { clusterId: match[2]!, diskId: match[3]! };
 }
 
 export function isClusterId(text: string): boolean {
   return /^[A-Za-z0-9._-]{1,128}$/.test(text);
-}
-
-function checkOf(text: string): string {
-  return crc32(Buffer.from(text)).toString(16).padStart(8, '0');
 }

@@ -9,7 +9,7 @@
  * A new incarnation overwrites the slot with the older number. If that write is interrupted, the other slot is intact.
  * Overwriting works even if the disk is full, because the file doesn't grow.
  */
-import { crc32 } from '../base/crc32.js';
+import { crc32Hex } from '../base/crc32.js';
 import type { FileHandle, Files } from '../runtime/files.js';
 import { readFile } from '../runtime/whole-file.js';
 
@@ -101,7 +101,7 @@ export class IncarnationFile {
 export function encodeSlot(incarnation: number): Uint8Array {
   const text = `taskd name server\nincarnation ${incarnation}\n`;
   const bytes = new Uint8Array(slotBytes);
-  bytes.set(Buffer.from(`${text}check ${checkOf(text)}\n`));
+  bytes.set(Buffer.from(`${text}check ${crc32Hex(text)}\n`));
   return bytes;
 }
 
@@ -109,11 +109,7 @@ export function encodeSlot(incarnation: number): Uint8Array {
 export function decodeSlot(bytes: Uint8Array): number | undefined {
   const end = bytes.indexOf(0);
   const match = pattern.exec(Buffer.from(end < 0 ? bytes : bytes.subarray(0, end)).toString('latin1'));
-  if (match === null || checkOf(match[1]!) !== match[3]) return undefined;
+  if (match === null || crc32Hex(match[1]!) !== match[3]) return undefined;
   const incarnation = Number(match[2]);
   return Number.isSafeInteger(incarnation) ? incarnation : undefined;
-}
-
-function checkOf(text: string): string {
-  return crc32(Buffer.from(text)).toString(16).padStart(8, '0');
 }

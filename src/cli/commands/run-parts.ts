@@ -104,7 +104,17 @@ const partColumns: readonly Column<Part>[] = [
   ['RESULT OR ERROR', outcomeText, 'prose'],
 ];
 
-function partJson(part: Part): Record<string, unknown> {
-  const { index, id = null, state = null, workerId, error } = part;
-  return { index, id, state, worker: workerId || null, result: resultOf(part), error: error || null };
+interface PartJson {
+  index: number;
+  id: string | null;
+  state: RunState | null;
+  worker: string | null;
+  result: unknown;
+  error: string | null;
+}
+
+/** A part as `--json` and the HTTP API show it. */
+export function partJson({ index, id, state, workerId, result, error }: Part): PartJson {
+  const outcome = { result: payloadValue(result), error: error || null };
+  return { index, id: id ?? null, state: state ?? null, worker: workerId || null, ...outcome };
 }

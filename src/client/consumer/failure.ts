@@ -1,3 +1,4 @@
+import { isCount } from '../../base/option-values.js';
 import { describeThrown } from '../../base/thrown.js';
 
 /**
@@ -93,10 +94,6 @@ export function readFailure(bytes: Uint8Array): Failure | undefined {
     ...(typeof fields['replayOf'] === 'string' ? { replayOf: fields['replayOf'] } : {}),
     ...(fields['isValueLeftOut'] === true ? { isValueLeftOut: true } : {}),
   };
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
 /** A thrown value as readable text. */

@@ -1,7 +1,6 @@
 import { z } from 'zod';
-import type { Part } from '../../../client/run.js';
+import { partJson } from '../../commands/run-parts.js';
 import { runStates } from '../../commands/runs.js';
-import { payloadValue } from '../../json.js';
 import { type Route, route } from '../route.js';
 import { mapSubmission, payload, submitted } from '../shapes.js';
 import { jsonBytes, workOf } from './work.js';
@@ -18,11 +17,6 @@ const part = z.strictObject({
   error: z.string().nullable(),
   worker: z.string().nullable().describe("For a broadcast: the part's worker"),
 });
-
-function partJson({ index, id, state, result, error, workerId }: Part): z.infer<typeof part> {
-  const outcome = { result: payloadValue(result), error: error || null };
-  return { index, id: id ?? null, state: state ?? null, ...outcome, worker: workerId || null };
-}
 
 export const partRoutes: readonly Route[] = [
   route({
