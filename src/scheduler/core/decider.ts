@@ -14,7 +14,7 @@ import { Flag, Mark } from './run-table.js';
 import type { RunWaiting } from './run-waiting.js';
 import type { Session } from './session.js';
 import { sessionPayload } from './session-table.js';
-import type { ShardState } from './shard-state.js';
+import { runPayload, type ShardState } from './shard-state.js';
 import { type RunDecisions, Splitter } from './splitter.js';
 
 const { Outcome, RecordType, RunState } = taskd;
@@ -213,9 +213,9 @@ export class Decider implements JobDecisions, RunDecisions {
     if (!runs.isLeased(row) || runs.hasMark(row, Mark.REPORTED)) return;
     if (this.#owner.isCutOff) {
       // Postpone the timeout while the log is unreachable, because the worker's report may be held up as well.
-      runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + leaseMs, row * 2));
+      runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + leaseMs, runPayload(row)));
     } else if (runs.hasMark(row, Mark.PENDING)) {
-      runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + checkAgainMs, row * 2));
+      runs.timer.set(row, this.#owner.wheel.add(this.#monoMs + checkAgainMs, runPayload(row)));
     } else if (this.#state.detached.has(row)) {
       this.#endDetached(row);
     } else if (runs.state.get(row) === RunState.RUNNING) {
@@ -250,7 +250,7 @@ export class Decider implements JobDecisions, RunDecisions {
       );
       const dueMs = runs.state.get(row) === RunState.CANCELLING ? this.#monoMs : Math.ceil(timeoutAtMs);
       if (runs.timer.get(row) !== 0) wheel.cancel(runs.timer.get(row));
-      runs.timer.set(row, wheel.add(dueMs, row * 2));
+      runs.timer.set(row, wheel.add(dueMs, runPayload(row)));
     }
     detached.unplanned.clear();
   }

@@ -29,7 +29,7 @@ import { type PickerSource, Router } from './router.js';
 import { Mark } from './run-table.js';
 import type { Claim, Report, Session, Stall } from './session.js';
 import { SessionTable, sessionPayload } from './session-table.js';
-import { jobPayload, type Observer, type ShardState } from './shard-state.js';
+import { jobPayload, type Observer, runPayload, type ShardState } from './shard-state.js';
 import { Starts } from './starts.js';
 import { WorkerHeartbeats } from './worker-heartbeats.js';
 
@@ -479,7 +479,7 @@ export class Owner implements Observer {
     const { runs } = this.#state;
     const timer = runs.timer.get(row);
     if (timer !== 0) this.wheel.cancel(timer);
-    runs.timer.set(row, this.wheel.add(this.monoMs + delayMs, row * 2));
+    runs.timer.set(row, this.wheel.add(this.monoMs + delayMs, runPayload(row)));
   }
 
   #cancel(session: Session, row: number): void {
