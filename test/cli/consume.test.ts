@@ -3,7 +3,6 @@ import { ErrorCode, TaskdError } from '../../src/base/errors.js';
 import { control } from '../../src/cli/control.js';
 import { Output } from '../../src/cli/output.js';
 import { parseFormat, recordJson } from '../../src/cli/record-format.js';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { ConsumerRecord } from '../../src/client/consumer/consumer-record.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
@@ -11,6 +10,7 @@ import { temporaryFolder } from '../support/broker-node.js';
 import { fakeClient, letter, lines, nowMs } from '../support/fake-control-client.js';
 import { noNameServers } from '../support/fake-name-servers.js';
 import { MemoryLogger } from '../support/rpc-pair.js';
+import { startStandalone } from '../support/standalone.js';
 
 async function taskctl(argv: string[], failure?: Error) {
   const ended = { code: -1, out: '', err: '', calls: [] as unknown[][] };

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { fixedBrokers, TopicDirectory } from '../../src/client/topic-directory.js';
 import { Connections } from '../../src/rpc/connections.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { startStandalone } from '../support/standalone.js';
 
 t.test('a topic that is forgotten right after a lookup does not count as deleted', async (t) => {
   const world = new SimWorld(1);

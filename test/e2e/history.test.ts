@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { silentLogger } from '../../src/base/logger.js';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { type HistoryFilter, type Run, TaskdClient } from '../../src/client/client.js';
 import { finalStates } from '../../src/client/run.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { NonRetryable, Worker } from '../../src/worker/worker.js';
 import { unpackFolder } from '../support/old-folder.js';
+import { startStandalone } from '../support/standalone.js';
 
 const runtime = nodeRuntime(silentLogger);
 const listen = { host: '127.0.0.1', port: 0 };

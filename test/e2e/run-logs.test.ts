@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { silentLogger } from '../../src/base/logger.js';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { type RunLogLine, TaskdClient } from '../../src/client/client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { Worker } from '../../src/worker/worker.js';
+import { startStandalone } from '../support/standalone.js';
 
 async function all(lines: AsyncIterable<RunLogLine>): Promise<RunLogLine[]> {
   const found: RunLogLine[] = [];

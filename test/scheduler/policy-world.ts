@@ -1,8 +1,9 @@
 /** A simulated standalone server with a client and workers, for tests of what users see of policies. */
-import { startStandalone } from '../../src/cli/standalone.js';
+
 import { type ClientOptions, TaskdClient } from '../../src/client/client.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { Worker, type WorkerOptions } from '../../src/worker/worker.js';
+import { startStandalone } from '../support/standalone.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 

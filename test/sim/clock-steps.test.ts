@@ -1,7 +1,7 @@
 import t from 'tap';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
+import { startStandalone } from '../support/standalone.js';
 import { clockSteps, runClockStep } from './clock-steps.js';
 
 const address = { host: '127.0.0.1', port: 7400 };

@@ -2,12 +2,12 @@
  * What a wrong wall clock does. The clock of the server, or that of its clients, is wrong for 28 s and then right again.
  */
 import assert from 'node:assert/strict';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
 import type { Clock } from '../../src/runtime/clock.js';
 import type { Runtime } from '../../src/runtime/runtime.js';
 import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { Worker } from '../../src/worker/worker.js';
+import { startStandalone } from '../support/standalone.js';
 
 const address = { host: '127.0.0.1', port: 7400 };
 const hourMs = 3_600_000;

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import t from 'tap';
 import { ErrorCode } from '../../src/base/errors.js';
 import { silentLogger } from '../../src/base/logger.js';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { Worker } from '../../src/worker/worker.js';
+import { startStandalone } from '../support/standalone.js';
 
 t.test('client and worker connect to a real cluster, and again after its restart', async (t) => {
   const dataFolder = mkdtempSync(join(tmpdir(), 'taskd-cluster-'));

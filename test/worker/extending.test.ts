@@ -4,7 +4,6 @@ import { pathToFileURL } from 'node:url';
 import t from 'tap';
 import { root } from '../../scripts/programs.js';
 import { silentLogger } from '../../src/base/logger.js';
-import { startStandalone } from '../../src/cli/standalone.js';
 import { TaskdClient } from '../../src/client/client.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { runProcessor } from '../../src/worker/testing.js';
@@ -20,6 +19,7 @@ import {
 import { onStage } from '../scheduler/policy-world.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import { echo, flaky } from '../support/extended-processors.js';
+import { startStandalone } from '../support/standalone.js';
 
 const example = (name: string) => import(pathToFileURL(join(root, 'examples', 'extending', name)).href);
 const codec: PayloadCodec = (await example('v8-codec.mjs')).default;

@@ -1,8 +1,8 @@
-import { MetricSet } from '../base/counters.js';
-import type { Address } from '../runtime/net.js';
-import type { Runtime } from '../runtime/runtime.js';
-import { type RolesOptions, type RunningRoles, startRoles } from './roles.js';
-import { roleNames } from './settings.js';
+import { MetricSet } from '../../src/base/counters.js';
+import { type RolesOptions, type RunningRoles, startRoles } from '../../src/cli/roles.js';
+import { roleNames } from '../../src/cli/settings.js';
+import type { Address } from '../../src/runtime/net.js';
+import type { Runtime } from '../../src/runtime/runtime.js';
 
 export interface StandaloneOptions {
   readonly dataFolder: string;
