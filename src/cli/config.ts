@@ -44,7 +44,7 @@ export interface DaemonConfig {
   readonly listen: Address;
   readonly advertise?: Address;
   /** True if every client needs TLS and a token. */
-  readonly isProtected: boolean;
+  readonly needsTokens: boolean;
   /** Absolute paths of the operator's certificate and its key. */
   readonly certificateFiles?: CertificateFiles;
   /** The cluster to join, from the connection string in `--join`. Needed if the other servers run on other machines. */
@@ -319,12 +319,12 @@ export function readConfig(
   }
   const listen = values.listen ?? { host: '127.0.0.1', port: values.port ?? 7_400 };
   const { security = 'auto' } = values;
-  const isProtected = security === 'on' || (security === 'auto' && !isLoopback(listen.host));
-  const isUnprotected = !isProtected && areValid('security', 'listen');
+  const needsTokens = security === 'on' || (security === 'auto' && !isLoopback(listen.host));
+  const isUnprotected = !needsTokens && areValid('security', 'listen');
   const lacks = (role: Role): boolean => roles.length > 0 && !roles.includes(role);
   const given = { roles, hasLog, hasKeys: raw.keys !== undefined, hasJoin: raw.join !== undefined };
-  faults.push(...kafkaFaults({ ...given, isProtected: isProtected || (isUnprotected ? false : undefined) }));
-  if (isProtected && !hasLog && areValid('security', 'join') && values.join === undefined && lacks('nameserver')) {
+  faults.push(...kafkaFaults({ ...given, needsTokens: needsTokens || (isUnprotected ? false : undefined) }));
+  if (needsTokens && !hasLog && areValid('security', 'join') && values.join === undefined && lacks('nameserver')) {
     faults.push(
       'this server requires TLS and tokens (--security), but has no name server of its own: say which cluster it ' +
         'belongs to, with --join and a connection string for nodes ("taskctl tokens add NAME --node")',
@@ -408,7 +408,7 @@ export function readConfig(
   return {
     roles,
     listen,
-    isProtected,
+    needsTokens,
     ...(values.advertise === undefined ? {} : { advertise: values.advertise }),
     ...(values.join === undefined ? {} : { join: values.join }),
     ...(values.tlsCert === undefined || values.tlsKey === undefined

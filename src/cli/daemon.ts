@@ -251,8 +251,8 @@ export class Daemon {
     nodeId: string,
     others: readonly Address[],
   ): Promise<ClusterKeeper | ClusterMember | undefined> {
-    const { listen, isProtected, dataFolder, join, roles, hasFolder } = this.#config;
-    if (!isProtected) {
+    const { listen, needsTokens, dataFolder, join, roles, hasFolder } = this.#config;
+    if (!needsTokens) {
       if (!isLoopback(listen.host)) {
         this.#log.warn(
           { listen: formatAddress(listen) },

@@ -74,11 +74,11 @@ export interface RolesOptions {
   readonly advertise?: Address | undefined;
   /**
    * Certificates and tokens of the cluster. Without them, the server refuses to listen on any address but loopback,
-   * unless `isProtected` is false.
+   * unless `needsTokens` is false.
    */
   readonly protection?: Protection | undefined;
   /** If false, the server may listen on a non-loopback address even without `protection`. */
-  readonly isProtected?: boolean;
+  readonly needsTokens?: boolean;
   readonly dataFolder: string;
   /** All name servers of the cluster. If this process is one of them, its own address is optional. */
   readonly nameServers: readonly Address[];
@@ -302,7 +302,7 @@ class RolesProcess implements RunningRoles {
     protection?.addMetrics(metrics);
     if (brokers === undefined) await protection?.inviteLocalAdmin(this.#listen);
     else if (this.#has('nameserver')) await protection?.inviteLocalAdmin(this.#listen, this.nameServers.slice(1));
-    await server.listen(this.#listen, this.#options.isProtected === false);
+    await server.listen(this.#listen, this.#options.needsTokens === false);
     protection?.start(this.#renew);
     if (this.#replicated !== undefined) {
       await this.#replicated.open();

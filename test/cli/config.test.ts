@@ -15,7 +15,7 @@ t.test('without flags and variables, all settings have their defaults', async (t
   t.strictSame(readConfig('standalone', {}, {}, '/home/me'), {
     roles: ['nameserver', 'broker', 'scheduler'],
     listen: { host: '127.0.0.1', port: 7400 },
-    isProtected: false,
+    needsTokens: false,
     dataFolder: '/home/me/taskd-data',
     hasFolder: true,
     nameServers: [],
@@ -233,11 +233,11 @@ t.test('brokers and schedulers can have a discovery cache, name servers can not'
 });
 
 t.test('TLS and tokens are used if other machines can reach the server, or with `--security on`', (t) => {
-  const isProtected = (flags: Flags): boolean => readConfig('standalone', flags, {}, '/').isProtected;
-  t.equal(isProtected({}), false);
-  t.equal(isProtected({ security: 'on' }), true);
-  t.equal(isProtected({ listen: '0.0.0.0:7400' }), true);
-  t.equal(isProtected({ listen: '0.0.0.0:7400', security: 'off' }), false);
+  const needsTokens = (flags: Flags): boolean => readConfig('standalone', flags, {}, '/').needsTokens;
+  t.equal(needsTokens({}), false);
+  t.equal(needsTokens({ security: 'on' }), true);
+  t.equal(needsTokens({ listen: '0.0.0.0:7400' }), true);
+  t.equal(needsTokens({ listen: '0.0.0.0:7400', security: 'off' }), false);
   const apart = { role: 'scheduler', nameServers: '10.0.0.1:7400', listen: '0.0.0.0:7400' };
   t.match(faults('roles', apart), [/requires TLS and tokens.*--join/]);
   t.same(faults('roles', { ...apart, join: 'taskd://token@10.0.0.1:7400' }), []);

@@ -6,11 +6,11 @@ interface Given {
   readonly hasKeys: boolean;
   readonly hasJoin: boolean;
   /** Undefined if the settings for security are invalid. */
-  readonly isProtected: boolean | undefined;
+  readonly needsTokens: boolean | undefined;
 }
 
 /** Returns the errors in the combination of `--log`, `--keys` and the roles. */
-export function kafkaFaults({ roles, hasLog, hasKeys, hasJoin, isProtected }: Given): string[] {
+export function kafkaFaults({ roles, hasLog, hasKeys, hasJoin, needsTokens }: Given): string[] {
   const faults: string[] = [];
   if (roles.includes('broker') && (hasLog || roles.includes('artifacts'))) {
     faults.push(
@@ -24,9 +24,9 @@ export function kafkaFaults({ roles, hasLog, hasKeys, hasJoin, isProtected }: Gi
   if (hasKeys && !hasLog) faults.push('--keys (TASKD_KEYS) is for clusters on Kafka: add --log, or leave it out');
   else if (hasKeys && hasJoin)
     faults.push('--keys and --join both say how this server joins its cluster: give only one');
-  else if (hasKeys && isProtected === false) {
+  else if (hasKeys && needsTokens === false) {
     faults.push('--keys (TASKD_KEYS) is given, but TLS and tokens are off: add --listen 0.0.0.0:7400 or --security on');
-  } else if (hasLog && isProtected && !hasKeys && !hasJoin) {
+  } else if (hasLog && needsTokens && !hasKeys && !hasJoin) {
     faults.push(
       'this server requires TLS and tokens (--security), so on Kafka it needs the keys of the cluster: add --keys DIR. ' +
         'After "taskd move", DIR is the data folder\'s "security" subfolder. For a new cluster, create the keys with ' +
