@@ -1,76 +1,16 @@
 /** Parses and prints durations, sizes and other quantities. */
+
 import { InvalidArgumentError } from 'commander';
+import { dayMs, durationMs, hourMs, minuteMs, refuseUnclear } from '../base/typed-numbers.js';
 import { retryDelayMsMax } from '../client/job-definition.js';
 import { plainText } from './typed-text.js';
 
-const minuteMs = 60_000;
-const hourMs = 60 * minuteMs;
-const dayMs = 24 * hourMs;
-
-/** From the largest unit to the smallest. A duration must list its units in this order. */
-const durationUnits: readonly (readonly [ms: number, names: RegExp])[] = [
-  [7 * dayMs, /^(?:w|weeks?)$/],
-  [dayMs, /^(?:d|days?)$/],
-  [hourMs, /^(?:h|hrs?|hours?)$/],
-  [minuteMs, /^(?:m|mins?|minutes?)$/],
-  [1_000, /^(?:s|secs?|seconds?)$/],
-  [1, /^(?:ms|msecs?|millis|milliseconds?)$/],
-];
-const isoDuration: RegExp =
-  /^P(?=.)(?:(\d+(?:\.\d+)?)W)?(?:(\d+(?:\.\d+)?)D)?(?:T(?=.)(?:(\d+(?:\.\d+)?)H)?(?:(\d+(?:\.\d+)?)M)?(?:(\d+(?:\.\d+)?)S)?)?$/i;
-
-const durationForms = 'a duration must be a number and a unit, such as 500ms, 10s, 5m, 2h or 7d';
-
-function toMs(text: string): number {
-  const plain = plainText(text);
-  if (/^0+$/.test(plain)) return 0;
-  if (/^\d+(?:\.\d+)?$/.test(plain)) {
-    throw new InvalidArgumentError(`${plain} has no unit: write ${plain}s for seconds, or ${plain}ms.`);
-  }
-  // Reject 1.500h: depending on the locale, it means 1.5 or 1500 hours. Accept 1.500s as 1.5 seconds, because programs
-  // often print seconds with three decimals.
-  refuseUnclear(plain, /(?:^| )([1-9]\d{0,2}\.\d{3}) ?(?!s)[a-z]/i);
-  const iso = isoDuration.exec(plain);
-  const parts: (readonly [amount: string, unit: number])[] = [];
-  if (iso !== null) {
-    iso.slice(1).forEach((amount, unit) => {
-      if (amount !== undefined) parts.push([amount, unit]);
-    });
-  } else {
-    if (!/^(?:\d+(?:\.\d+)? ?[a-z]+ ?)+$/i.test(plain)) throw new InvalidArgumentError(`${durationForms}.`);
-    for (const [, amount, name] of plain.matchAll(/(\d+(?:\.\d+)?) ?([a-z]+)/gi)) {
-      if (name === 'M') throw new InvalidArgumentError(`M may mean months: write ${amount}m for minutes.`);
-      const unit = durationUnits.findIndex(([, names]) => names.test(name!.toLowerCase()));
-      if (unit === -1) throw new InvalidArgumentError(`${JSON.stringify(name)} is not a unit here: ${durationForms}.`);
-      if (unit <= (parts.at(-1)?.[1] ?? -1)) {
-        throw new InvalidArgumentError(
-          'write several units from the largest to the smallest, each only once, as in 1h30m.',
-        );
-      }
-      parts.push([amount!, unit]);
-    }
-  }
-  const ms = parts.reduce((sum, [amount, unit]) => sum + Number(amount) * durationUnits[unit]![0], 0);
-  if (Math.abs(ms - Math.round(ms)) > 1e-6 + 4 * Number.EPSILON * ms)
-    throw new InvalidArgumentError('it must be a whole number of milliseconds.');
-  return Math.round(ms);
+function refuse(problem: string): never {
+  throw new InvalidArgumentError(problem);
 }
 
-/**
- * Rejects numbers whose meaning depends on the locale, such as `1,5` or `1.500`. The `thousands` pattern matches
- * numbers in which the point could be a thousands separator.
- */
-function refuseUnclear(plain: string, thousands: RegExp): void {
-  const number = thousands.exec(plain)?.[1] ?? /\d+,\d+/.exec(plain)?.[0];
-  if (number === undefined) return;
-  const decimal = number.replace(',', '.');
-  if (/^[1-9]\d{0,2}\.\d{3}$/.test(decimal)) {
-    const more = decimal.replace('.', '');
-    // A suggestion with exactly three decimals would be rejected again. So write 1.500 as 1.5, and 1.234 as 1.2340.
-    const less = decimal.endsWith('0') ? Number(decimal) : `${decimal}0`;
-    throw new InvalidArgumentError(`${number} may be ${more} or ${less}: write the one you mean.`);
-  }
-  throw new InvalidArgumentError(`${number} has a comma: write decimals with a point, as in ${decimal}.`);
+function toMs(text: string): number {
+  return durationMs(plainText(text), refuse);
 }
 
 /** Parses `500ms`, `10s`, `1.5m`, `1h30m`, `2 hours`, `PT5M` or `7d` to milliseconds. */
@@ -119,7 +59,7 @@ export function parseBytes(text: string): number {
   if (/^\d+(?:\.\d+)?$/.test(plain)) {
     throw new InvalidArgumentError(`${plain} has no unit: write ${plain}B for bytes, or ${plain}MiB.`);
   }
-  refuseUnclear(plain, /^([1-9]\d{0,2}\.\d{3})(?!\d)/);
+  refuseUnclear(plain, /^([1-9]\d{0,2}\.\d{3})(?!\d)/, refuse);
   const [, amount, prefix = '', unit = ''] = /^(\d+(?:\.\d+)?) ?([kmgt]?)(i?b|i|bytes?)?$/i.exec(plain) ?? [];
   if (amount === undefined || (prefix === '' && /^i/i.test(unit)) || (prefix !== '' && /^by/i.test(unit))) {
     throw new InvalidArgumentError('a size must be a number and a unit, such as 512B, 64KiB, 10MiB, 1.5GiB or 2TiB.');
@@ -142,7 +82,7 @@ export function parseRate(text: string): number {
 export function parsePercentage(text: string): number {
   const plain = plainText(text);
   // A percentage has no thousands separator, so pass a pattern that matches no number. Only commas are rejected.
-  refuseUnclear(plain, /$^/);
+  refuseUnclear(plain, /$^/, refuse);
   const match = /^(\d{1,3}(?:\.\d+)?) ?%$/.exec(plain);
   const share = match === null ? Number.NaN : Number(match[1]) / 100;
   if (share <= 1) return share;

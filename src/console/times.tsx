@@ -1,4 +1,5 @@
 import type { VNode } from 'preact';
+import { durationMs } from '../base/typed-numbers.js';
 import { languageTag, text } from './texts.js';
 
 const units = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
@@ -12,37 +13,16 @@ export function shownDuration(ms: number): string {
   return parts.map((part, i) => `${Math.floor(part)} ${names[i]}`).join(' ');
 }
 
-/** The units that taskctl accepts, from the largest to the smallest. */
-const typedUnits: readonly (readonly [ms: number, names: RegExp])[] = [
-  [7 * units.d, /^(?:w|weeks?)$/i],
-  [units.d, /^(?:d|days?)$/i],
-  [units.h, /^(?:h|hrs?|hours?)$/i],
-  [units.m, /^(?:m|mins?|minutes?)$/i],
-  [units.s, /^(?:s|secs?|seconds?)$/i],
-  [units.ms, /^(?:ms|msecs?|millis|milliseconds?)$/i],
-];
-
 /**
  * Parses a duration such as `10s`, `1.5h` or `1h 30m` into milliseconds. Accepts full-width characters. On invalid
  * input, throws an error that explains the format.
  */
 export function parseDuration(given: string): number {
-  const invalid = new Error(text('badDuration', given.trim()));
-  const plain = given.normalize('NFKC').replaceAll('。', '.').trim();
-  if (!/^(?:\d+(?:\.\d+)? *[a-z]+ *)+$/i.test(plain)) throw invalid;
-  let ms = 0;
-  let previousSize = Number.POSITIVE_INFINITY;
-  for (const [, amount = '', name = ''] of plain.matchAll(/([\d.]+) *([a-z]+)/gi)) {
-    const [size] = typedUnits.find(([, names]) => names.test(name)) ?? [];
-    if (size === undefined || size >= previousSize) throw invalid;
-    // Reject ambiguous input, as taskctl does: M may mean months, and 1.500h may mean 1500 hours.
-    if (name === 'M' || (size !== units.s && /^[1-9]\d{0,2}\.\d{3}$/.test(amount))) throw invalid;
-    ms += Number(amount) * size;
-    previousSize = size;
-  }
-  const whole = Math.round(ms);
-  if (!Number.isSafeInteger(whole) || Math.abs(ms - whole) > 1e-6 + 4 * Number.EPSILON * ms) throw invalid;
-  return whole;
+  const refuse = (): never => {
+    throw new Error(text('badDuration', given.trim()));
+  };
+  const ms = durationMs(given.normalize('NFKC').replaceAll('。', '.').replace(/ +/g, ' ').trim(), refuse);
+  return Number.isSafeInteger(ms) ? ms : refuse();
 }
 
 /** The inverse of `parseDuration`. For example, 90,000 becomes `90s`. */
