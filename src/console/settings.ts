@@ -35,7 +35,8 @@ function parseArguments(given: string): unknown {
 
 /** Accepts only digits, because 1.000 is a thousand in many countries. */
 function parseCount(given: string): number {
-  if (/^\d+$/.test(given.trim())) return Number(given);
+  const plain = given.normalize('NFKC').trim();
+  if (/^\d+$/.test(plain)) return Number(plain);
   throw new Error(text('badCount', given.trim()));
 }
 

@@ -18,6 +18,7 @@ const { parseField } = runInNewContext(`${outputFiles[0]!.text}; settings`, brow
 t.test("the console's number fields accept only digits", async (t) => {
   for (const name of ['attemptsMax', 'priority', 'queueMax', 'concurrency', 'share', 'parts']) {
     t.equal(parseField(name, '7'), 7, name);
+    t.equal(parseField(name, '１２'), 12, name);
     t.throws(() => parseField(name, '1.000'), { message: /“1.000”.*only digits/ }, name);
   }
 });
