@@ -30,7 +30,7 @@ export function formatDigest(digest: Uint8Array): string {
   return prefix + hexOf(digest);
 }
 
-export function isDigestText(text: unknown): text is string {
+function isDigestText(text: unknown): text is string {
   return typeof text === 'string' && digestPattern.test(text);
 }
 

@@ -32,7 +32,7 @@ import { batchRecordsMax, recordBatchBytesMax } from '../base/limits.js';
 
 export const headerBytes = 88;
 export const batchMagic = 0x544b_4231;
-export const batchFormat = 1;
+const batchFormat = 1;
 /** The first byte that headerCrc covers. */
 const crcFrom = 12;
 

@@ -34,7 +34,7 @@ export const fetchPartitionsMax = 1_024;
 export const fetchBytesMax: number = 8 * 1024 * 1024;
 /** Limit on the bytes of an answer if the fetch sets none. */
 const fetchBytesDefault: number = 1024 * 1024;
-export const fetchWaitMaxMs = 30_000;
+const fetchWaitMaxMs = 30_000;
 /**
  * Limits on the number of waiting fetches, and on the number of partitions that they request. Each requested partition
  * takes a few hundred bytes of memory while its fetch waits, and needs one lookup when the fetch is answered.

@@ -19,7 +19,7 @@ import {
 import { RecordError, readRecords, type StoredRecord } from '../batch/record.js';
 import { RecordLimitError, walkRecords } from '../batch/record-walk.js';
 
-export const requestBatchesMax = 64;
+const requestBatchesMax = 64;
 
 /** Describes which batches the destination partition accepts. */
 export interface Destination {

@@ -48,7 +48,7 @@ export function parseServers(servers: Servers | undefined): ClusterEntry {
  * Like `parseServers`, but only for text. Throws INVALID if the text is invalid. The parameter `where` names the source
  * of the text, such as 'TASKD_SERVER: ', and is put in front of the error message.
  */
-export function parseServerText(text: string, where: string): ClusterEntry {
+function parseServerText(text: string, where: string): ClusterEntry {
   if (!isConnectionString(text)) return { servers: textAddresses(text, where), credentials: undefined };
   const entry = parseConnectionString(text);
   if (typeof entry !== 'string') return entry;

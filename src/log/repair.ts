@@ -24,7 +24,7 @@ export type Decision = 'keep' | 'cut';
  * second, so only the records of the last second are unaccounted for. No log receives a million records per second, so
  * skipping a million offsets is enough.
  */
-export const unknownEndOffsets = 1_000_000;
+const unknownEndOffsets = 1_000_000;
 
 export interface RepairPlan {
   readonly gaps: readonly Gap[];

@@ -7,7 +7,7 @@ import { TokenBucket } from '../transport/token-bucket.js';
  */
 export const writeBurst = 2_000;
 /** Maximum sustained rate of writes on one connection. */
-export const writesPerSecond = 200;
+const writesPerSecond = 200;
 export const watchersPerConnectionMax = 1_000;
 export const watchersMax = 50_000;
 

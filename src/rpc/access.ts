@@ -19,7 +19,7 @@ import { ErrorCode, TaskdError } from '../base/errors.js';
 import { nameLengthMax } from '../base/limits.js';
 import type { AuthRole, Method } from '../wire/methods.js';
 
-export const verbs = ['manage', 'submit', 'work', 'produce', 'consume', 'register'] as const;
+const verbs = ['manage', 'submit', 'work', 'produce', 'consume', 'register'] as const;
 export type Verb = (typeof verbs)[number];
 const wholeRights: ReadonlySet<string> = new Set(['admin', 'node', 'view']);
 

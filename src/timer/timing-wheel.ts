@@ -54,7 +54,7 @@ const indexRange = 2 ** indexBits;
  * Maximum number of armed timers. The limit exists because a handle packs two numbers into one safe integer: the
  * timer's index in the arrays, and the generation of that index (see `#generation`).
  */
-export const armedTimersMax: number = indexRange - firstTimer;
+const armedTimersMax: number = indexRange - firstTimer;
 const generationMax = 2 ** (53 - indexBits) - 1;
 
 /**

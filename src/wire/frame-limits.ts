@@ -3,7 +3,7 @@ import type { FrameLimits } from './frame-decoder.js';
 import { methods } from './methods.js';
 
 /** Returns the maximum frame length of a method, which depends on its size class. */
-export function methodFrameBytesMax(method: number): number {
+function methodFrameBytesMax(method: number): number {
   return methods.get(method)?.size === 'data' ? frameBytesMax : controlFrameBytesMax;
 }
 

@@ -30,9 +30,9 @@ export const jitterMsMax: number = dayMs;
  * Maximum number of jobs in a job's `after` list. The results of all these jobs must fit into one dispatch, the message
  * that sends a run to a worker.
  */
-export const afterMax = 10;
-export const jobCalendarsMax = 16;
-export const sharedWithMax = 100;
+const afterMax = 10;
+const jobCalendarsMax = 16;
+const sharedWithMax = 100;
 export const calendarDaysMax = 10_000;
 export const calendarsMax = 100;
 

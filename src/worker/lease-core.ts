@@ -48,7 +48,7 @@ export const sessionSilentMs = 4_000;
 /** If a report isn't acknowledged within this time, the worker appends it to the log itself. */
 export const reportOverdueMs = 1_000;
 /** After this long without a ping reply, the worker appends a heartbeat to the log. It repeats at this interval. */
-export const logHeartbeatMs = 3_000;
+const logHeartbeatMs = 3_000;
 /** No more runs are started while this many reports are unacknowledged. */
 export const unreportedMax = 16_384;
 /** Return a lease after it has waited this long for a slot, so that other workers can take its run. */

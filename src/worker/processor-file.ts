@@ -6,7 +6,7 @@ import { parseJsonArguments } from './json-arguments.js';
 import { checkProcessor, type FileProcessor, type Processor } from './processor.js';
 
 const options: OptionNames<FileProcessor> = { file: true, runIn: true, slots: true };
-export const poolSlotsMax = 256;
+const poolSlotsMax = 256;
 
 /** Returns the URL of a processor's file. Throws INVALID if `given` is invalid. */
 export function checkFileProcessor(name: string, given: FileProcessor): string {

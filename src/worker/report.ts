@@ -110,7 +110,7 @@ function failedReport(thrown: unknown): Report {
 }
 
 /** Estimated size of a report in a frame. Each character of the error may take three bytes in UTF-8. */
-export function reportBytes(report: Report): number {
+function reportBytes(report: Report): number {
   return 64 + (report.result?.length ?? 0) + 3 * (report.error?.length ?? 0);
 }
 

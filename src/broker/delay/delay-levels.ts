@@ -38,7 +38,7 @@ import { parked } from './parked-record.js';
 import { StuckTargets } from './stuck-targets.js';
 
 /** Delayed records go to this topic if their target topic was deleted. */
-export const delayDeadLetters = 'dlq.delay';
+const delayDeadLetters = 'dlq.delay';
 
 const createRetryMs = 5_000;
 /** If a partition is not active yet, check it again after this time. */

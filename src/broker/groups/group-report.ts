@@ -16,7 +16,7 @@ export function groupSummary(group: Group): taskd.GroupSummary.$Properties {
 }
 
 /** Limit on the total size of the members and offsets in one answer. The first entry is sent even if it is larger. */
-export const describedBytesMax = 900_000;
+const describedBytesMax = 900_000;
 
 /** Where a page of `describeGroup` starts: after this member or partition. See `DescribeGroupRequest`. */
 export type DescribedFrom = Pick<taskd.DescribeGroupRequest, 'afterMember' | 'afterTopicId' | 'afterPartition'>;

@@ -24,7 +24,7 @@ export const memberlessGroupsMax = 1_500;
 /** Limit on the groups without members that one client may create at one coordinator. */
 export const memberlessGroupsPerClientMax = 500;
 export const groupMembersMax = 1_000;
-export const memberTopicsMax = 256;
+const memberTopicsMax = 256;
 /** Limit on the groups in one answer to `groups.list`. */
 export const listedGroupsMax = 1_000;
 

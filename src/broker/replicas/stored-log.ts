@@ -8,7 +8,7 @@ import { type BatchEntry, entriesIn, entryOf, type Members, membershipOf } from 
 const stepBytes = 32 * 1024;
 
 /** Returns the header of the batch that holds `offset`. */
-export async function headerAt(log: PartitionLog, offset: number): Promise<BatchHeader> {
+async function headerAt(log: PartitionLog, offset: number): Promise<BatchHeader> {
   const [bytes] = await log.read(offset, 1);
   return readHeader(bytes!, 0) as BatchHeader;
 }

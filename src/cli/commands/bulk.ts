@@ -77,7 +77,7 @@ export function stopSignal({ onStop }: CommandContext): AbortSignal {
   return controller.signal;
 }
 
-export function progressText({ total, done, skipped }: BulkProgress, action: BulkAction): string {
+function progressText({ total, done, skipped }: BulkProgress, action: BulkAction): string {
   return `${done} of ${counted(total, action.noun)} ${action.done}${skipped === 0 ? '' : `, ${skipped} skipped`}`;
 }
 

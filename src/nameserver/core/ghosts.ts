@@ -1,7 +1,7 @@
 import { compareVersions, type InstanceClaim } from '../instance.js';
 import type { InstanceTable, KnownInstance } from './instance-table.js';
 
-export const ghostsMax = 200_000;
+const ghostsMax = 200_000;
 
 /**
  * Tracks the ghosts on this name server (this "node"). A *ghost* is a claim (a registration of an instance) that is no

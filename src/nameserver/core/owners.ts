@@ -23,11 +23,11 @@ export const hideMs = 15_000;
  */
 const behindMs: number = 3 * goneMs;
 /** If no node has heard from an owner for this long, the owner and its log are forgotten. */
-export const forgetMs: number = 24 * 60 * 60_000;
+const forgetMs: number = 24 * 60 * 60_000;
 /**
  * Frames read within this time after a process pause may be stale, because they may have arrived during the pause.
  */
-export const resumeGraceMs = 500;
+const resumeGraceMs = 500;
 
 /**
  * Another name server, as this node sees it. All times are in live time, a clock that stands still while this process

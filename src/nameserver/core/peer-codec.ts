@@ -54,7 +54,7 @@ export function changeMessage(change: Change): taskd.Change.$Properties {
   return { end };
 }
 
-export function endMessage(key: InstanceKey, version: InstanceVersion): taskd.InstanceEnd.$Properties {
+function endMessage(key: InstanceKey, version: InstanceVersion): taskd.InstanceEnd.$Properties {
   const { namespace, group, service, instanceId } = key;
   return { namespace, group, service, instanceId, version };
 }

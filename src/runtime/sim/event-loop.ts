@@ -9,7 +9,7 @@ export interface EventOwner {
 }
 
 /** An event at a virtual time. Events of the network, a disk or a test have no owner. */
-export class SimEvent implements Due, Timer {
+class SimEvent implements Due, Timer {
   dueMs: number;
   order: number;
   readonly owner: EventOwner | undefined;

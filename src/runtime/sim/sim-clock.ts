@@ -10,7 +10,7 @@ export interface WallClock {
 }
 
 /** The wall clock at virtual time 0 (2026-01-01, UTC). */
-export const worldEpochMs: number = 1_767_225_600_000;
+const worldEpochMs: number = 1_767_225_600_000;
 
 /** The clocks of one simulated process. */
 export class SimClock implements Clock {

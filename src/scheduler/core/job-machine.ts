@@ -25,7 +25,7 @@ const proposalsMax = 1_000;
 const noInputs: readonly taskd.Input[] = [];
 const accepted = { accepted: true, code: 0, message: '' };
 /** Maximum number of unfinished runs per job. */
-export const liveRunsMax = 100_000;
+const liveRunsMax = 100_000;
 
 /**
  * The overlap rule: returns true if the job has too many runs to create another. There are two limits. `liveRunsMax`

@@ -19,7 +19,7 @@ export type Planner = (
 ) => { next(afterMs: number): number | undefined };
 
 /** A fire counts as missed if it is late by more than this. */
-export const misfireMs = 60_000;
+const misfireMs = 60_000;
 /** Maximum value of `Fire.merged`. Counting stops there, so this value means "this many or more". */
 export const mergedMax = 1_000;
 /** Maximum number of parsed cron expressions in the cache `#plans`. */

@@ -2,7 +2,7 @@
  * Maximum number of request ids that a shard remembers. Never change this limit. All schedulers that replay a log must
  * evict the same ids, or they would disagree about which commands are duplicates.
  */
-export const requestIdsMax = 65_536;
+const requestIdsMax = 65_536;
 
 const text = new TextDecoder();
 

@@ -10,7 +10,7 @@ const { RecordType, RunState } = taskd;
  * A broadcast has one part for each worker. A part fails if it is still READY after its worker has been disconnected
  * for this long.
  */
-export const workerGoneMs = 30_000;
+const workerGoneMs = 30_000;
 const checkMs = 1_000;
 
 /** Collects the records that the `Splitter` decides to write. The `Decider` implements this interface. */

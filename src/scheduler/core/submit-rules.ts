@@ -30,7 +30,7 @@ export function submitProblem(fields: SubmitFields, spec: RunSpec, appendMs: num
 }
 
 /** Size limit for an encoded policy. Every valid policy is smaller. */
-export const policyBytesMax = 8_192;
+const policyBytesMax = 8_192;
 
 /**
  * Like `submitProblem`, but checks the policy and idempotency fields. These fields were added with
