@@ -1,5 +1,4 @@
 import { ErrorCode, TaskdError } from '../base/errors.js';
-import { withoutLookAlikes } from '../base/look-alikes.js';
 
 /** Splits a cron expression into its fields. Tolerates copy-and-paste artifacts such as curly quotes. */
 
@@ -30,20 +29,26 @@ export function refuseCron(expression: string, why: string): never {
   throw new TaskdError(ErrorCode.INVALID, `cron "${expression.slice(0, expressionLengthMax)}": ${why}`);
 }
 
-/** Applies `withoutLookAlikes`, and removes outer quotes or backticks. Keeps line breaks inside the text. */
-export function unquoted(text: string): string {
-  return withoutLookAlikes(text)
+/**
+ * Cleans up pasted text: removes zero-width characters and outer quotes, and converts full-width characters and dashes
+ * to ASCII. These come from word processors, web pages and East Asian keyboards.
+ */
+export function plainText(text: string): string {
+  return text
+    .replace(/\u200b|\u200c|\u200d|\u2060|\ufeff/g, '')
+    .replace(/[\uff01-\uff5e]/g, (wide) => String.fromCharCode(wide.charCodeAt(0) - 0xfee0))
+    .replace(/[\u2010-\u2015\u2212]/g, '-')
     .trim()
-    .replace(/^["'`](.*)["'`]$/, '$1')
+    .replace(/^["'`\u201c](.*)["'`\u201d]$/, '$1')
     .trim();
 }
 
-/** Returns the 5, 6 or 7 fields without parsing them. Applies `unquoted` first, and expands a macro. */
+/** Returns the 5, 6 or 7 fields without parsing them. Applies `plainText` first, and expands a macro. */
 export function splitCron(expression: string): string[] {
   if (expression.length > expressionLengthMax) {
     refuseCron(expression, `it has ${expression.length} characters; write at most ${expressionLengthMax}`);
   }
-  const text = unquoted(expression);
+  const text = plainText(expression);
   if (text === '') refuseCron(expression, 'it is empty; write 5 fields: minute hour day-of-month month day-of-week');
   if (/[\r\n]/.test(text)) refuseCron(expression, 'it has several lines; write one expression on one line');
   if (/^(?:CRON_)?TZ=/i.test(text)) {

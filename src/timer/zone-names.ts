@@ -1,5 +1,5 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
-import { unquoted } from './cron-text.js';
+import { plainText } from './cron-text.js';
 import { type Zone, ZoneOffsets } from './zone-offsets.js';
 
 /** A zone, and the name to show for it, such as `Europe/Berlin`, `+08:00` or `UTC`. */
@@ -81,7 +81,7 @@ const moreCities: readonly (readonly [zone: string, names: string])[] = [
  * instead.
  */
 export function readZone(zone: string): NamedZone {
-  const text = unquoted(zone);
+  const text = plainText(zone);
   if (text.length > nameLengthMax) refuse(zone, 'is not a time zone; write a name such as Europe/Berlin, or UTC');
   if (/^(?:|Z|(?:Etc\/)?(?:UTC|GMT))$/i.test(text)) return fixedZone(0);
   const offset = /^(UTC|GMT|Etc\/GMT)?([+-])(\d{1,2})(?::?([0-5]\d))?$/i.exec(text);

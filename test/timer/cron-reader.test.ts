@@ -116,7 +116,6 @@ t.test('the dialect `cron` accepts more than crontab(5) describes', (t) => {
     // Text that was copied from web pages and documents.
     ['\t 0 3\u00a0*  * * \n', '2026-03-28T03:00 2026-03-29T03:00 2026-03-30T03:00'],
     ['０ ３ ＊ ＊ ＊', '2026-03-28T03:00 2026-03-29T03:00 2026-03-30T03:00'],
-    ['‘0 3、4 ∗ ∗ ∗’', '2026-03-28T03:00 2026-03-28T04:00 2026-03-29T03:00'],
     ['0 3 * * MON–WED', '2026-03-30T03:00 2026-03-31T03:00 2026-04-01T03:00'],
     ['"\u200b0 3 * * *"', '2026-03-28T03:00 2026-03-29T03:00 2026-03-30T03:00'],
   ];
@@ -184,7 +183,7 @@ t.test('an error names the problem and the remedy', (t) => {
     ['cron', 'H * * * *', /minute "H".*0-59/],
     ['cron', '0 0 L-31 * *', /day-of-month "L-31".*L-3/],
     ['cron', '0 0 32W * *', /day-of-month "32W".*15W/],
-    ['cron', '0 0 ✱ * *', /day-of-month "✱".*U\+2731: type a plain character/],
+    ['cron', '0 0 ∗ * *', /day-of-month "∗".*U\+2217: type a plain character/],
     ['cron', '0 0 0 1 1 * 2100', /year "2100".*1970-2099/],
     ['cron', '0 0 0 1 1 * 2031-2030', /year "2031-2030".*put the earlier year first/],
     ['cron', `${'1,'.repeat(300)}1 * * * *`, /it has 609 characters; write at most 256/],
