@@ -39,7 +39,10 @@ export class GroupAssignment implements ShardAssignment {
         for (const holding of holdings) this.#core.released(holding, runtime.clock.monotonicMs());
       },
       // Even if the group takes the shards away, keep serving them until another scheduler acquires them.
-      lose: () => {},
+      lose: (holdings: readonly Holding<undefined>[]) => {
+        const cause = `the broker did not answer, or this process did not run, for ${schedulerSessionMs} ms`;
+        runtime.logger.warn({ shards: holdings.length }, `this scheduler may lose its shards, because ${cause}`);
+      },
       mayStart: () => this.#changed(),
       trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'cannot reach the scheduler group'),
       fatal: (error: Error) => runtime.logger.error({ reason: error.message }, 'this scheduler cannot get shards'),

@@ -88,6 +88,19 @@ await t.test("the session of a paused leader's scheduler does not begin again wi
   t.match(removals[0], /warn .*a scheduler was removed .* did not run for 1250 ms/i);
 });
 
+await t.test('a scheduler that was paused causes warnings, and one that stops gracefully does not', async (t) => {
+  const servers = new Servers(3);
+  await servers.pass(5_000);
+  const follower = servers.world.process(`server${(servers.leader + 1) % 3}`);
+  const warnings = (): string[] => servers.world.log.lines.filter((line) => /loses? its shards/.test(line));
+  follower.pause(2_000);
+  await servers.pass(5_000);
+  t.match(warnings(), [/a scheduler was removed/, /this scheduler may lose its shards/]);
+  follower.stop();
+  await servers.pass(5_000);
+  t.equal(warnings().length, 2);
+});
+
 await t.test('a scheduler that has stopped names no owner', async (t) => {
   const servers = new Servers(3);
   await servers.pass(2_500);

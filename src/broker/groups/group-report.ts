@@ -110,7 +110,7 @@ function offsetReport(group: Group, key: number, topics: GroupTopics): taskd.Gro
   };
 }
 
-/** Logs that a member was removed. If it is a scheduler that didn't leave by itself, the line is a warning. */
+/** Logs that a member was removed. The line is a warning if a scheduler has missed its heartbeats. */
 export function logRemoval(
   logger: Logger,
   { group, memberId }: Member,
@@ -118,11 +118,11 @@ export function logRemoval(
 ): void {
   const why =
     typeof reason === 'string' ? reason : taskd.MemberOutReason[reason].replace('MEMBER_OUT_REASON_', '').toLowerCase();
-  if (group !== schedulersGroup || why === 'left' || why === 'replaced') {
+  if (group !== schedulersGroup || why !== 'session_timeout') {
     logger.info({ group, memberId, why }, 'a member was removed from its consumer group');
     return;
   }
-  const cause = `it has exited, was cut off, or did not run for ${schedulerSessionMs} ms`;
+  const cause = `it was cut off, or did not run for ${schedulerSessionMs} ms`;
   const remedy = 'if this repeats, check its CPU, memory and network';
   logger.warn(
     { memberId, why },
