@@ -21,6 +21,12 @@ export function secondOfDay(parts: readonly string[]): number {
   throw new Refusal(`${quoted(parts.join(':'))} is not a time of day`, 'correct it');
 }
 
+/** Returns the last time of the window, in seconds since midnight. */
+export function lastSecOf({ fromSec, toSec, everySec }: DailyWindow): number {
+  return toSec - ((toSec - fromSec) % everySec);
+}
+
+/** Sets a cron expression that starts at `fromSec` on each day of the window. */
 export function setDailyWindow(draft: Draft, window: DailyWindow, zone: string, nowMs: number): void {
   const { fromSec, toSec, everySec, weekdays } = window;
   if (!Number.isInteger(everySec) || everySec < 1 || toSec < fromSec || weekdays.some((day) => day < 1 || day > 7)) {

@@ -3,7 +3,7 @@ import { isTaskdError } from '../../base/errors.js';
 import type { JobPolicy } from '../../client/policy.js';
 import { readZone } from '../../timer/zone-names.js';
 import { lastDateMs } from '../../wire/policy-rules.js';
-import { fieldText, secondOfDay, setDailyWindow } from './daily-window.js';
+import { fieldText, lastSecOf, secondOfDay, setDailyWindow } from './daily-window.js';
 import { type Draft, type ImportOptions, serverZone } from './draft.js';
 import type { Trigger } from './quartz-store.js';
 import { quoted, Refusal, type Row } from './row.js';
@@ -40,12 +40,24 @@ export function setSchedule(draft: Draft, { row, schedule }: Trigger, options: I
   if (type === 'CRON') {
     const zone = zoneOf(draft, schedule.word('time_zone_id'), options);
     draft.setCron(schedule.word('cron_expression'), zone, options.nowMs);
-  } else if (type === 'SIMPLE') period = setSimple(draft, row, schedule, period);
-  else if (type === 'CAL_INT') setCalendarInterval(draft, schedule, period.startMs, options);
-  else setDaily(draft, schedule, options);
+  } else if (type === 'SIMPLE') period = setSimple(draft, row, schedule, withoutEnd(period));
+  else if (type === 'CAL_INT') {
+    setCalendarInterval(draft, schedule, period.startMs, options);
+    // A cron expression fires on whole seconds. Move the start and the end by as much as the fires move.
+    const earlyMs = draft.job.cron === undefined ? 0 : period.startMs % 1_000;
+    period = withoutEnd({ startMs: period.startMs - earlyMs, endMs: Math.max(period.endMs - earlyMs, 0) });
+  } else setDaily(draft, schedule, period.endMs, options);
   // Drop a start time in the past. But keep it for a job with `everyMs`, whose fires are counted from the start time.
   const isStartNeeded = period.startMs > options.nowMs || draft.job.everyMs !== undefined;
   draft.setPeriod(isStartNeeded ? period.startMs : 0, period.endMs, options.nowMs);
+}
+
+/**
+ * Simple and calendar-interval triggers don't fire at their end time, unless it is also their start time. taskd fires
+ * at `endMs`, so the end moves back by 1 ms.
+ */
+function withoutEnd({ startMs, endMs }: Period): Period {
+  return { startMs, endMs: endMs > Math.max(startMs, 1) ? endMs - 1 : endMs };
 }
 
 /**
@@ -156,7 +168,7 @@ function setCalendarInterval(draft: Draft, schedule: Row, startMs: number, optio
   );
 }
 
-function setDaily(draft: Draft, schedule: Row, options: ImportOptions): void {
+function setDaily(draft: Draft, schedule: Row, endMs: number, options: ImportOptions): void {
   const times = schedule.word('str_prop_3').split(',');
   const window = {
     fromSec: times[0] ? secondOfDay(times.slice(0, 3)) : 0,
@@ -164,6 +176,18 @@ function setDaily(draft: Draft, schedule: Row, options: ImportOptions): void {
     everySec: (schedule.integer('int_prop_1') * (unitsMs.get(schedule.word('str_prop_1')) ?? 0)) / 1_000,
     weekdays: (schedule.word('str_prop_2').match(/\d+/g) ?? []).map(Number),
   };
-  setDailyWindow(draft, window, serverZone(options), options.nowMs);
+  const zone = serverZone(options);
+  setDailyWindow(draft, window, zone, options.nowMs);
+  // Within a day's window, Quartz compares the end with the previous fire, not with the next one.
+  const end = new Date(endMs + offsetMs(zone, endMs));
+  const endSec = Math.floor((end.getTime() % dayMs) / 1_000);
+  const isOnDay = window.weekdays.length === 0 || window.weekdays.includes(end.getUTCDay() + 1);
+  const isInWindow = isOnDay && endSec > window.fromSec && endSec < lastSecOf(window);
+  if (endMs > options.nowMs && isInWindow && (endSec - window.fromSec) % window.everySec !== 0) {
+    draft.differs(
+      "its end is between two fires of a day: Quartz still makes the later fire, and taskd doesn't",
+      'if you need that fire, move the end with --end',
+    );
+  }
   if (schedule.integer('long_prop_1', -1) !== -1) draft.hold('its repeat count is dropped', 'set an end with --end');
 }
