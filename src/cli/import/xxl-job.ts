@@ -164,7 +164,14 @@ function parentsOf(rows: ReadonlyMap<string, Row>, drafts: ReadonlyMap<string, D
 }
 
 function setParents(draft: Draft, parents: readonly Draft[]): void {
-  for (const parent of parents) draft.after.push(parent);
+  for (const parent of parents) {
+    draft.after.push(parent);
+    if (!parent.job.broadcast) continue;
+    draft.differs(
+      `in XXL-JOB each successful shard of ${parent.source} starts it; in taskd it runs once, after all have succeeded`,
+      "to run it after each shard, submit it from the parent's processor",
+    );
+  }
   if (parents.length <= 1) return;
   draft.differs(
     `in XXL-JOB each of its ${parents.length} parents starts it; in taskd it waits until all have succeeded`,
