@@ -1,6 +1,7 @@
 /** Converts the settings of one PowerJob job. Enum values are numbers in an SQL dump, and names in a JSON export. */
-import { secondOfDay, setDailyWindow } from './daily-window.js';
+import { type DailyWindow, lastSecOf, secondOfDay, setDailyWindow } from './daily-window.js';
 import { type Draft, type ImportOptions, plainName, serverZone } from './draft.js';
+import { setPowerJobCron } from './powerjob-cron.js';
 import { quoted, Refusal, type Row } from './row.js';
 
 const timeTypes = { 1: 'API', 2: 'CRON', 3: 'FIXED_RATE', 4: 'FIXED_DELAY', 5: 'WORKFLOW', 11: 'DAILY_TIME_INTERVAL' };
@@ -43,7 +44,9 @@ export function setWork(draft: Draft, id: string, row: Row): void {
   if (instances > 1) job.queueMax = instances;
   draft.setTimeLimit(row.integer('instance_time_limit'));
   const tries = (column: string): number => Math.max(row.integer(column), 0) + 1;
-  draft.setAttempts(tries('instance_retry_num') * tries('task_retry_num'));
+  // PowerJob doesn't retry the instances of these types.
+  const isFrequent = ['FIXED_RATE', 'FIXED_DELAY'].includes(timeTypeOf(row));
+  draft.setAttempts((isFrequent ? 1 : tries('instance_retry_num')) * tries('task_retry_num'));
   if (tries('task_retry_num') > 1) {
     draft.differs(
       'its task retries became retries of the run, which wait 10 s',
@@ -97,7 +100,7 @@ function setWorkers(draft: Draft, row: Row): void {
 export function setSchedule(draft: Draft, row: Row, options: ImportOptions): void {
   const type = timeTypeOf(row);
   if (type === 'API' || type === 'WORKFLOW') return;
-  if (type === 'CRON') draft.setCron(quartzCron(row.word('time_expression')), serverZone(options), options.nowMs);
+  if (type === 'CRON') setPowerJobCron(draft, row.word('time_expression'), serverZone(options), options.nowMs);
   else if (type === 'FIXED_RATE') draft.job.everyMs = row.integer('time_expression');
   else if (type === 'FIXED_DELAY') draft.job.afterEndMs = row.integer('time_expression');
   else if (type === 'DAILY_TIME_INTERVAL') setDaily(draft, row.object('time_expression'), options);
@@ -106,15 +109,6 @@ export function setSchedule(draft: Draft, row: Row, options: ImportOptions): voi
   if (!row.word('lifecycle').startsWith('{')) return;
   const lifecycle = row.object('lifecycle');
   draft.setPeriod(lifecycle.integer('start'), lifecycle.integer('end'), options.nowMs);
-}
-
-/** Converts a PowerJob cron expression to Quartz syntax. PowerJob accepts `*` in a day field where Quartz needs `?`. */
-function quartzCron(expression: string): string {
-  const fields = expression.split(/\s+/);
-  if (fields.length < 6 || fields.includes('?')) return expression;
-  if (fields[5] === '*') fields[5] = '?';
-  else if (fields[3] === '*') fields[3] = '?';
-  return fields.join(' ');
 }
 
 function setDaily(draft: Draft, daily: Row, options: ImportOptions): void {
@@ -126,4 +120,30 @@ function setDaily(draft: Draft, daily: Row, options: ImportOptions): void {
     weekdays: (daily.word('daysOfWeek').match(/\d+/g) ?? []).map((day) => (day === '7' ? 1 : Number(day) + 1)),
   };
   setDailyWindow(draft, window, serverZone(options), options.nowMs);
+  checkRestart(draft, window);
+}
+
+/**
+ * PowerJob adds the interval to the previous fire. Only if the result is outside the window does it move to the start
+ * of the next window. A cron expression has the same times only if that gives the start of every window.
+ */
+function checkRestart(draft: Draft, window: DailyWindow): void {
+  const { fromSec, toSec, everySec, weekdays } = window;
+  const days = [1, 2, 3, 4, 5, 6, 7].filter((day) => weekdays.length === 0 || weekdays.includes(day));
+  // For each day, the start of the next window, in seconds since that day's midnight.
+  const startsSec = days.map((day, at) => ((days[at + 1] ?? days[0]! + 7) - day) * 86_400 + fromSec);
+  const lastSec = lastSecOf(window);
+  if (startsSec.some((startSec) => lastSec + everySec > startSec)) {
+    throw new Refusal(
+      "its interval reaches past the start of the next daily window, so it can't be written as a cron expression",
+      'create the job with --every and --start, or with a similar --cron',
+    );
+  }
+  // If the interval never leaves the windows, a first fire in the middle of a window shifts all later fires.
+  if (lastSec < toSec && startsSec.every((startSec) => lastSec + everySec === startSec)) {
+    draft.differs(
+      'its interval counts from the start of the daily window; PowerJob may count from the time when it was enabled',
+      'compare its times with those in PowerJob, and change them with --cron',
+    );
+  }
 }

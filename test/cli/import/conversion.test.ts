@@ -84,7 +84,7 @@ t.test('a dump of PowerJob with workflows', async (t) => {
       ...{ ...tries(3), ...quartzCron('0 0 1 * * ?'), start: iso(4e12), end: iso(4_000_600_000_000) },
     },
     'shop/rate': {
-      ...{ processor: 'com.shop.Rate', ...tries(4), overlap: 'allow', queueMax: 3, everyMs: 5_000, broadcast: true },
+      ...{ processor: 'com.shop.Rate', ...tries(2), overlap: 'allow', queueMax: 3, everyMs: 5_000, broadcast: true },
       ...{ tags: ['10.0.0.1:27777|gpu'], paused: true },
     },
     'shop/delay': { processor: 'com.shop.Delay', ...once, overlap: 'allow', afterEndMs: 2_000 },
