@@ -23,7 +23,7 @@ groups:
         expr: sum by (app) (taskd_app_workers) == 0 and sum by (app) (taskd_runs{state="ready"}) > 0
         for: 2m
         annotations:
-          summary: "App {{ $labels.app }} has runs to do, but no worker: start one"
+          summary: "App {{ $labels.app }} has runs to do, but no worker: start one, unless the broker is down"
       - alert: TaskdRunsWait
         expr: max by (app) (taskd_oldest_due_run_seconds) > 300
         for: 1m

@@ -113,9 +113,11 @@ export class Alarms {
     }
     const seesAll = principal === undefined || principal.isServer || principal.rights.includes('view');
     const receivers = (seesAll ? this.#options.outlet.settings.receivers : []).map((receiver) => {
-      const { error = '', sinceMs = 0 } = this.#table.failureOf(receiver) ?? {};
-      const waiting = this.#table.outboxesOf(receiver).flatMap((outbox) => outbox.waiting);
-      return { receiver, error, failingSinceMs: sinceMs, waiting: waiting.reduce((sum, { count }) => sum + count, 0) };
+      const undelivered = direct.flatMap((alarm) => alarm.failureOf(receiver) ?? []);
+      const { error = '', sinceMs = 0 } = this.#table.failureOf(receiver) ?? undelivered[0] ?? {};
+      const stored = this.#table.outboxesOf(receiver).flatMap((outbox) => outbox.waiting);
+      const waiting = stored.reduce((sum, { count }) => sum + count, undelivered.length);
+      return { receiver, error, failingSinceMs: sinceMs, waiting };
     });
     const schedulerAlarms = direct.flatMap(({ active, server }) =>
       active === undefined ? [] : [{ kind: active.kind, server, sinceMs: active.atMs }],

@@ -19,6 +19,11 @@ const checkMs = 5_000;
 
 export type Finding = 'bad' | 'good' | 'unknown';
 
+interface DeliveryFailure {
+  readonly error: string;
+  readonly sinceMs: number;
+}
+
 export class DirectAlarm {
   /** The node id of this scheduler. */
   server = '';
@@ -31,7 +36,7 @@ export class DirectAlarm {
   /** The beginning that each receiver has yet to get. It is sent before the end, even if the alarm is over. */
   readonly #owed = new Map<string, AlarmMessage>();
   /** The receivers whose last send failed. Only the first failure in a row is logged. */
-  readonly #failing = new Set<string>();
+  readonly #failing = new Map<string, DeliveryFailure>();
   readonly #sending = new Set<string>();
   #message: AlarmMessage | undefined;
   #badChecks = 0;
@@ -48,6 +53,11 @@ export class DirectAlarm {
   /** The message that raised the alarm, or undefined if the alarm isn't raised now. */
   get active(): AlarmMessage | undefined {
     return this.#message?.isOver === false ? this.#message : undefined;
+  }
+
+  /** Why the receiver has not got the message that is due, or undefined if no send has failed. */
+  failureOf(receiver: string): DeliveryFailure | undefined {
+    return this.#failing.get(receiver);
   }
 
   /** Starts the periodic checks. Does nothing if they have already been started. */
@@ -86,6 +96,7 @@ export class DirectAlarm {
       if (isToldOver) this.#owed.set(receiver, current);
     } else if (this.#runtime.clock.wallMs() - current.atMs >= giveUpMs) this.#owed.delete(receiver);
     const message = this.#owed.get(receiver) ?? current;
+    if (isToldOver === message.isOver) this.#failing.delete(receiver);
     if (this.#sending.has(receiver) || isToldOver === message.isOver) return;
     this.#sending.add(receiver);
     this.#outlet
@@ -98,8 +109,8 @@ export class DirectAlarm {
         },
         (thrown: unknown) => {
           if (this.#failing.has(receiver)) return;
-          this.#failing.add(receiver);
           const error = thrownMessage(thrown);
+          this.#failing.set(receiver, { error, sinceMs: this.#runtime.clock.wallMs() });
           this.#runtime.logger.warn({ receiver, kind: this.#kind, error }, 'an alarm was not delivered: retrying');
         },
       )

@@ -69,8 +69,11 @@ t.test('a message that fails is sent again, only to the receiver that has missed
   h.shard.isWriting = true;
   h.failing = 'mail';
   t.strictSame(await h.checks(10), ['chat: stalled']);
+  t.equal(h.alarm.failureOf('mail')?.error, 'it is down');
+  t.equal(h.alarm.failureOf('chat'), undefined);
   h.failing = '';
   t.strictSame(await h.checks(1), ['mail: stalled']);
+  t.equal(h.alarm.failureOf('mail'), undefined);
   t.strictSame(await h.checks(10), []);
 });
 
