@@ -41,7 +41,11 @@ export class GroupAssignment implements ShardAssignment {
       // Even if the group takes the shards away, keep serving them until another scheduler acquires them.
       lose: (holdings: readonly Holding<undefined>[]) => {
         const cause = `the broker did not answer, or this process did not run, for ${schedulerSessionMs} ms`;
-        runtime.logger.warn({ shards: holdings.length }, `this scheduler may lose its shards, because ${cause}`);
+        const remedy = 'if this repeats, check the CPU, memory and network of both';
+        runtime.logger.warn(
+          { shards: holdings.length },
+          `this scheduler may lose its shards, because ${cause}: ${remedy}`,
+        );
       },
       mayStart: () => this.#changed(),
       trouble: (error: Error) => runtime.logger.debug({ reason: error.message }, 'cannot reach the scheduler group'),

@@ -9,7 +9,7 @@
  * shard can look up the upstream job in a local copy. A fire *consumes* the upstream successes that trigger it, so that
  * they trigger no second fire. The fire's record lists these successes, so replay doesn't depend on other shards.
  *
- * Normally only the latest success of an upstream job counts. But see `firesForEach`.
+ * Normally only the latest success of an upstream job counts. `firesForEach` describes the exception.
  */
 
 import { formatRunId } from '../../client/run-id.js';
@@ -60,10 +60,11 @@ export class Dependencies {
     const app = this.#directory.nameOf(job.appId);
     if (app === '') return 'unknown';
     const known = new Set(job.isInForce ? jobPolicyOf(job.put!).after.map(referenceName) : []);
-    // Successes before the latest one count only if the previous version fired for each of them, by the same age limit.
-    const keepsBacklog =
-      !firesForEach(jobPolicyOf(put)) ||
-      (firesForEach(job.policy) && job.policy.afterWithinMs === jobPolicyOf(put).afterWithinMs);
+    // The new version must not fire for old successes that the previous version ignored. So if it begins to fire for
+    // each success, or gets another age limit, mark all but the latest one as consumed.
+    const policy = jobPolicyOf(put);
+    const dropsOlder =
+      firesForEach(policy) && (!firesForEach(job.policy) || job.policy.afterWithinMs !== policy.afterWithinMs);
     const inputs: taskd.Input[] = [];
     for (const reference of references) {
       const upstream = this.#directory.find(reference.app || app, reference.job);
@@ -71,8 +72,8 @@ export class Dependencies {
       if (upstream !== undefined && !isShared(upstream, app)) return { problem: notShared(reference, app) };
       const used = usedBy(job, reference);
       const isFromPause = job.paused && (upstream?.job.success?.endedMs ?? 0) > job.pausedMs;
-      const passed = keepsBacklog ? undefined : previousInputOf(reference, upstream);
-      const latest = known.has(referenceName(reference)) && !isFromPause ? passed : inputOf(reference, upstream);
+      const older = dropsOlder ? previousInputOf(reference, upstream) : undefined;
+      const latest = known.has(referenceName(reference)) && !isFromPause ? older : inputOf(reference, upstream);
       // `used` is the success that was consumed last. Keep it unless `latest` is newer. `latest` can be older if
       // another scheduler decided the job's last fire, and had read more of the upstream shard than we have.
       const input = latest !== undefined && latest.cause > (used?.cause ?? -1) ? latest : used;
