@@ -9,6 +9,8 @@
  *   --kafka [N]       also measures taskd with its log on N local Kafka nodes; default 3
  *   --warm-up S       with --kafka: seconds of load that warm Kafka's JVMs up first; default 100
  *   --peer bullmq     also measures BullMQ on Redis with appendonly, with appendfsync always and everysec
+ *   --steady S        with --peer bullmq: measures only the starts, for S seconds each and in turns, after a minute of
+ *                     warm-up; also measures a server that does nothing but one synced write
  */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -19,6 +21,7 @@ import { settingsFor } from '../../src/kafka/topic-rules.js';
 import { kafkaProblem, LocalKafka } from '../kafka/local-kafka.js';
 import { freePort, isListening, Program, root, startTaskd } from '../programs.js';
 import type { BenchArguments, BenchResult } from './bench.js';
+import { steadyStarts } from './steady-starts.js';
 import { threeBrokersDurability, withThreeBrokers } from './three-brokers.js';
 
 interface Figures {
@@ -29,6 +32,8 @@ interface Figures {
 
 const lightSeconds = 3;
 const loadScript = join(root, 'build', 'scripts', 'bench', 'jobs-load.js');
+const bullmqScript = join(root, 'scripts', 'peers', 'bullmq.mjs');
+const echoScript = join(root, 'build', 'scripts', 'bench', 'sync-echo.js');
 /** Low, so that Kafka gets many small requests. A JVM compiles code only after thousands of calls. */
 const warmUpConcurrency = 8;
 
@@ -52,13 +57,28 @@ async function inFolder<T>(work: (folder: string) => Promise<T>): Promise<T> {
   }
 }
 
+interface ServerOptions {
+  readonly isProtected?: boolean;
+  readonly log?: string;
+}
+
 function ours(
   concurrency: number,
   seconds: number,
   computeMs: number,
   history: string,
-  { isProtected = false, log }: { readonly isProtected?: boolean; readonly log?: string } = {},
+  options: ServerOptions = {},
 ): Promise<Figures> {
+  return withTaskd(history, options, (server) =>
+    load('jobs-load', loadScript, [server, concurrency, seconds, lightSeconds, computeMs]),
+  );
+}
+
+function withTaskd<T>(
+  history: string,
+  { isProtected = false, log }: ServerOptions,
+  work: (server: string) => Promise<T>,
+): Promise<T> {
   return inFolder(async (folder) => {
     const security = isProtected ? 'on' : 'off';
     const flags = ['--data', folder, '--port', '0', '--admin-port', '0', '--security', security];
@@ -66,7 +86,7 @@ function ours(
     const taskd = await startTaskd(['standalone', ...flags, '--history', history]);
     try {
       const server = isProtected ? readFileSync(join(folder, 'security', 'admin'), 'utf8').trim() : taskd.listen;
-      return await load('jobs-load', loadScript, [server, concurrency, seconds, lightSeconds, computeMs]);
+      return await work(server);
     } finally {
       await taskd.program.stop();
     }
@@ -89,12 +109,7 @@ function kafkaDurability(nodes: number): string {
 }
 
 /** `fsync` is Redis's appendfsync. `always` syncs before each answer, like taskd; `everysec` may lose a second. */
-function bullmq(
-  fsync: 'always' | 'everysec',
-  concurrency: number,
-  seconds: number,
-  computeMs: number,
-): Promise<Figures> {
+function withRedis<T>(fsync: 'always' | 'everysec', work: (port: number) => Promise<T>): Promise<T> {
   return inFolder(async (folder) => {
     const port = await freePort();
     const flags = { port, bind: '127.0.0.1', dir: folder, appendonly: 'yes', appendfsync: fsync, save: '' };
@@ -105,13 +120,7 @@ function bullmq(
     });
     try {
       await Promise.race([failed, reachable(port)]);
-      return await load('bullmq', join(root, 'scripts', 'peers', 'bullmq.mjs'), [
-        port,
-        concurrency,
-        seconds,
-        lightSeconds,
-        computeMs,
-      ]);
+      return await work(port);
     } finally {
       redis.kill();
     }
@@ -126,11 +135,57 @@ async function reachable(port: number): Promise<void> {
   }
 }
 
+async function installPeers(): Promise<void> {
+  await new Program('ensure-peers', join(root, 'scripts', 'peers', 'ensure-peers.cjs'), []).exited;
+}
+
+function withEcho<T>(work: (argv: string[]) => Promise<T>): Promise<T> {
+  return inFolder(async (folder) => {
+    const server = new Program('sync-echo', echoScript, [folder]);
+    try {
+      return await work([folder, await server.waitFor('it listened', (line) => /^\d+$/.exec(line)?.[0])]);
+    } finally {
+      await server.stop();
+    }
+  });
+}
+
+async function steady(seconds: number, concurrency: number, history: string): Promise<BenchResult> {
+  await installPeers();
+  const settings = [concurrency, 1, 0, 0].map(String);
+  const metrics = await withTaskd(history, {}, (server) =>
+    withRedis('always', (port) =>
+      withEcho((echo) =>
+        steadyStarts(
+          {
+            '': () => new Program('jobs-load', loadScript, [server, ...settings]),
+            'bullmq.always.': () => new Program('bullmq', bullmqScript, [String(port), ...settings]),
+            'echo.': () => new Program('sync-echo', echoScript, echo),
+          },
+          seconds,
+        ),
+      ),
+    ),
+  );
+  for (const name of ['startP50ms', 'startP90ms', 'startP99ms']) {
+    metrics[`ratios.${name}`] = metrics[name]! / metrics[`bullmq.always.${name}`]!;
+    metrics[`ratios.echo.${name}`] = metrics[`echo.${name}`]! / metrics[`bullmq.always.${name}`]!;
+  }
+  const config = { seconds, history, durability: 'fdatasync before every ack', ratios: "divided by BullMQ's time" };
+  return { name: 'jobs', metrics, config };
+}
+
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const concurrency = Number(args['concurrency'] ?? 512);
   const seconds = Number(args['seconds'] ?? 5);
   const computeMs = Number(args['compute'] ?? 0);
   const history = String(args['history'] ?? 'on');
+  if (args['steady'] !== undefined) {
+    if (!/^[1-9]\d*$/.test(String(args['steady'])) || args['peer'] !== 'bullmq') {
+      throw new Error('--steady needs a number of seconds and --peer bullmq, such as --steady 60 --peer bullmq');
+    }
+    return steady(Number(args['steady']), concurrency, history);
+  }
   const nodes = kafkaNodes(args['kafka']);
   const warmUpSeconds = Number(args['warm-up'] ?? 100);
   if (!(warmUpSeconds > 0)) throw new Error('--warm-up must be a number of seconds above 0');
@@ -170,9 +225,11 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     }
   }
   if (args['peer'] === 'bullmq') {
-    await new Program('ensure-peers', join(root, 'scripts', 'peers', 'ensure-peers.cjs'), []).exited;
+    await installPeers();
     for (const fsync of ['always', 'everysec'] as const) {
-      const peer = await bullmq(fsync, concurrency, seconds, computeMs);
+      const peer = await withRedis(fsync, (port) =>
+        load('bullmq', bullmqScript, [port, concurrency, seconds, lightSeconds, computeMs]),
+      );
       metrics[`bullmq.${fsync}.runsPerSec`] = peer.runsPerSec;
       if (computeMs === 0) {
         metrics[`bullmq.${fsync}.startP50ms`] = peer.startP50ms;

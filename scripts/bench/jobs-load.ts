@@ -2,11 +2,13 @@
  * Load process of `npm run bench -- jobs` for taskd. It has one client and one worker, like the load processes of the
  * peers. A closed loop keeps `concurrency` runs outstanding, from submit to the end of the processor.
  *   jobs-load.js SERVER CONCURRENCY SECONDS LIGHT_SECONDS COMPUTE_MS
+ * With LIGHT_SECONDS 0, it measures starts whenever it gets a signal: see steady-starts.ts.
  * With COMPUTE_MS, each run computes for this long in a child process of the worker.
  * Prints one line of JSON: { runsPerSec, startP50ms, startP99ms, completed }.
  */
 import { TaskdClient } from '../../src/client/client.js';
 import { Worker } from '../../src/worker/worker.js';
+import { PacedStarts } from './paced-starts.js';
 
 const [server, ...numbers] = process.argv.slice(2);
 const [concurrency, seconds, lightSeconds, computeMs] = numbers.map(Number) as [number, number, number, number];
@@ -73,24 +75,11 @@ async function saturated(): Promise<{ rate: number; completed: number }> {
   return { rate, completed };
 }
 
-/** Milliseconds from submit to start at 200 runs per second, sent on schedule whether earlier ones ended or not. */
-async function light(): Promise<{ startP50ms: number; startP99ms: number }> {
-  const lateness: number[] = [];
-  onEnd = (args) => lateness.push(performance.now() - args.at!);
-  const from = performance.now();
-  const count = lightSeconds * 200;
-  for (let i = 0; i < count; i++) {
-    const ahead = from + i * 5 - performance.now();
-    if (ahead > 0) await wait(ahead);
-    void client.runs.submit(app, { processor: 'noop', arguments: { at: performance.now() } });
-  }
-  while (lateness.length < count) await wait(20);
-  lateness.sort((a, b) => a - b);
-  return { startP50ms: lateness[count >> 1]!, startP99ms: lateness[Math.floor(count * 0.99)]! };
-}
-
 const { rate, completed } = await saturated();
-const latencies = computeMs > 0 ? {} : await light();
+const starts = new PacedStarts((at) => void client.runs.submit(app, { processor: 'noop', arguments: { at } }));
+onEnd = (args) => starts.started(args.at!);
+if (lightSeconds === 0) await starts.measureOnSignal();
+const latencies = computeMs > 0 ? {} : await starts.figures(lightSeconds);
 process.stdout.write(`${JSON.stringify({ runsPerSec: rate, ...latencies, completed })}\n`);
 await worker.drain();
 await client.close();

@@ -2,6 +2,7 @@
  * Load process for BullMQ in `npm run bench -- jobs --peer bullmq`. It has one queue and one worker, like taskd's load
  * process has one client and one worker. A closed loop keeps `concurrency` jobs outstanding.
  *   node bullmq.mjs REDIS_PORT CONCURRENCY SECONDS LIGHT_SECONDS COMPUTE_MS
+ * With LIGHT_SECONDS 0, it measures starts whenever it gets a signal: see ../bench/steady-starts.ts.
  * With COMPUTE_MS, each job computes for this long in a sandboxed processor, and one job runs per core.
  * Prints one line of JSON: { runsPerSec, startP50ms, startP99ms }.
  */
@@ -9,6 +10,7 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
+import { PacedStarts } from '../../build/scripts/bench/paced-starts.js';
 
 const [port, concurrency, seconds, lightSeconds, computeMs] = process.argv.slice(2).map(Number);
 const connect = () => new Redis({ host: '127.0.0.1', port, maxRetriesPerRequest: null });
@@ -62,26 +64,12 @@ async function saturated() {
   return rate;
 }
 
-/** Milliseconds from submit to start at 200 jobs per second, sent on schedule whether earlier ones ended or not. */
-async function light() {
-  const lateness = [];
-  onDone = () => {};
-  onStart = (job) => lateness.push(performance.now() - job.data.at);
-  const from = performance.now();
-  const count = lightSeconds * 200;
-  for (let i = 0; i < count; i++) {
-    const due = from + i * 5;
-    const wait = due - performance.now();
-    if (wait > 0) await new Promise((resolve) => setTimeout(resolve, wait));
-    void queue.add('noop', { at: performance.now() }, options);
-  }
-  while (lateness.length < count) await new Promise((resolve) => setTimeout(resolve, 20));
-  lateness.sort((a, b) => a - b);
-  return { startP50ms: lateness[count >> 1], startP99ms: lateness[Math.floor(count * 0.99)] };
-}
-
 const runsPerSec = await saturated();
-const latencies = computeMs > 0 ? {} : await light();
+const starts = new PacedStarts((at) => void queue.add('noop', { at }, options));
+onDone = () => {};
+onStart = (job) => starts.started(job.data.at);
+if (lightSeconds === 0) await starts.measureOnSignal();
+const latencies = computeMs > 0 ? {} : await starts.figures(lightSeconds);
 process.stdout.write(`${JSON.stringify({ runsPerSec, ...latencies })}\n`);
 await worker.close();
 await queue.close();

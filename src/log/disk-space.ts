@@ -81,9 +81,8 @@ export class DiskSpace {
     this.#folder = folder;
     this.#options = options;
     this.#unsyncedBytes = unsyncedBytes;
-    const { files, random } = runtime;
-    this.#reserve = new ReserveFile(files, random, `${folder}/${reserveName}`);
-    this.#journalReserve = new ReserveFile(files, random, `${folder}/${journalReserveName}`);
+    this.#reserve = new ReserveFile(runtime, `${folder}/${reserveName}`);
+    this.#journalReserve = new ReserveFile(runtime, `${folder}/${journalReserveName}`);
   }
 
   /** True while users' records are refused. */

@@ -1,7 +1,13 @@
 import { FileError, type Files } from '../runtime/files.js';
-import type { Random } from '../runtime/random.js';
+import type { Runtime } from '../runtime/runtime.js';
 
-const stepBytes = 1024 * 1024;
+const stepBytes = 128 * 1024;
+/**
+ * Above this size, `grow` pauses after each step. Writing a large file at full speed would occupy a core and delay the
+ * syncs of the logs. The journal's reserve is never larger, so it is restored at once.
+ */
+const unpacedBytes = 4 * 1024 * 1024;
+const pauseMs = 10;
 /**
  * `grow` writes a different number into each block of this size. Otherwise the same random bytes would repeat
  * throughout the file, and ZFS could deduplicate them.
@@ -18,7 +24,7 @@ const sampleBytes = 64;
  */
 export class ReserveFile {
   readonly #files: Files;
-  readonly #random: Random;
+  readonly #runtime: Runtime;
   readonly #path: string;
   #exists = false;
   #bytes = 0;
@@ -27,9 +33,9 @@ export class ReserveFile {
   #growing: Promise<void> | undefined;
   #releasing: Promise<boolean> | undefined;
 
-  constructor(files: Files, random: Random, path: string) {
-    this.#files = files;
-    this.#random = random;
+  constructor(runtime: Runtime, path: string) {
+    this.#files = runtime.files;
+    this.#runtime = runtime;
     this.#path = path;
   }
 
@@ -87,13 +93,14 @@ export class ReserveFile {
     const handle = await this.#files.open(this.#path, this.#exists ? 'write' : 'create');
     this.#exists = true;
     try {
-      const chunk = this.#random.bytes(stepBytes);
+      const chunk = this.#runtime.random.bytes(stepBytes);
       const numbers = new DataView(chunk.buffer, chunk.byteOffset);
       while (mayGrow()) {
         const step = Math.min(stepBytes, bytes - this.#bytes);
         for (let at = 0; at < step; at += blockBytes) numbers.setFloat64(at, this.#bytes + at);
         await handle.write([chunk.subarray(0, step)], this.#bytes);
         this.#bytes += step;
+        if (this.#bytes > unpacedBytes) await new Promise<void>((wake) => this.#runtime.clock.timer(pauseMs, wake));
       }
     } catch (error) {
       this.#bytes = await handle.size();

@@ -273,6 +273,19 @@ t.test('copy-on-write: without any reserve, the state journal waits for space', 
   });
 });
 
+t.test('a large reserve is written slowly, so that it does not delay the logs', async (t) => {
+  const world = new SimWorld(12);
+  await run(world, world.process('broker'), async (runtime) => {
+    const store = await LogStore.open(runtime, folder, { space: { minFreeBytes: 2 * MIB, reserveBytesMax: 8 * MIB } });
+    await store.maintain();
+    await pause(runtime, 150);
+    t.ok(store.space.reserveBytes > 4 * MIB && store.space.reserveBytes < 7 * MIB, `${store.space.reserveBytes}`);
+    await pause(runtime, 1_000);
+    t.equal(store.space.reserveBytes, 8 * MIB);
+    await store.close();
+  });
+});
+
 t.test('a full disk deletes the reserve while it is being created', async (t) => {
   const world = new SimWorld(12);
   const host = world.process('broker');
