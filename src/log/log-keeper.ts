@@ -3,7 +3,7 @@ import { setBackMsMax } from '../batch/append-time.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { indexPath, isIndexName, removeIndex } from './index-file.js';
 import type { LogHost } from './log-host.js';
-import { type ReplicaState, replicaFolder } from './replica-state.js';
+import { type ReplicaState, replicaFolder, type SegmentPosition } from './replica-state.js';
 import type { Segment } from './segment.js';
 import type { SegmentReader } from './segment-reader.js';
 import {
@@ -92,6 +92,16 @@ export class LogKeeper {
   /** What the state journal stores about the log. */
   get state(): Readonly<ReplicaState> {
     return this.#state;
+  }
+
+  /**
+   * Returns the position of a batch that begins at `offset` or shortly before it, if the index in memory has one. The
+   * records below `offset` must be committed, so that no truncation can move that batch.
+   */
+  positionBefore(offset: number): SegmentPosition | undefined {
+    const segment = this.#segments.findLast(({ base }) => base <= offset);
+    if (segment === undefined || segment.isIndexLoaded) return undefined;
+    return { segmentBase: segment.base, position: segment.index.find(offset) };
   }
 
   /** Changes the log's state. The change is durable after the next flush of the journal. */

@@ -332,7 +332,7 @@ export class PartitionLog {
     assert(end <= this.#syncedEnd, 'a snapshot holds only what is on disk');
     if (this.#isClosed) throw closed(this.#name);
     if (this.#problem !== undefined) return;
-    const endPosition = end === this.#syncedEnd ? this.#endPosition() : undefined;
+    const endPosition = end === this.#syncedEnd ? this.#endPosition() : this.keeper.positionBefore(end);
     return this.keeper.saveSnapshot({ end, bytes, endPosition });
   }
 

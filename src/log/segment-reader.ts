@@ -71,7 +71,7 @@ export class SegmentReader {
     offset: number,
     bytesMax: number,
   ): Promise<Uint8Array[] | string> {
-    await this.#indexes.ensure(segment, handle);
+    if (!segment.indexes(offset)) await this.#indexes.ensure(segment, handle);
     if (this.#gaps.at(offset) !== undefined) return 'gap';
     let position = Math.max(segment.index.find(offset), this.#gaps.beginFor(segment.base, offset));
     for (;;) {
@@ -121,7 +121,7 @@ export class SegmentReader {
    */
   regionsNow(offset: number, bytesMax: number): LogRegion[] | undefined {
     const segment = this.#segmentWith(offset);
-    if (segment.indexedFrom > 0 || this.#gaps.at(offset) !== undefined) return undefined;
+    if (!segment.indexes(offset) || this.#gaps.at(offset) !== undefined) return undefined;
     const handle = this.#handles.openNow(segment);
     if (handle === undefined) return undefined;
     segment.acquire();
@@ -158,7 +158,7 @@ export class SegmentReader {
   /**
    * Calls `visit` with the header of each synced batch, in order, beginning with the batch that holds `offset`. For a
    * control batch (one with internal records such as TRIM), `visit` also gets the bytes. The bodies of other batches
-   * are not checked. If the caller knows where the batch at `offset` begins, it passes that position as `start`.
+   * are not checked. `start` is the position of that batch or of an earlier one, if the caller knows it.
    * Unreadable parts are recorded as gaps and skipped.
    */
   async eachHeader(
@@ -172,8 +172,7 @@ export class SegmentReader {
       // Open in 'read' mode, because clients are waiting. Reads in 'background' mode are throttled.
       await this.#withOwnFile(segment, 'read', async (handle) => {
         const known = start?.segmentBase === segment.base ? start.position : 0;
-        const isRight = await startsAt(handle, known, segment.synced, offset);
-        const from = isRight ? { position: known, offset } : undefined;
+        const from = await scanStart(handle, known, segment.synced, offset);
         await this.#indexes.eachHeader(segment, handle, from, (header, _position, control) => {
           if (header.baseOffset + header.recordCount > offset) visit(header, control);
         });
@@ -234,7 +233,7 @@ export class SegmentReader {
     let region: LogRegion | undefined;
     try {
       const handle = await this.#handles.open(segment);
-      await this.#indexes.ensure(segment, handle);
+      if (!segment.indexes(offset)) await this.#indexes.ensure(segment, handle);
       if (this.#gaps.at(offset) !== undefined) return 'gap';
       const range = this.#rangeIn(segment, offset, bytesMax);
       const limit = this.#limitIn(segment, offset);
@@ -418,16 +417,19 @@ function pacedReads(handle: FileHandle, pace: (bytes: number) => Promise<void>):
   });
 }
 
-/**
- * Checks a remembered file position. True if the batch at byte `position` has the base offset `offset`, or if
- * `position` equals `limit`, the end of the synced data. Returns false for position 0, which callers pass when they
- * don't know the position.
- */
-async function startsAt(handle: FileHandle, position: number, limit: number, offset: number): Promise<boolean> {
-  if (position === 0) return false;
-  if (position === limit) return true;
+/** Returns `position` with its offset, if a scan for `offset` can begin there. `limit` is the end of the batches. */
+async function scanStart(
+  handle: FileHandle,
+  position: number,
+  limit: number,
+  offset: number,
+): Promise<{ position: number; offset: number } | undefined> {
+  if (position === 0) return undefined;
+  if (position === limit) return { position, offset };
   const header = readHeader(await readRange(handle, position, position + headerBytes), 0);
-  return typeof header !== 'string' && header.baseOffset === offset;
+  return typeof header !== 'string' && header.baseOffset <= offset
+    ? { position, offset: header.baseOffset }
+    : undefined;
 }
 
 /**

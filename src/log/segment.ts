@@ -71,6 +71,11 @@ export class Segment {
     return this.#references > 0;
   }
 
+  /** True if the index in memory can find `offset`. After a start, it covers only the end of the last segment. */
+  indexes(offset: number): boolean {
+    return this.indexedFrom === 0 || this.index.find(offset) > 0;
+  }
+
   /** Drops the index from memory, but only if it is stored in its file and can be loaded from there. */
   forgetIndex(): void {
     if (!this.isIndexStored) return;

@@ -9,7 +9,7 @@
  * 12 u32 salt     of the replica; a file with a different salt is ignored
  * 16 u64 end      the snapshot covers the records below this offset
  * 24 u64 base     base offset of the segment that contains offset `end`
- * 32 u32 position byte position in that segment of the batch that begins at `end`; 0 if unknown
+ * 32 u32 position byte position in that segment of the batch that begins at `end`, or of an earlier one; 0 if unknown
  * 36 u32 0
  * 40 content
  * ```
@@ -46,7 +46,7 @@ export interface LogSnapshot {
   /** The snapshot covers all records below this offset. */
   readonly end: number;
   readonly bytes: Uint8Array;
-  /** File position of the first batch after the snapshot, if known. */
+  /** File position of the first batch after the snapshot, or of an earlier one. Undefined if it is unknown. */
   readonly endPosition: SegmentPosition | undefined;
 }
 

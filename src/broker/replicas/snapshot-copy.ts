@@ -72,7 +72,9 @@ export class SnapshotCopy {
     part.length += payload.length;
     if (part.length < part.bytes.length) return;
     this.#receiving = undefined;
-    const snapshot = { end, bytes: part.bytes, endPosition: undefined };
+    const { keeper, committedEnd } = this.#disk.log;
+    // Without a position, this broker would read the whole segment when it becomes the leader.
+    const snapshot = { end, bytes: part.bytes, endPosition: keeper.positionBefore(Math.min(end, committedEnd)) };
     // If this fails, for example on a full disk, the leader sends the snapshot again.
     this.#disk.add([{ kind: 'task', run: () => this.#disk.log.keeper.saveSnapshot(snapshot).catch(() => {}) }]);
   }
