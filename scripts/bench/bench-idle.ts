@@ -11,8 +11,8 @@ import type { BenchArguments, BenchResult } from './bench.js';
 import { cpuUs } from './closed-loop.js';
 import { healthyLeader, withThreeBrokers } from './three-brokers.js';
 
-/** After its work, a process still compiles code and collects garbage. */
-const settleMs = 10_000;
+/** A new broker still compiles code, collects garbage, and writes its reserve file. */
+const settleMs = 25_000;
 
 export async function run(args: BenchArguments): Promise<BenchResult> {
   const partitions = Number(args['partitions'] ?? 1_000);
@@ -23,15 +23,16 @@ export async function run(args: BenchArguments): Promise<BenchResult> {
     await client.topics.create('idle', { partitions });
     await client.close();
     await sleep(settleMs);
+    const first = await healthyLeader(ports);
     const before = programs.map(({ pid }) => cpuUs(pid));
     await sleep(seconds * 1_000);
-    const [leader, ...followers] = programs.map(({ pid }, i) => (cpuUs(pid) - before[i]!) / seconds / 10_000);
+    const percents = programs.map(({ pid }, i) => (cpuUs(pid) - before[i]!) / seconds / 10_000);
     const killedMs = performance.now();
-    await programs[0]!.stop('SIGKILL');
-    await healthyLeader(ports.slice(1), false);
+    await programs[first]!.stop('SIGKILL');
+    await healthyLeader(ports.toSpliced(first, 1), false);
     return {
-      leaderCpuPercent: leader!,
-      followerCpuPercent: Math.max(...followers),
+      leaderCpuPercent: percents[first]!,
+      followerCpuPercent: Math.max(...percents.toSpliced(first, 1)),
       failoverMs: performance.now() - killedMs,
     };
   }).finally(() => rm(folder, { recursive: true, force: true }));

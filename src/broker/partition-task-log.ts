@@ -16,7 +16,7 @@ import {
 } from '../batch/header.js';
 import { type NewRecord, RecordError, readRecords, recordProblem, type StoredRecord } from '../batch/record.js';
 import type { CommittedBatch, LogReader, LogSubscription, TaskLog } from '../coordinator/task-log.js';
-import type { Timer } from '../runtime/clock.js';
+import { type Timer, untilMultiple } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { Partition } from './partition.js';
 
@@ -333,7 +333,7 @@ class TaskLogReader implements LogSubscription {
   }
 
   #scheduleCheck(): void {
-    this.#check = this.#runtime.clock.timer(checkMs, () => {
+    this.#check = this.#runtime.clock.timer(untilMultiple(this.#runtime.clock, checkMs), () => {
       if (this.#runtime.clock.monotonicMs() - this.#checkedMs >= checkMs / 2) this.poke();
       this.#scheduleCheck();
     });

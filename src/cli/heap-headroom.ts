@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
@@ -7,7 +8,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
  * 20%.
  */
 const smallHeapBytes = 140 * 1024 * 1024;
-/** Check often, because loading a large shard can make the heap large within a second. */
+/** The heap is checked after garbage collections, at most this often. Loading a shard can fill it within a second. */
 const checkMs = 200;
 
 /**
@@ -36,5 +37,10 @@ export function keepHeapHeadroom(): void {
     percent = wanted;
   };
   check();
-  setInterval(check, checkMs).unref();
+  let timer: NodeJS.Timeout | undefined;
+  const due = (): void => {
+    timer = undefined;
+    check();
+  };
+  new PerformanceObserver(() => (timer ??= setTimeout(due, checkMs).unref())).observe({ type: 'gc' });
 }

@@ -36,7 +36,7 @@ import { RaftLog } from './raft-log.js';
 
 /** The driver calls `tick` at this interval. */
 export const tickMs = 50;
-const heartbeatTicks = 2;
+export const heartbeatTicks = 2;
 /** Minimum election timeout, in ticks. The actual timeout is random, up to twice this value. */
 const electionTicks = 10;
 

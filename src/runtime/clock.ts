@@ -26,3 +26,11 @@ export interface Clock {
    */
   defer(callback: () => void): void;
 }
+
+/**
+ * Returns the time until the next multiple of `periodMs`. Periodic timers that use it fire together, so an idle process
+ * wakes less often.
+ */
+export function untilMultiple(clock: Clock, periodMs: number): number {
+  return periodMs - (clock.monotonicMs() % periodMs);
+}

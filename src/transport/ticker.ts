@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../runtime/clock.js';
+import { type Clock, type Timer, untilMultiple } from '../runtime/clock.js';
 
 export interface Ticking {
   tick(nowMs: number, wasPaused: boolean): void;
@@ -33,8 +33,9 @@ export class Ticker {
   }
 
   #arm(): void {
-    this.#dueMs = this.#clock.monotonicMs() + tickMs;
-    this.#timer = this.#clock.timer(tickMs, this.#tick);
+    const delayMs = untilMultiple(this.#clock, tickMs);
+    this.#dueMs = this.#clock.monotonicMs() + delayMs;
+    this.#timer = this.#clock.timer(delayMs, this.#tick);
   }
 
   readonly #tick = (): void => {

@@ -4,7 +4,7 @@ import { groupPartition, schedulerSessionMs, schedulersGroup } from '../../base/
 import type { TrimmableLog } from '../../coordinator/task-log.js';
 import type { Principal } from '../../rpc/access.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
-import type { Timer } from '../../runtime/clock.js';
+import { type Timer, untilMultiple } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import {
@@ -128,8 +128,9 @@ export class Groups {
   }
 
   #armTick(): void {
-    this.#tickDueMs = this.#runtime.clock.monotonicMs() + tickMs;
-    this.#timer = this.#runtime.clock.timer(tickMs, () => {
+    const delayMs = untilMultiple(this.#runtime.clock, tickMs);
+    this.#tickDueMs = this.#runtime.clock.monotonicMs() + delayMs;
+    this.#timer = this.#runtime.clock.timer(delayMs, () => {
       if (this.#isStopped) return;
       const nowMs = this.#runtime.clock.monotonicMs();
       const wasLate = nowMs - this.#tickDueMs >= lateMs;

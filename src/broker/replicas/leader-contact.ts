@@ -5,6 +5,8 @@ const doubtMs = 300;
 
 /** Tracks when this broker last had contact with the current leader, and with earlier leaders. */
 export class LeaderContact {
+  /** What the last leader that handed over to this broker has sent. */
+  handover: { readonly term: number; readonly startId: number } | undefined;
   readonly #clock: Clock;
   #term = 0;
   #latestMs: number;
@@ -16,8 +18,12 @@ export class LeaderContact {
     this.#latestMs = this.#formerMs = clock.monotonicMs();
   }
 
+  get silentMs(): number {
+    return this.#clock.monotonicMs() - this.#latestMs;
+  }
+
   get isRecent(): boolean {
-    return this.#clock.monotonicMs() - this.#latestMs < doubtMs;
+    return this.silentMs < doubtMs;
   }
 
   /**

@@ -12,8 +12,8 @@ import type { Logger } from '../../base/logger.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { PartitionLog } from '../../log/partition-log.js';
-import { tickMs } from '../../raft/raft.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import { heartbeatTicks } from '../../raft/raft.js';
+import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -26,14 +26,19 @@ import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
+import { Ticks } from './ticks.js';
 import { withRoom } from './with-room.js';
 
 const { ReplicaKind: Kind } = taskd;
 
 /** Length of the lease. Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
-/** If a tick is late by more than this, assume that the process was paused. */
-const lateMs = 200;
+/**
+ * For how many ticks an idle follower sleeps after a recent heartbeat. The sleep ends before an election can be due,
+ * and the next heartbeat normally ends it sooner.
+ */
+const followerSleepTicks = 5;
+const recentMs = 200;
 /** Number of ticks between two checks for reasons why this broker should not lead (see `ReplicaSet.problem`). */
 const checkTicks = 10;
 /**
@@ -105,8 +110,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   #willPump = false;
   /** Incremented by `release()`, so that a pending `lead()` can tell that it was cancelled. */
   #use = 0;
+  readonly #timer: Ticks;
   #ticks = 0;
-  #timer: Timer | undefined;
   #ledMs = 0;
   #readsLeft = 0;
   #isStopped = false;
@@ -122,6 +127,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#links = links;
     this.#events = events;
     this.#startedMs = this.clock.monotonicMs();
+    this.#timer = new Ticks(
+      this.clock,
+      (isLate) => this.#tick(isLate),
+      () => this.#ticksToSleep(),
+    );
   }
 
   /** The replica of `__cluster`. */
@@ -178,7 +188,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   start(): void {
     this.#ledMs = this.clock.monotonicMs();
     this.#check();
-    this.#planTick();
+    this.#timer.start();
     // If this broker is the only voter, as when it founds a cluster, start an election immediately. There can be no
     // other leader.
     const voters = this.#control.raft?.log.membership.voters;
@@ -188,7 +198,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
   /** Resolves when the logs may be closed. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    this.#timer.stop();
     await Promise.allSettled([...this.#creating.values(), ...this.#removed.values()]);
     await Promise.all(Array.from(this.#replicas.values(), (replica) => replica.stop()));
   }
@@ -249,9 +259,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   receive(link: Link, frame: taskd.ReplicaFrame, payload: Uint8Array): void {
     if (this.#isStopped) return;
+    this.#timer.catchUp();
     this.#willPump = true;
     link.heard();
     link.problem = frame.problem;
+    if (frame.handover) this.contact.handover = frame.handover as taskd.Handover;
     link.clockAheadMs = frame.wallMs - this.clock.wallMs();
     // A higher `followedMs` means that the follower has accepted a newer heartbeat. Count the follower as alive now,
     // because its Raft reply may still be waiting for a disk sync.
@@ -310,7 +322,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   /** Lets each changed replica perform its pending Raft effects, then sends the queued messages. */
   #pump(): void {
-    this.#willPump = !this.#isStopped && this.#timer !== undefined;
+    this.#willPump = this.#timer.isRunning;
     if (!this.#willPump) return;
     // If a replica changes during this loop, it is added to `#changed` again, and the loop visits it again.
     for (const replica of this.#changed) {
@@ -343,12 +355,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Time.
 
-  #planTick(): void {
-    const dueMs = this.clock.monotonicMs() + tickMs;
-    this.#timer = this.clock.timer(tickMs, () => {
-      this.#planTick();
-      this.#tick(this.clock.monotonicMs() - dueMs > lateMs);
-    });
+  #ticksToSleep(): number {
+    const { raft } = this.#control;
+    if (this.#awake.size > 1 || raft?.leader === undefined) return 1;
+    if (raft.role === 'leader') return heartbeatTicks;
+    return this.contact.silentMs < recentMs ? followerSleepTicks : 1;
   }
 
   #tick(isLate: boolean): void {
