@@ -87,7 +87,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
     async run(leader, round, recovered) {
       // Each server leads when it is stopped, which is the worst case.
       const id = ids[round]!;
-      if (id !== leader) await lead(id);
+      if (id !== leader) await lead(id).then(() => sleep(calmMs));
       const { code } = await servers.program(id).stop('SIGTERM');
       if (code !== 0) throw new Error(`server ${id} ended with ${code}`);
       await recovered();

@@ -157,9 +157,14 @@ export class Broker {
    * Starts serving as the leader of replicated brokers. If `stop` is called while this is in progress, the promise
    * rejects or never settles.
    */
-  openShared(shared: SharedStore): Promise<void> {
+  openShared(shared: SharedStore, startId: number): Promise<void> {
     this.#shared = shared;
-    return this.#open(shared.store);
+    return this.#open(shared.store, startId);
+  }
+
+  /** See `Partitions.saveStates`. */
+  async saveStates(): Promise<void> {
+    await this.#parts?.partitions.saveStates();
   }
 
   wasDeleted(topicId: number): boolean {
@@ -263,11 +268,11 @@ export class Broker {
     await this.#open(store);
   }
 
-  async #open(store: LogStore): Promise<void> {
+  async #open(store: LogStore, startId: number = this.#runtime.random.u32() || 1): Promise<void> {
     const { dataFolder } = this.#options;
     const shared = this.#shared;
     this.#mirrorTerm = this.#options.mirror?.lead();
-    const partitions = new Partitions(store, this.#runtime.logger, this.#runtime.random.u32() || 1, shared?.logs);
+    const partitions = new Partitions(store, this.#runtime.logger, startId, shared?.logs);
     const { clock } = this.#runtime;
     const fetches = new FetchService(partitions, this.#timers, this.#fetchQuota, clock);
     try {

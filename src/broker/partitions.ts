@@ -115,9 +115,13 @@ export class Partitions {
    */
   async stop(): Promise<void> {
     this.#isStopped = true;
+    for (const partition of this.#byKey.values()) partition.stop();
+    if (this.#shared === undefined) await this.saveStates();
+  }
+
+  /** Saves snapshots, so that little of each log has to be read when its partition is next opened. */
+  async saveStates(): Promise<void> {
     const all = [...this.#byKey.values()];
-    for (const partition of all) partition.stop();
-    if (this.#shared !== undefined) return;
     let next = 0;
     const worker = async (): Promise<void> => {
       for (let each = all[next++]; each !== undefined; each = all[next++]) {

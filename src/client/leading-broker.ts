@@ -26,6 +26,8 @@ const roundMsMax = 500;
  * pause is 200 ms. A long search probably means that most brokers are down, and then frequent probes don't help.
  */
 const searchMsPerRoundMs = 25;
+/** For this long after a search begins, a broker isn't asked again while the leader that it named has a probe. */
+const heldMsMax = 250;
 /** Interval between checks for silent brokers. */
 const watchMs = 200;
 /**
@@ -161,7 +163,13 @@ export class LeadingBroker {
     const searchMs = this.#clock.monotonicMs() - this.#searchBeganMs;
     const pauseMs = Math.min(roundMsMax, Math.max(roundMs, searchMs / searchMsPerRoundMs));
     this.#round = this.#clock.timer(pauseMs, () => this.#nextRound());
-    for (const member of this.#members) this.#probe(member);
+    // A new leader holds probes until it serves. Until then, the other brokers would only name it again.
+    const isHeld = ({ problem }: Member): boolean => searchMs < heldMsMax && this.#hinted(problem)?.probe !== undefined;
+    for (const member of this.#members.filter((each) => !isHeld(each))) this.#probe(member);
+  }
+
+  #hinted(error: TaskdError | undefined): Member | undefined {
+    return error?.hint ? this.#members.find(({ address }) => formatAddress(address) === error.hint) : undefined;
   }
 
   /** `isWatching` is true if the probe is sent because the broker is silent, rather than as part of a search. */
@@ -202,7 +210,7 @@ export class LeadingBroker {
     // certificate.
     const final = this.#members.filter(({ problem }) => problem !== undefined && !mayRepeat(problem));
     if (!mayRepeat(error) && final.length > this.#members.length / 2) this.#endSearch(error);
-    const hinted = this.#members.find(({ address }) => formatAddress(address) === error.hint);
+    const hinted = this.#hinted(error);
     // A NOT_LEADER error names the leader in its hint. If the hint is empty or names a broker other than `#leader`,
     // then `#leader` might be hung, so start a search.
     if (error.code === ErrorCode.NOT_LEADER && isWatching && (hinted === undefined || hinted !== this.#leader))

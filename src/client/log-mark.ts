@@ -18,7 +18,8 @@ export interface LogMark {
   readonly appendMs: number;
   /**
    * The start id of the broker process that last confirmed this mark. A broker picks a random start id each time it
-   * starts. Undefined if the mark still needs checking, or 0 if the broker doesn't support the check.
+   * starts. A replicated broker picks one when it begins to lead, unless the last leader has handed over to it.
+   * Undefined if the mark still needs checking, or 0 if the broker doesn't support the check.
    */
   startId: number | undefined;
 }

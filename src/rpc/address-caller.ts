@@ -38,6 +38,8 @@ const sweepMsMin = 5;
 const silent = 'the server does not answer';
 
 export class AddressCaller implements Caller {
+  /** Called when the server names another server that this client will soon need. */
+  onStandby: (server: Address) => void = () => {};
   readonly #runtime: Runtime;
   readonly #address: Address;
   readonly #self: ClientIdentity;
@@ -91,7 +93,7 @@ export class AddressCaller implements Caller {
 
   send<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, payload?: readonly Uint8Array[]): void {
     if (this.#connection?.isOpen === true) this.#connection.send(method, request, payload);
-    else this.#connect();
+    else this.connect();
   }
 
   open<Q, A, QIn, AIn>(
@@ -153,10 +155,11 @@ export class AddressCaller implements Caller {
     this.#queue.push(call);
     if (this.#runtime.clock.monotonicMs() < this.#abandonedUntilMs) this.#failAll(new Error(silent));
     else this.#arm(call.dueMs);
-    this.#connect();
+    this.connect();
   }
 
-  #connect(): void {
+  /** Dials, unless there is a connection, a dial or a backoff. */
+  connect(): void {
     if (this.#state !== 'idle') return;
     this.#state = 'dialling';
     dial(this.#runtime, this.#address, this.#self, dialTimeoutMs, this.#share).then(
@@ -193,6 +196,7 @@ export class AddressCaller implements Caller {
     this.#connectedMs = this.#runtime.clock.monotonicMs();
     this.#alive.add(connection);
     connection.onDrain(() => this.#left(connection, undefined));
+    connection.onStandby(this.onStandby);
     connection.onClose((error) => {
       this.#alive.delete(connection);
       this.#left(connection, error);
@@ -227,7 +231,7 @@ export class AddressCaller implements Caller {
     this.#state = 'waiting';
     this.#retry = this.#runtime.clock.timer(this.#backoff.failed(), () => {
       this.#state = 'idle';
-      if (this.#queue.size > 0) this.#connect();
+      if (this.#queue.size > 0) this.connect();
     });
   }
 

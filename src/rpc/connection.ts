@@ -132,6 +132,11 @@ export class RpcConnection implements OwnConnection {
     this.#drainCallbacks.push(callback);
   }
 
+  /** Calls `callback` when the server names another server that this client will soon need. */
+  onStandby(callback: (server: Address) => void): void {
+    this.#correlator.onStandby = callback;
+  }
+
   call<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, request: QIn, options?: CallOptions<A>): Promise<Answer<A>> {
     const call = pendingCall(this.#channel.turnMs(), method, request, options);
     this.#correlator.submit(call);

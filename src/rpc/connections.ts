@@ -41,10 +41,15 @@ export class Connections {
    * that could not be sent rejects with NOT_SENT.
    */
   to(address: Address, kind: ConnectionKind = 'calls'): Caller {
+    return this.#callerOf(address, kind);
+  }
+
+  #callerOf(address: Address, kind: ConnectionKind): AddressCaller {
     const key = `${kind} ${formatAddress(address)}`;
     let caller = this.#callers.get(key);
     if (caller === undefined) {
       caller = new AddressCaller(this.#runtime, address, this.#self, this.#share, this.#met);
+      caller.onStandby = (server) => this.#callerOf(server, kind).connect();
       this.#callers.set(key, caller);
       if (this.#isClosed) caller.close();
     }

@@ -15,6 +15,7 @@
 import { ErrorCode, Retry, TaskdError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { Clock, Timer } from '../runtime/clock.js';
+import type { Address } from '../runtime/net.js';
 import { formatAddress } from '../runtime/net.js';
 import { Handler, type Inbound, type UserEvent } from '../transport/handler.js';
 import { correlationOf, type Frame, Kind, slotOf } from '../wire/frame.js';
@@ -53,6 +54,8 @@ export class Correlator extends Handler {
   onClosed: ((error: Error | undefined) => void) | undefined;
   /** Called once when the server sends GOAWAY. */
   onGoAway: ((reason: string) => void) | undefined;
+  /** Called when the server sends STANDBY. */
+  onStandby: ((server: Address) => void) | undefined;
 
   constructor(clock: Clock, logger: Logger, stats: RpcStats) {
     super();
@@ -140,6 +143,11 @@ export class Correlator extends Handler {
       case Kind.GOAWAY:
         this.#goAway(frame.decode(taskd.GoAway));
         return;
+      case Kind.STANDBY: {
+        const { host, port } = frame.decode(taskd.Standby).server ?? {};
+        if (host && port) this.onStandby?.({ host, port });
+        return;
+      }
       default:
         throw new TaskdError(ErrorCode.MALFORMED, `the server sent a frame of kind ${frame.kind}`);
     }

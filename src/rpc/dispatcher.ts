@@ -10,10 +10,11 @@ import { ErrorCode, isTaskdError, Retry, TaskdError } from '../base/errors.js';
 import { drainMs, inFlightCallsMax, unreadAnswerBytesMax } from '../base/limits.js';
 import type { Clock } from '../runtime/clock.js';
 import { type Piece, releasePieces } from '../runtime/file-region.js';
+import type { Address } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { Handler, type Inbound, type UserEvent } from '../transport/handler.js';
 import { TokenBucket } from '../transport/token-bucket.js';
-import { type Frame, Kind, slotOf } from '../wire/frame.js';
+import { Flag, type Frame, Kind, slotOf } from '../wire/frame.js';
 import { OutboundFrame } from '../wire/frame-writer.js';
 import { taskd } from '../wire/generated/messages.js';
 import type { Codec, Method } from '../wire/methods.js';
@@ -179,6 +180,14 @@ export class Dispatcher extends Handler {
     this.peer.isAskedToLeave = true;
     this.#leaveByMs = this.clock.monotonicMs() + leaveWithinMs;
     this.#write(Kind.GOAWAY, 0, 0, taskd.GoAway, { reason, leaveWithinMs }, undefined);
+  }
+
+  /** Tells the peer to connect to `server` in advance. Older clients skip the frame. */
+  standby(server: Address): void {
+    if (this.#state !== 'serving') return;
+    this.#out.flags = Flag.IGNORABLE;
+    this.#write(Kind.STANDBY, 0, 0, taskd.Standby, { server }, undefined);
+    this.#out.flags = 0;
   }
 
   answer(call: InboundCall, message: unknown, payload: readonly Piece[] | undefined): void {

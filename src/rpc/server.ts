@@ -137,6 +137,11 @@ export class RpcServer implements ServiceRegistry {
     timeout.cancel();
   }
 
+  /** Tells all connected clients that they will soon need `server`, so that they can connect to it in advance. */
+  standby(server: Address): void {
+    for (const dispatcher of this.#open.values()) dispatcher.standby(server);
+  }
+
   /** Closes the listener and all connections immediately. */
   close(): void {
     this.#isClosing = true;

@@ -26,9 +26,10 @@ export const Kind = {
   PING: 9,
   PONG: 10,
   GOAWAY: 11,
+  STANDBY: 12,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
-export const kindMax: number = Kind.GOAWAY;
+export const kindMax: number = Kind.STANDBY;
 
 export const Flag = {
   /** The frame ends with a CRC-32. */

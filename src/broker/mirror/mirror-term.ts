@@ -13,6 +13,8 @@ import type { MirrorFolder } from './mirror-folder.js';
 
 /** How often a repair checks whether a pass is due. */
 const checkMs = 1_000;
+/** A new leader first serves the clients that have waited for it. */
+const firstCheckMs = 300;
 /** The longest pause after a pass that failed. The pause doubles with each failure. */
 const retryMsMax = 30_000;
 /** Time between two passes if nothing has changed. These passes find files that were deleted by hand. */
@@ -52,6 +54,7 @@ export class Repair {
 
   /** Runs passes whenever they are due. Rejects when this broker stops being the leader. */
   async run(): Promise<never> {
+    await this.#mirrorTerm.lifetime.pause(firstCheckMs);
     for (;;) {
       if (await this.#isDue()) await this.#pass();
       await this.#mirrorTerm.lifetime.pause(checkMs);

@@ -12,7 +12,7 @@ import type { LogStore } from '../../log/log-store.js';
 import type { ClientIdentity } from '../../rpc/connection.js';
 import type { Connections } from '../../rpc/connections.js';
 import type { NodeIdentity } from '../../rpc/server.js';
-import type { ServiceRegistry } from '../../rpc/service.js';
+
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -24,9 +24,10 @@ import { Scrub } from '../scrub.js';
 import { emptyFolder, readBrokersFile, Stamps } from './brokers-file.js';
 import { addReplicaMetrics, healthOf } from './health.js';
 import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } from './joining.js';
+import type { Link } from './link.js';
 import { type BrokerList, Peers } from './peers.js';
 import { ReplicaSet } from './replica-set.js';
-import { canLead, Terms } from './terms.js';
+import { canLead, Terms, type TermsServer } from './terms.js';
 
 const { BrokerFolder } = taskd;
 
@@ -39,9 +40,8 @@ const stampMs = 5_000;
 const lostDiskStamps = 1_000_000;
 const waitingLogMs = 5_000;
 /**
- * A stopping leader pauses this long before its handover, and again after it. During the first pause, the scheduler in
- * this process hands its shards to other schedulers. During the second, this broker's clients reconnect. Without the
- * pauses, that work would slow down the new leader's start.
+ * A stopping leader pauses this long after its handover. Otherwise its clients would reconnect to other servers while
+ * the new leader starts, and slow that down.
  */
 const calmMs = 250;
 
@@ -76,7 +76,7 @@ export class ReplicatedBroker {
    */
   constructor(
     runtime: Runtime,
-    services: ServiceRegistry,
+    services: TermsServer,
     identity: NodeIdentity,
     address: () => Address,
     options: ReplicatedBrokerOptions,
@@ -210,11 +210,15 @@ export class ReplicatedBroker {
   async leave(): Promise<void> {
     const set = this.#set;
     if (set === undefined) return;
-    const calm = (): Promise<void> => new Promise((resolve) => this.#runtime.clock.timer(calmMs, resolve));
-    if (set.isLeading) await calm();
+    const { links } = this.#peers;
+    const successor = (): Link | undefined => links.find(canLead) ?? links.find(({ isUp }) => isUp);
+    const planned = set.isLeading ? successor() : undefined;
+    if (planned !== undefined) await this.#terms.announce(planned);
     set.isLeaving = true;
-    const to = this.#peers.links.find(canLead) ?? this.#peers.links.find(({ isUp }) => isUp);
-    if (set.isLeading && to !== undefined && (await this.#terms.handOver(to.id))) await calm();
+    const to = planned !== undefined && canLead(planned) ? planned : successor();
+    if (set.isLeading && to !== undefined && (await this.#terms.handOver(to))) {
+      await new Promise<void>((resolve) => this.#runtime.clock.timer(calmMs, resolve));
+    }
     await this.#terms.close();
   }
 
@@ -347,7 +351,8 @@ export class ReplicatedBroker {
           : `broker ${id} can't lead: ${to.isUp ? to.problem : 'it is down'}`;
       throw new TaskdError(ErrorCode.CONFLICT, `${why}; see "taskctl cluster health"`);
     }
-    if (await this.#terms.handOver(to.id)) return set.leader!;
+    await this.#terms.announce(to);
+    if ((await this.#terms.handOver(to)) || set.leader === to.id) return set.leader!;
     throw new TaskdError(ErrorCode.CONFLICT, `broker ${to.id} did not take over in time; try again`);
   }
 }

@@ -1,5 +1,5 @@
 import type { Peer, ServerCall, ServerStream, ServiceRegistry } from '../../rpc/service.js';
-import type { Method } from '../../wire/methods.js';
+import { describeTopics, type Method } from '../../wire/methods.js';
 
 type Handler = (request: never, other: never, payload: Uint8Array) => void;
 
@@ -11,23 +11,35 @@ type Handler = (request: never, other: never, payload: Uint8Array) => void;
 export class SwitchedServices implements ServiceRegistry {
   readonly #server: ServiceRegistry;
   readonly #refusal: () => Error | undefined;
+  readonly #hold: (answer: () => void) => void;
   readonly #handlers = new Map<number, Handler>();
 
   /**
    * `refusal` is called for each call and stream. It returns an error to refuse the request, or undefined to serve it.
+   * `hold` gets each `describeTopics`, with which clients search for the leader. It must call `answer`, now or soon.
    */
-  constructor(server: ServiceRegistry, refusal: () => Error | undefined) {
+  constructor(server: ServiceRegistry, refusal: () => Error | undefined, hold: (answer: () => void) => void) {
+    this.#hold = hold;
     this.#server = server;
     this.#refusal = refusal;
   }
 
   onCall<Q, A, QIn, AIn>(method: Method<Q, A, QIn, AIn>, handler: (request: Q, call: ServerCall<AIn>) => void): void {
     if (!this.#replace(method.id, handler)) return;
-    this.#server.onCall(method, (request, call) => {
+    const answer: typeof handler = (request, call) => {
       const refusal = this.#refusal();
       if (refusal === undefined) (this.#handlers.get(method.id) as typeof handler)(request, call);
       else call.fail(refusal);
-    });
+    };
+    const hold: typeof handler = (request, call) =>
+      this.#hold(() => {
+        try {
+          answer(request, call);
+        } catch (error) {
+          call.fail(error);
+        }
+      });
+    this.#server.onCall(method, method.id === describeTopics.id ? hold : answer);
   }
 
   onStream<Q, A, QIn, AIn>(

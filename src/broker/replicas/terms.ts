@@ -12,7 +12,9 @@
  */
 import { MetricSet } from '../../base/counters.js';
 import { ErrorCode, isTaskdError, Retry, TaskdError } from '../../base/errors.js';
+import type { RpcServer } from '../../rpc/server.js';
 import type { ServiceRegistry } from '../../rpc/service.js';
+import type { Timer } from '../../runtime/clock.js';
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { Broker, SharedStore } from '../broker.js';
@@ -21,6 +23,18 @@ import type { ReplicaSet } from './replica-set.js';
 import { SwitchedServices } from './switched-services.js';
 
 const pollMs = 2;
+/**
+ * A planned handover begins at least this long after it was announced. Meanwhile clients connect to the next leader,
+ * and the snapshots reach it. That work would otherwise slow down its start.
+ */
+const noticeMs = 250;
+/** Maximum wait for the snapshots before a planned handover. */
+const savingMsMax = 1_000;
+/**
+ * A new leader that is still starting holds the probes of clients for up to this long. They then learn at once when it
+ * serves, and don't take its time by asking again.
+ */
+const holdMsMax = 250;
 /** Maximum wait before a handover, so that records that were already appended can be committed. */
 const settleMs = 100;
 /** Time limit for a handover. Longer than Raft's own limit for a transfer of the leadership. */
@@ -32,12 +46,15 @@ const handOverPauseMs = 5_000;
 /** A leader whose previous `Broker` takes longer than this to stop can't serve, so it hands over. */
 const stopMsMax = 5_000;
 
+export type TermsServer = ServiceRegistry & Pick<RpcServer, 'standby'>;
+
 export class Terms {
   /** The metrics of the `Broker` that is serving. */
   metrics: MetricSet = new MetricSet();
   /** Counts the starts of a `Broker`, for metrics. */
   count = 0;
   readonly #runtime: Runtime;
+  readonly #server: TermsServer;
   readonly #addresses: readonly Address[];
   readonly #create: () => Broker;
   #shared: (SharedStore & { readonly logs: ReplicaSet }) | undefined;
@@ -52,25 +69,39 @@ export class Terms {
   #stopBeganMs = 0;
   /** The Raft term of `__cluster` in which the most recent `Broker` was started. */
   #term = 0;
-  #isHandingOver = false;
+  /** The start id of that `Broker`. See `LogMark.startId`. */
+  #startId = 0;
+  /** The broker to which this one is handing over, if any. */
+  #successor: number | undefined;
+  #held: (() => void)[] = [];
+  #holdTimer: Timer | undefined;
   #handedOverMs: number = Number.NEGATIVE_INFINITY;
   #isClosed = false;
 
   constructor(
     runtime: Runtime,
-    server: ServiceRegistry,
+    server: TermsServer,
     addresses: readonly Address[],
     create: (services: ServiceRegistry) => Broker,
   ) {
     this.#runtime = runtime;
     this.#addresses = addresses;
-    const services = new SwitchedServices(server, () => this.#refusal());
+    this.#server = server;
+    const services = new SwitchedServices(
+      server,
+      () => this.#refusal(),
+      (answer) => this.#hold(answer),
+    );
     this.#create = () => create(services);
     this.#broker = this.#create();
   }
 
   get isServing(): boolean {
     return this.#state === 'serving';
+  }
+
+  get #isHandingOver(): boolean {
+    return this.#successor !== undefined;
   }
 
   attach(shared: SharedStore & { readonly logs: ReplicaSet }): void {
@@ -110,19 +141,30 @@ export class Terms {
     const to = links.find(canLead);
     if (to === undefined || this.#isHandingOver) return;
     logger.warn({ to: to.id, problem }, 'this broker has a problem, so it hands over to another one');
-    void this.handOver(to.id);
+    void this.handOver(to);
+  }
+
+  /** Prepares the clients and broker `to` for a handover. This broker keeps serving meanwhile. */
+  async announce(to: Link): Promise<void> {
+    const { clock } = this.#runtime;
+    this.#server.standby(to.address);
+    let isSaved = !this.isServing;
+    if (!isSaved) void this.#broker.saveStates().then(() => (isSaved = true));
+    await this.#until(savingMsMax, () => isSaved);
+    await new Promise<void>((resolve) => clock.timer(noticeMs, resolve));
   }
 
   /** Hands the leadership over to broker `to`. Resolves with true if another broker leads afterwards. */
-  async handOver(to: number): Promise<boolean> {
+  async handOver(to: Link): Promise<boolean> {
     const { logs } = this.#shared!;
-    if (this.#isHandingOver) return false;
-    this.#isHandingOver = true;
+    if (this.#isHandingOver || logs.leader !== logs.members.self) return false;
+    this.#successor = to.id;
+    if (this.isServing) to.flush({ handover: { term: this.#term, startId: this.#startId } });
     this.#handedOverMs = this.#runtime.clock.monotonicMs();
     this.#stop(0);
     await this.#until(settleMs, () => [...logs.all()].every(({ raft }) => raft?.log.committedEnd === raft?.log.end));
     logs.release();
-    logs.control.raft?.transfer(to);
+    logs.control.raft?.transfer(to.id);
     logs.control.wake();
     const hasMoved = (): boolean => logs.leader !== undefined && logs.leader !== logs.members.self;
     // Wait until all partitions have moved. The new leader may still need this broker's votes and records.
@@ -130,7 +172,7 @@ export class Terms {
       handOverMs,
       () => hasMoved() && [...logs.all()].every(({ raft }) => raft?.leader === logs.leader),
     );
-    this.#isHandingOver = false;
+    this.#successor = undefined;
     this.update();
     return hasMoved();
   }
@@ -138,6 +180,7 @@ export class Terms {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.end();
+    this.#answerHeld();
     await this.#stopping;
     await this.#broker.stop();
   }
@@ -151,13 +194,15 @@ export class Terms {
       return control.wake();
     }
     this.#term = control.raft!.term;
-    const { logger, clock } = this.#runtime;
+    const { logger, clock, random } = this.#runtime;
+    const { handover } = shared.logs.contact;
+    this.#startId = handover?.term === this.#term - 1 ? handover.startId : random.u32() || 1;
     const broker = this.#broker;
     const beganMs = clock.monotonicMs();
     this.#state = 'starting';
     this.count++;
     try {
-      await broker.openShared(shared);
+      await broker.openShared(shared, this.#startId);
     } catch (error) {
       if (broker !== this.#broker || this.#state !== 'starting') return;
       const level = isTaskdError(error, ErrorCode.NOT_LEADER) ? 'debug' : 'error';
@@ -170,6 +215,7 @@ export class Terms {
     if (broker !== this.#broker || this.#state !== 'starting') return;
     this.#state = 'serving';
     broker.registerMetrics(this.metrics);
+    this.#answerHeld();
     logger.info({ startMs: Math.round(clock.monotonicMs() - beganMs) }, 'this broker is the leader');
   }
 
@@ -191,6 +237,20 @@ export class Terms {
       });
   }
 
+  #hold(answer: () => void): void {
+    const logs = this.#shared?.logs;
+    const isElected = logs !== undefined && logs.leader === logs.members.self;
+    if (!isElected || this.isServing || this.#isHandingOver || this.#isClosed) return void answer();
+    this.#held.push(answer);
+    this.#holdTimer ??= this.#runtime.clock.timer(holdMsMax, () => this.#answerHeld());
+  }
+
+  #answerHeld(): void {
+    this.#holdTimer?.cancel();
+    this.#holdTimer = undefined;
+    for (const answer of this.#held.splice(0)) answer();
+  }
+
   async #until(limitMs: number, isDone: () => boolean): Promise<void> {
     const { clock } = this.#runtime;
     const endMs = clock.monotonicMs() + limitMs;
@@ -200,6 +260,10 @@ export class Terms {
   #refusal(): TaskdError | undefined {
     const logs = this.#shared?.logs;
     if (this.#state === 'serving' && logs!.hasLease) return undefined;
+    if (this.#successor !== undefined) {
+      const hint = formatAddress(this.#addresses[this.#successor - 1]!);
+      return new TaskdError(ErrorCode.NOT_LEADER, `the broker at ${hint} is taking over`, { retry: Retry.OTHER, hint });
+    }
     const leader = logs?.leader;
     if (leader === undefined) {
       const message = 'the brokers have no leader: a majority of them must be running and connected';
