@@ -74,6 +74,16 @@ export interface TopicInfo {
   readonly internal: boolean;
   /** Only settings that were set explicitly. All others have their defaults. */
   readonly config: TopicConfig;
+  /** Only set if the topic was created after a cluster of replicated brokers had grown. */
+  readonly firstVoters?: FirstVoters;
+}
+
+/** The voters with which the Raft group of each partition of a topic begins. See replicas/growth.ts. */
+export interface FirstVoters {
+  /** See `BrokersFile.founding`. After a restore it differs, and `voters` no longer applies. */
+  readonly founding: number;
+  /** A bit mask. Bit N stands for broker N. */
+  readonly voters: number;
 }
 
 /** Undefined if a record was applied, otherwise the reason why it changed nothing. */
@@ -253,8 +263,9 @@ export class ClusterShard implements Shard<ClusterVerdict> {
     return undefined;
   }
 
-  #add({ topicId, name, partitions, replicas, internal, config }: taskd.TopicCreated): void {
-    this.#put({ topicId, name, partitions, replicas, internal, config: readTopicConfig(config) });
+  #add({ topicId, name, partitions, replicas, internal, config, firstVoters }: taskd.TopicCreated): void {
+    const topic = { topicId, name, partitions, replicas, internal, config: readTopicConfig(config) };
+    this.#put(firstVoters == null ? topic : { ...topic, firstVoters: firstVoters as taskd.FirstVoters });
     this.#count(name, 1, partitions);
   }
 

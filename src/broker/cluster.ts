@@ -7,6 +7,7 @@ import { ClusterLog, type ClusterLogOptions } from './cluster-log.js';
 import {
   ClusterShard,
   clusterPartitionsMax,
+  type FirstVoters,
   producerIdBlock,
   producerIdsTaken,
   reservedPartitions,
@@ -84,7 +85,7 @@ export class Cluster {
   }
 
   /** Resolves with the topic once its record is committed. Rejects with INVALID, ALREADY_EXISTS or QUOTA. */
-  createTopic(wanted: NewTopic): Promise<TopicInfo> {
+  createTopic(wanted: NewTopic, firstVoters?: FirstVoters): Promise<TopicInfo> {
     return this.#serialize(async () => {
       check(wanted);
       const existing = this.shard.topicNamed(wanted.name);
@@ -96,6 +97,7 @@ export class Cluster {
         replicas: 1,
         internal: isInternalName(wanted.name),
         config: wanted.config ?? {},
+        ...(firstVoters !== undefined && { firstVoters }),
       };
       if (topic.topicId > topicIdMax) throw new TaskdError(ErrorCode.QUOTA, 'this cluster has used up all topic ids');
       this.#checkTopics(topic.name);

@@ -4,7 +4,7 @@ import { partitionKey } from '../base/partition-key.js';
 import { fullTopicConfig } from '../base/topic-config.js';
 import type { LogStore } from '../log/log-store.js';
 
-import type { TopicInfo } from './cluster-shard.js';
+import type { FirstVoters, TopicInfo } from './cluster-shard.js';
 import { type LeaderLog, SoleReplica } from './leader-log.js';
 import { Partition } from './partition.js';
 
@@ -36,13 +36,15 @@ const sharedSavingFactor = 8;
 export interface SharedLogs {
   /** The number of brokers. Each has a replica of every partition. */
   readonly count: number;
+  /** What to store with a topic that is created now. */
+  readonly firstVoters: FirstVoters | undefined;
   /** Time since any broker last accepted a heartbeat from the previous leader. */
   readonly formerSilentMs: number;
   /**
    * Creates the partition if necessary. Resolves when this broker leads the partition and all records in its log are
-   * committed.
+   * committed. `first` is the topic's `firstVoters`.
    */
-  lead(topicId: number, partition: number): Promise<LeaderLog>;
+  lead(topicId: number, partition: number, first: FirstVoters | undefined): Promise<LeaderLog>;
   /** Removes the replicas of a deleted topic, on all brokers. Resolves when this broker has removed its own. */
   remove(topicId: number): Promise<void>;
 }
@@ -70,6 +72,10 @@ export class Partitions {
 
   get replicas(): number {
     return this.#shared?.count ?? 1;
+  }
+
+  get firstVoters(): FirstVoters | undefined {
+    return this.#shared?.firstVoters;
   }
 
   find(topicId: number, partition: number): Partition | undefined {
@@ -143,7 +149,7 @@ export class Partitions {
     const worker = async (): Promise<void> => {
       while (next < partitions) {
         const partition = next++;
-        await this.#open(topicId, partition, internal);
+        await this.#open(topic, partition);
         this.find(topicId, partition)?.configure(config);
       }
     };
@@ -181,21 +187,22 @@ export class Partitions {
   }
 
   /** Opens a partition only once, even if there are several calls at the same time. */
-  #open(topicId: number, partition: number, internal: boolean): Promise<void> {
-    const key = partitionKey(topicId, partition);
+  #open(topic: TopicInfo, partition: number): Promise<void> {
+    const key = partitionKey(topic.topicId, partition);
     let opening = this.#opening.get(key);
     if (opening === undefined) {
-      opening = this.#openOnce(topicId, partition, internal);
+      opening = this.#openOnce(topic, partition);
       this.#opening.set(key, opening);
       opening.catch(() => this.#opening.delete(key));
     }
     return opening;
   }
 
-  async #openOnce(topicId: number, partition: number, internal: boolean): Promise<void> {
+  async #openOnce({ topicId, internal, firstVoters }: TopicInfo, partition: number): Promise<void> {
     // A late request of a stopped broker must not take the partition away from the next broker in this process.
     if (this.#isStopped) throw new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one');
-    const leader = await (this.#shared?.lead(topicId, partition) ?? this.#openOrCreate(topicId, partition));
+    const leader = await (this.#shared?.lead(topicId, partition, firstVoters) ??
+      this.#openOrCreate(topicId, partition));
     const opened = new Partition(leader.log, internal, this.#host, leader);
     opened.onCommitted = (each) => this.onCommitted(each);
     this.#byKey.set(opened.key, opened);

@@ -43,7 +43,7 @@ export class TopicService {
   /** Creates the topic and its partitions. Resolves when the partitions are open. */
   async create(wanted: NewTopic): Promise<TopicInfo> {
     this.#checkReplicas(wanted);
-    const topic = await this.#cluster.createTopic(wanted);
+    const topic = await this.#cluster.createTopic(wanted, this.#partitions.firstVoters);
     this.#deletedNames.created(topic.name);
     await this.#after(topic, () => this.#partitions.openTopic(topic));
     return topic;

@@ -14,6 +14,8 @@ export interface BrokerHealth {
   readonly isUp: boolean;
   /** Why the broker can't become the leader. Empty if it can, or if it is down. */
   readonly problem: string;
+  /** True if the broker was added to the list, and has not joined yet. */
+  readonly isAwaited: boolean;
 }
 
 export interface ClusterHealth {
@@ -23,6 +25,8 @@ export interface ClusterHealth {
   readonly partitions: number | undefined;
   /** One sentence for each reason why the cluster is not healthy. */
   readonly problems: readonly string[];
+  /** While the cluster grows: one sentence for each step that is left. */
+  readonly steps: readonly string[];
 }
 
 /** The requests of `taskctl cluster`. */
@@ -60,7 +64,8 @@ export class BrokerClient implements BrokerManager {
     // Don't wait for brokers that are known to be down.
     const up = asked.filter((_, i) => health.brokers[i]?.isUp);
     const answers = await Promise.all(up.map((each) => each.catch(() => undefined)));
-    return judge(health, withoutKeys(answers.flatMap((each) => each?.health ?? [])));
+    const reports = answers.flatMap((each) => each?.health ?? []);
+    return { ...judge(health, withoutKeys(reports)), steps: growthSteps([health, ...reports]) };
   }
 
   async moveLeader(to: number): Promise<number> {
@@ -106,9 +111,26 @@ function withoutKeys(reports: readonly taskd.ClusterHealthResponse[]): number[] 
   return reports.filter(({ hasKeys }) => hasKeys === false).map(({ id }) => id);
 }
 
+const textOf = (address: taskd.BrokerHealth['address']): string =>
+  formatAddress({ host: address?.host ?? '', port: address?.port ?? 0 });
+
+/** Returns what is left to do until the cluster has all brokers of the longest list in `reports`. */
+function growthSteps(reports: readonly taskd.ClusterHealthResponse[]): string[] {
+  const longest = reports.reduce((a, b) => (b.brokers.length > a.brokers.length ? b : a));
+  const brokers = longest.brokers as taskd.BrokerHealth[];
+  const flag = `--brokers ${brokers.map(({ address }) => textOf(address)).join()}`;
+  const awaited = brokers.filter(({ isAwaited }) => isAwaited);
+  const short = brokers.filter(({ id }) => reports.some((of) => of.id === id && of.brokers.length < brokers.length));
+  const steps = [
+    ...awaited.flatMap(({ id, isUp }) => (isUp ? [] : `start broker ${id} with an empty folder and ${flag}`)),
+    ...short.map(({ id }) => `restart broker ${id} with ${flag}`),
+  ];
+  return steps.length > 0 ? steps : awaited.map(({ id }) => `wait until broker ${id} has joined`);
+}
+
 function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
   if (registered.some(({ metadata }) => metadata[kafkaKey] !== undefined)) {
-    return { kind: 'kafka', brokers: [], partitions: undefined, problems: [] };
+    return { kind: 'kafka', brokers: [], partitions: undefined, problems: [], steps: [] };
   }
   const brokers = registered.map(
     ({ addresses }): BrokerHealth => ({
@@ -117,20 +139,22 @@ function withoutReplicas(registered: readonly Registered[]): ClusterHealth {
       role: 'leader',
       isUp: true,
       problem: '',
+      isAwaited: false,
     }),
   );
   const problems = brokers.length === 0 ? ['no broker is registered'] : [];
-  return { kind: 'single', brokers, partitions: undefined, problems };
+  return { kind: 'single', brokers, partitions: undefined, problems, steps: [] };
 }
 
-function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]): ClusterHealth {
+function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]): Omit<ClusterHealth, 'steps'> {
   const brokers = (health.brokers as taskd.BrokerHealth[]).map(
-    ({ id, address, isUp, problem }): BrokerHealth => ({
+    ({ id, address, isUp, problem, isAwaited }): BrokerHealth => ({
       id,
-      address: formatAddress({ host: address?.host ?? '', port: address?.port ?? 0 }),
+      address: textOf(address),
       role: id === health.leader ? 'leader' : 'follower',
       isUp,
       problem,
+      isAwaited,
     }),
   );
   const problems: string[] = [];
@@ -143,11 +167,11 @@ function judge(health: taskd.ClusterHealthResponse, keyless: readonly number[]):
   } else if (leader === 0) problems.push(`broker ${id} knows no leader: a majority must be running and connected`);
   else if (leader !== id) problems.push(`the leader does not answer, so this report comes from broker ${id}`);
   else if (!isServing) problems.push('the leader does not serve clients yet');
-  for (const each of brokers) {
+  for (const each of brokers.filter(({ isAwaited }) => !isAwaited)) {
     if (!each.isUp) problems.push(`broker ${each.id} is down or cut off`);
     else if (each.problem !== '') problems.push(`broker ${each.id}: ${each.problem}`);
   }
-  for (const each of keyless)
+  for (const each of keyless.filter((id) => !brokers[id - 1]?.isAwaited))
     problems.push(`broker ${each} lacks the cluster's keys; it gets them once all brokers are running`);
   if (unavailable > 0) problems.push(`unavailable partitions: ${unavailable} of ${partitions}`);
   if (underReplicated > 0)

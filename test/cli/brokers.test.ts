@@ -61,6 +61,23 @@ t.test("cluster health shows the leader's view", async (t) => {
   });
 });
 
+t.test('cluster health says what is left to do while the cluster grows', async (t) => {
+  const five = { brokers: 'h:1,h:2,h:3,h:4,h:5' };
+  const added = (id: number, isUp: boolean) => ({ id, address: { host: 'h', port: id }, isUp, problem: '', isAwaited: true });
+  const long = (id: number, isUp: boolean): Report =>
+    report(id, 2, [], { brokers: [...report(id, 2).brokers!, added(4, true), added(5, isUp)], hasKeys: true });
+  const begun = await taskctl('health', five, long(1, false), report(2, 2), long(3, false));
+  t.equal(begun.code, 0);
+  t.same(begun.out.split('\n').slice(-4, -1), [
+    'healthy: each of 3 brokers has all 7 partitions',
+    `to do: start broker 5 with an empty folder and --brokers ${five.brokers}`,
+    `to do: restart broker 2 with --brokers ${five.brokers}`,
+  ]);
+  const keyless = { ...long(4, true), brokers: long(4, true).brokers!.map((each) => ({ ...each, isAwaited: false })) };
+  const waiting = await taskctl('health', five, long(2, true), { ...keyless, hasKeys: false });
+  t.match(waiting, { code: 0, out: /5 +h:5 +- +waits to join\n.*each of 3.*\nto do: wait until broker 4 has joined/ });
+});
+
 t.test('cluster health names the brokers that lack the keys', async (t) => {
   const reports = [report(1, 2, [], { hasKeys: true }), report(2, 2, [], { hasKeys: false }), report(3, 2)];
   const { out } = await taskctl('health --json', three, ...reports);

@@ -3,6 +3,7 @@ import { SimWorld } from '../../src/runtime/sim/sim-world.js';
 import { addressesOf, lackOf, newBrokers, type SimBroker } from './replicas/brokers.js';
 import { Clients } from './replicas/clients.js';
 import { Faults } from './replicas/faults.js';
+import { Growth } from './replicas/growth.js';
 import { Watch } from './replicas/watch.js';
 import type { ScenarioOptions, WorldResult } from './world-result.js';
 
@@ -11,6 +12,8 @@ const faultsMsMax = 14_000;
 const stepMs = 60_000;
 /** The brokers are checked after this many events. */
 const lookEvents = 16;
+/** In each seed that is a multiple of this, the cluster grows from three brokers to five during the faults. */
+const growingSeeds = 5;
 
 /**
  * Runs 3 or 5 brokers with clients under one seed: first with faults. Then the cluster must heal, pass the audit, fall
@@ -24,15 +27,19 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
     disk: { typicalMs: up(0.02, 4), syncTypicalMs: up(0.2, 5), slowMs: up(10, 3), slowChance: random.unit() * 0.01 },
   };
   const world = new SimWorld(seed, { ...options, ...speeds });
-  const brokers = newBrokers(world, random.below(6) === 0 ? 5 : 3, {
+  const grows = seed % growingSeeds === 0;
+  const brokers = newBrokers(world, random.below(6) === 0 || grows ? 5 : 3, {
     segmentBytes: 4_096 * 2 ** random.below(5),
     scrubBytesPerSecond: random.below(3) === 0 ? 1_000_000 : 0,
     delay: { partitions: 1, trimBytes: 1_024 },
     groups: { rewriteBytes: 1_024 },
   });
+  const addresses = addressesOf(brokers.length);
+  const growth = grows ? new Growth(world, brokers, brokers.splice(3)) : undefined;
+  for (const broker of brokers) broker.list = addressesOf(brokers.length);
   const watch = new Watch(brokers, (error) => world.fail(error));
-  const clients = new Clients(world, addressesOf(brokers.length), watch);
-  const faults = new Faults(world, brokers, clients);
+  const clients = new Clients(world, addresses, watch);
+  const faults = new Faults(world, brokers, clients, growth);
 
   const pass = (ms: number): Promise<boolean> => {
     const until = (): boolean => {
@@ -71,7 +78,9 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
       watch.needsMajority = true;
     }
     faults.start();
+    growth?.start();
     await pass(random.unit() * faultsMsMax);
+    growth?.finish();
     faults.stop();
     clients.settle();
     await reach(() => faults.lack ?? lackOf(brokers) ?? (clients.awaited && `the audit waits for ${clients.awaited}`));

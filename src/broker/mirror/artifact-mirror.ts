@@ -56,26 +56,30 @@ export class ArtifactMirror {
   }
 
   /**
-   * Copies files to the followers. The files must be durable on this broker. Resolves once a majority of the brokers
+   * Copies files to the followers. The files must be durable on this broker. Resolves once a majority of the voters
    * has them. The caller must then add them to their table in the same event-loop turn.
    */
   async spread(files: readonly ArtifactFile[]): Promise<void> {
     const { lifetime, peers } = this.#mirrorTerm;
     const names = files.map(artifactName);
-    const needed = Math.floor((peers.length + 1) / 2);
+    const voters = peers.filter((peer) => peer.isVoter());
+    const needed = Math.floor((voters.length + 1) / 2);
     const failed: Repair[] = [];
     let copies = 0;
+    let failures = 0;
     let isDecided = false;
     try {
       await lifetime.wait(
         new Promise<void>((resolve, reject) => {
           if (needed === 0) resolve();
           for (const repair of this.#repairs.slice(1)) {
+            const isVoter = voters.includes(repair.peer!);
             this.#copyUpload(repair.peer!, names, () => isDecided).then(
-              () => ++copies >= needed && resolve(),
+              () => isVoter && ++copies >= needed && resolve(),
               (error: unknown) => {
                 if (isDecided) repair.request(names.length);
-                else if (failed.push(repair) > peers.length - needed) reject(noMajority(error));
+                else failed.push(repair);
+                if (isVoter && ++failures > voters.length - needed) reject(noMajority(error));
               },
             );
           }

@@ -31,6 +31,8 @@ export interface MirrorPeer {
   readonly id: number;
   readonly caller: Caller;
   isUp(): boolean;
+  /** False for a broker that was added to the cluster, until it votes. Only called on the leader. */
+  isVoter(): boolean;
 }
 
 type KnownLeader = () => { readonly id: number; readonly term: number } | undefined;

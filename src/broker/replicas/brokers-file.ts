@@ -18,8 +18,10 @@ const fileBytesMax = 4_096;
 export interface BrokersFile {
   /** This broker's position in the list of brokers, starting at 1. */
   readonly id: number;
-  /** The number of brokers in the cluster. */
+  /** The number of brokers in the cluster. While the cluster grows, `--brokers` can name more: see growth.ts. */
   readonly count: number;
+  /** The number of brokers with which the cluster was founded. If it is missing, it equals `count`. */
+  readonly firstCount?: number;
   readonly clusterId: string;
   /**
    * A random number that all brokers of the cluster share. It is chosen when the cluster is founded, and again when the
@@ -35,6 +37,8 @@ export interface BrokersFile {
   readonly seen: readonly number[];
 }
 
+export const firstCountOf = ({ count, firstCount }: BrokersFile): number => firstCount ?? count;
+
 /** Resolves with undefined if there is no such file. */
 export async function readBrokersFile(files: Files, folder: string): Promise<BrokersFile | undefined> {
   const path = `${folder}/${brokersName}`;
@@ -42,7 +46,7 @@ export async function readBrokersFile(files: Files, folder: string): Promise<Bro
   if (bytes === undefined) return undefined;
   try {
     const file = JSON.parse(Buffer.from(bytes).toString()) as BrokersFile;
-    const numbers = [file.id, file.count, file.founding, file.stamp, ...file.seen];
+    const numbers = [file.id, file.count, firstCountOf(file), file.founding, file.stamp, ...file.seen];
     if (numbers.every(Number.isSafeInteger) && typeof file.clusterId === 'string') return file;
   } catch {
     // Reported below.
@@ -88,10 +92,16 @@ export class Stamps {
     return this.#hasChanged;
   }
 
-  /** Raises this broker's stamp by `step`, which can be 0. Writes it to the file, with the stamps seen from others. */
-  save(step: number): Promise<void> {
+  /**
+   * Raises this broker's stamp by `step`, which can be 0. Writes it to the file, with the stamps seen from others. If
+   * the cluster grows, pass its new number of brokers as `grownCount`.
+   */
+  save(step: number, grownCount?: number): Promise<void> {
     const saved = this.#saving.then(async () => {
-      const file = { ...this.#stored, stamp: this.#stored.stamp + step, seen: [...this.#seen] };
+      const stored = this.#stored;
+      const count = grownCount ?? stored.count;
+      const seen = Array.from({ length: count }, (_, i) => this.seenOf(i + 1));
+      const file = { ...stored, count, firstCount: firstCountOf(stored), stamp: stored.stamp + step, seen };
       await replaceFile(this.#files, this.#path, Buffer.from(`${JSON.stringify(file)}\n`)).catch((error: unknown) => {
         throw storageFailed(
           `${this.#path} could not be written`,

@@ -20,8 +20,10 @@ export type BatchEntry = Entry<Uint8Array>;
 /** The brokers of a cluster. Each broker has a replica of every partition. A replica's Raft id is its broker's id. */
 export interface Members {
   readonly self: number;
-  /** The ids of all brokers, including `self`. They start at 1. */
+  /** The ids of all brokers in `--brokers`, including `self`. They start at 1. */
   readonly ids: readonly number[];
+  /** Bit mask of the brokers with which the cluster was founded. */
+  readonly founders: number;
   /** See `BrokersFile.founding`. */
   readonly founding: number;
 }
@@ -29,9 +31,13 @@ export interface Members {
 /** Packs broker ids into a bit mask, in which broker `id` is the bit `1 << id`. */
 export const maskOf = (ids: readonly number[]): number => ids.reduce((mask, id) => mask | (1 << id), 0);
 
+export const hasBit = (mask: number, id: number): boolean => (mask & (1 << id)) !== 0;
+
+const possibleIds = [1, 2, 3, 4, 5];
+
+/** A voter counts even if this broker's list doesn't name it. The other brokers in the list are learners. */
 export function membershipOf({ ids }: Members, voters: number): Membership {
-  const isVoter = (id: number): boolean => (voters & (1 << id)) !== 0;
-  return { voters: ids.filter(isVoter), learners: ids.filter((id) => !isVoter(id)) };
+  return { voters: possibleIds.filter((id) => hasBit(voters, id)), learners: ids.filter((id) => !hasBit(voters, id)) };
 }
 
 /**

@@ -2,8 +2,8 @@
 import type { MetricSet } from '../../base/counters.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { taskd } from '../../wire/generated/messages.js';
-import type { Link } from './link.js';
-import type { BrokerList } from './peers.js';
+import { hasBit } from './entries.js';
+import type { BrokerList, Peers } from './peers.js';
 import type { Replica } from './replica.js';
 import type { ReplicaSet } from './replica-set.js';
 import type { Terms } from './terms.js';
@@ -13,13 +13,17 @@ type Health = taskd.ClusterHealthResponse.$Properties;
 /** Returns the cluster's health as this broker sees it. `set` is undefined until this broker has joined the cluster. */
 export function healthOf(
   { id, addresses }: BrokerList,
-  links: readonly Link[],
+  peers: Peers,
   set: ReplicaSet | undefined,
   isServing: boolean,
   missingFiles: number,
 ): Health {
+  const isAwaited = (each: number): boolean => peers.isAwaited(each) && !hasBit(set?.voters ?? 0, each);
+  const links = peers.links.filter((link) => !isAwaited(link.id));
   const brokers = addresses.map((address, i) => {
-    const link = links.find((each) => each.id === i + 1);
+    const link = peers.links.find((each) => each.id === i + 1);
+    // A broker sends no frames before it has joined, but it answers.
+    if (isAwaited(i + 1)) return { id: i + 1, address, isUp: link!.answer !== undefined, problem: '', isAwaited: true };
     const { isUp, problem } = link ?? { isUp: true, problem: set?.problem ?? 'it has not joined yet' };
     return { id: i + 1, address, isUp, problem: isUp ? problem : '' };
   });
@@ -48,7 +52,7 @@ export function addReplicaMetrics(metrics: MetricSet, read: () => Health, terms:
   gauge(
     'replicas_brokers_down',
     'Brokers from which no heartbeat arrives',
-    ({ brokers }) => brokers!.filter(({ isUp }) => !isUp).length,
+    ({ brokers }) => brokers!.filter(({ isUp, isAwaited }) => !isUp && !isAwaited).length,
   );
   gauge(
     'replicas_has_problem',

@@ -34,6 +34,8 @@ export type Plan =
       readonly clusterId: string;
       /** A random number that the founder chose. Brokers with different numbers belong to different clusters. */
       readonly founding: number;
+      /** See `BrokersFile.firstCount`. */
+      readonly firstCount: number;
       /**
        * The highest stamp that any other broker has seen from this broker, or 0. A *stamp* is a counter that grows as a
        * broker's data folder changes: see brokers-file.ts.
@@ -73,6 +75,7 @@ export function planJoining(id: number, hasData: boolean, answers: readonly task
     kind: 'join',
     clusterId: member.clusterId,
     founding: member.founding,
+    firstCount: member.firstCount || member.count,
     seenStamp,
     replicas: [...replicas.values()],
   };

@@ -15,7 +15,8 @@ import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { meetBroker, replicaFrame } from '../../wire/methods.js';
-import { emptyFolder, type Stamps } from './brokers-file.js';
+import { emptyFolder, firstCountOf, type Stamps } from './brokers-file.js';
+import { checkOtherList, notYet } from './growth.js';
 import { Link, type LinkHost } from './link.js';
 import type { ReplicaSet } from './replica-set.js';
 
@@ -95,11 +96,20 @@ export class Peers implements LinkHost {
     return this.links.some((link) => link.clientId === clientId && link.peerId !== undefined);
   }
 
+  /** True if broker `id` was added to the list, and this broker has not met it as a member yet. */
+  isAwaited(id: number): boolean {
+    const stamps = this.#member?.stamps;
+    return stamps !== undefined && id > firstCountOf(stamps.file) && id !== this.#list.id && stamps.seenOf(id) === 0;
+  }
+
   identity(): taskd.BrokerIdentity.$Properties {
     const { id, addresses } = this.#list;
-    const { clusterId = '', founding = 0, stamp = 0 } = this.#member?.stamps.file ?? {};
+    const file = this.#member?.stamps.file;
+    const { clusterId = '', founding = 0, stamp = 0 } = file ?? {};
+    const count = addresses.length;
+    const firstCount = file === undefined ? count : firstCountOf(file);
     const folder = this.folder ?? BrokerFolder.FOLDER_EMPTY;
-    return { id, count: addresses.length, process: this.#process, folder, clusterId, founding, stamp };
+    return { id, count, firstCount, process: this.#process, folder, clusterId, founding, stamp };
   }
 
   header(link: Link): taskd.ReplicaFrame.$Properties {
@@ -136,13 +146,15 @@ export class Peers implements LinkHost {
       throw new TaskdError(ErrorCode.NOT_READY, 'this broker is opening its folder', { retry: Retry.SAME });
     }
     const sender = request.sender as taskd.BrokerIdentity;
-    const link = this.#linkOf(sender, request.to);
+    checkOtherList(this.#list, this.#member?.stamps.file, sender, request.to);
+    const link = this.links.find(({ id }) => id === sender.id)!;
     const known = link.answer?.receiver;
     if (known != null && known.process !== sender.process && (await link.isAlive())) {
       const text = `broker ${link.id} is already running at ${formatAddress(link.address)}`;
       throw new TaskdError(ErrorCode.DUPLICATE_ID, `${text}: stop it first, or correct --brokers`);
     }
     const member = this.#member;
+    if (member !== undefined && link.id > member.stamps.file.count) await this.#grow(member.stamps);
     const seenStamp = member?.stamps.seenOf(link.id) ?? 0;
     const isMember = sender.folder === BrokerFolder.FOLDER_MEMBER;
     if (member !== undefined && isMember) await this.#admit(member.stamps, link, sender, peer);
@@ -155,14 +167,14 @@ export class Peers implements LinkHost {
     return { receiver: this.identity(), seenStamp, replicas };
   }
 
-  #linkOf(sender: taskd.BrokerIdentity, to: number): Link {
-    const { id, addresses } = this.#list;
-    const link = this.links.find((each) => each.id === sender.id);
-    if (link !== undefined && to === id && sender.count === addresses.length) return link;
-    const text =
-      `the lists of brokers differ: broker ${sender.id} of ${sender.count} expects broker ${to} here, ` +
-      `but this is broker ${id} of ${addresses.map(formatAddress).join(',')}`;
-    throw new TaskdError(ErrorCode.CONFLICT, `${text}: start every broker with the same --brokers, in the same order`);
+  /** Stores the length of the long list, once the other first brokers have that list too. See growth.ts. */
+  async #grow(stamps: Stamps): Promise<void> {
+    const { length } = this.#list.addresses;
+    if (this.links.some(({ id, answer }) => id <= stamps.file.count && answer?.receiver?.count !== length)) {
+      throw notYet();
+    }
+    // Raise the stamp, so that a copy of the folder from before this change is recognized as an older one.
+    await stamps.save(1, length);
   }
 
   async #admit(stamps: Stamps, link: Link, sender: taskd.BrokerIdentity, peer: Peer): Promise<void> {

@@ -17,11 +17,12 @@ import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';
-import { clusterTopic } from '../cluster-shard.js';
+import { clusterTopic, type FirstVoters } from '../cluster-shard.js';
 import type { LeaderLog } from '../leader-log.js';
 import { notLeading } from '../partition-errors.js';
 import type { SharedLogs } from '../partitions.js';
-import { type Members, maskOf } from './entries.js';
+import { type Members, membershipOf } from './entries.js';
+import { firstVotersOf } from './growth.js';
 import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
@@ -152,6 +153,16 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     return this.#isEstablished && followers > voters.length / 2;
   }
 
+  /** Bit mask of the brokers that have founded the cluster, and of the added ones that vote in `__cluster`. */
+  get voters(): number {
+    return this.members.founders | this.#control.log.keeper.state.raft!.voters;
+  }
+
+  get firstVoters(): FirstVoters | undefined {
+    const { founding, founders } = this.members;
+    return this.voters === founders ? undefined : { founding, voters: this.voters };
+  }
+
   get formerSilentMs(): number {
     return this.contact.formerSilentMs;
   }
@@ -182,7 +193,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
       }
     };
     await Promise.all(Array.from({ length: openingMax }, worker));
-    this.#control = await this.#ensure(clusterTopic.topicId, 0);
+    this.#control = await this.#ensure(clusterTopic.topicId, 0, this.members.founders);
   }
 
   start(): void {
@@ -205,10 +216,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Methods of `SharedLogs`, called by the broker's partitions.
 
-  async lead(topicId: number, partition: number): Promise<LeaderLog> {
+  async lead(topicId: number, partition: number, first: FirstVoters | undefined): Promise<LeaderLog> {
+    const voters = firstVotersOf(this.members, first);
     const use = this.#use;
     const isOver = (): boolean => use !== this.#use || !this.#isEstablished;
-    const replica = await withRoom(this.clock, isOver, () => this.#ensure(topicId, partition));
+    const replica = await withRoom(this.clock, isOver, () => this.#ensure(topicId, partition, voters));
     if (isOver()) throw notLeading();
     return replica.lead();
   }
@@ -304,7 +316,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     const replica = this.#replicas.get(partitionKey(topicId, partition));
     if (replica !== undefined) replica.receive(from, fields, payload);
     else if (payload.length === 0) {
-      this.#ensure(topicId, partition).then(
+      this.#ensure(topicId, partition, fields.voters || this.members.founders).then(
         (made) => made.receive(from, fields, new Uint8Array(0)),
         (error: unknown) => this.logger.debug({ topicId, partition, error }, 'a replica could not be created'),
       );
@@ -405,8 +417,8 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   #clockProblem(): string {
     const offsets = this.#links.flatMap(({ isUp, clockAheadMs }) => (isUp ? [clockAheadMs] : []));
-    const isMost = (sign: number): boolean =>
-      offsets.filter((ms) => sign * ms > clockErrorMsMax).length > this.count / 2;
+    const { length } = membershipOf(this.members, this.voters).voters;
+    const isMost = (sign: number): boolean => offsets.filter((ms) => sign * ms > clockErrorMsMax).length > length / 2;
     if (!isMost(1) && !isMost(-1)) return '';
     return `its clock is more than ${clockErrorMsMax / 1_000} s ${isMost(1) ? 'behind' : 'ahead of'} the others`;
   }
@@ -426,16 +438,16 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Creating and removing replicas.
 
-  /** Returns the replica, and creates it if necessary. All brokers are voters of a new partition. */
-  #ensure(topicId: number, partition: number): Promise<Replica> {
+  /** Returns the replica, and creates it if necessary. growth.ts says which `voters` a new replica may have. */
+  #ensure(topicId: number, partition: number, voters: number): Promise<Replica> {
     const key = partitionKey(topicId, partition);
     const known = this.#replicas.get(key);
     if (known !== undefined) return Promise.resolve(known);
     let creating = this.#creating.get(key);
     if (creating === undefined) {
       if (this.#isStopped || this.#removed.has(topicId)) return Promise.reject(notLeading());
-      const { founding, ids } = this.members;
-      const raft = { founding, vote: 0, isDamaged: false, voters: maskOf(ids), startOffset: 0, startTerm: 0 };
+      const { founding } = this.members;
+      const raft = { founding, vote: 0, isDamaged: false, voters, startOffset: 0, startTerm: 0 };
       creating = this.store
         .create(topicId, partition, 0, { raft })
         .then((log) => this.#add(log))

@@ -117,7 +117,7 @@ export class Replica {
     if (this.#failure !== undefined) return 'has failed';
     if (this.#damage !== undefined) return 'is damaged';
     if (raft === undefined || this.#isBehind || log.keeper.state.raft!.isDamaged) return 'is catching up';
-    if (!raft.log.membership.voters.includes(raft.id)) return 'is catching up';
+    if (!this.#isVoter) return 'is catching up';
     return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? onFullDisk : undefined;
   }
 
@@ -190,7 +190,9 @@ export class Replica {
   tick(isLate: boolean): boolean {
     const { leader, peersUp, members } = this.#host;
     if (this.#isStopped || this.#failure !== undefined) return false;
-    if (this.#damage !== undefined && this.#host.random.below(askTicks) === 0) {
+    // A learner can't campaign. If the leading broker has created the partition as one, the voters must hear of it.
+    const needsLeader = leader === members.self && this.raft?.leader === undefined && !this.#isVoter;
+    if ((this.#damage !== undefined || needsLeader) && this.#host.random.below(askTicks) === 0) {
       for (const to of peersUp) this.#send(to, { fields: { kind: Kind.REPLICA_ASK } });
     }
     const driver = this.#driver;
@@ -270,6 +272,10 @@ export class Replica {
 
   get #isControl(): boolean {
     return this.topicId === clusterTopic.topicId;
+  }
+
+  get #isVoter(): boolean {
+    return this.raft?.log.membership.voters.includes(this.#host.members.self) === true;
   }
 
   #hasAll(raft: Raft<Uint8Array>, id: number): boolean {
@@ -381,6 +387,9 @@ export class Replica {
   #send(to: number, message: Outgoing): void {
     message.fields.topicId = this.topicId;
     message.fields.partition = this.partition;
+    // The receiver needs the voters if it has to create its replica.
+    const { voters } = this.log.keeper.state.raft!;
+    if (voters !== this.#host.members.founders) message.fields.voters ??= voters;
     this.#host.send(to, message);
   }
 }

@@ -21,7 +21,9 @@ import { Broker } from '../broker.js';
 import { type BrokerOptions, openStore } from '../broker-options.js';
 import { FileMirror } from '../mirror/file-mirror.js';
 import { Scrub } from '../scrub.js';
-import { emptyFolder, readBrokersFile, Stamps } from './brokers-file.js';
+import { emptyFolder, firstCountOf, readBrokersFile, Stamps } from './brokers-file.js';
+import { hasBit, maskOf } from './entries.js';
+import { checkOwnList } from './growth.js';
 import { addReplicaMetrics, healthOf } from './health.js';
 import { adoptLogs, assertCopyable, createReplicas, type Plan, planJoining } from './joining.js';
 import type { Link } from './link.js';
@@ -93,6 +95,7 @@ export class ReplicatedBroker {
         id: link.id,
         caller: options.connections.to(link.address, 'bulk'),
         isUp: () => link.isUp,
+        isVoter: () => hasBit(this.#set!.voters, link.id),
       })),
       () => {
         const { leader: id, term = 0 } = this.#set?.control.raft ?? {};
@@ -144,11 +147,7 @@ export class ReplicatedBroker {
     const { files } = this.#runtime;
     const { dataFolder, brokers } = this.#options;
     const file = await readBrokersFile(files, dataFolder);
-    const count = brokers.addresses.length;
-    if (file !== undefined && (file.id !== brokers.id || file.count !== count)) {
-      const text = `${dataFolder} belongs to broker ${file.id} of ${file.count}, but --brokers makes this broker ${brokers.id} of ${count}`;
-      throw new TaskdError(ErrorCode.CONFLICT, `${text}: correct --brokers or --data`);
-    }
+    if (file !== undefined) checkOwnList(dataFolder, file, brokers);
     if (await files.exists(`${dataFolder}/meta`)) await this.#openStore(file?.clusterId);
     else if (file?.stamp)
       throw new TaskdError(ErrorCode.STORAGE_FAILED, `${dataFolder} has lost its file "meta": ${emptyFolder}`);
@@ -170,7 +169,8 @@ export class ReplicatedBroker {
 
     const store = await this.#openStore(clusterId);
     await adoptLogs(store, brokers.id, founding);
-    const members = { self: brokers.id, ids: brokers.addresses.map((_, i) => i + 1), founding };
+    const ids = brokers.addresses.map((_, i) => i + 1);
+    const members = { self: brokers.id, ids, founders: maskOf(ids.slice(0, firstCountOf(stamps.file))), founding };
     const set = new ReplicaSet(runtime, store, members, peers.links, {
       leaderChanged: () => this.#terms.update(),
       lost: () => this.#terms.end(),
@@ -251,8 +251,8 @@ export class ReplicatedBroker {
       logger.info({ clusterId, hasData }, 'this broker has founded the cluster');
       return stamps;
     }
-    const { clusterId, founding, seenStamp } = plan;
-    const stamps = new Stamps(files, dataFolder, { ...file, clusterId, founding });
+    const { clusterId, founding, firstCount, seenStamp } = plan;
+    const stamps = new Stamps(files, dataFolder, { ...file, clusterId, founding, firstCount });
     for (const { id, answer } of this.#peers.links) stamps.saw(id, answer?.receiver?.stamp ?? 0);
     await files.makeFolder(dataFolder);
     await stamps.save(0);
@@ -288,7 +288,8 @@ export class ReplicatedBroker {
       } else if (clock.monotonicMs() >= logAtMs) {
         logAtMs += 12 * waitingLogMs;
         const waitingFor = missing.map(({ address }) => formatAddress(address));
-        logger.warn({ waitingFor }, 'this broker has not joined yet: it needs an answer from every other broker');
+        const text = 'this broker has not joined yet: every other broker must be running with the same --brokers';
+        logger.warn({ waitingFor }, text);
       }
       return plan.kind !== 'wait';
     });
@@ -331,7 +332,7 @@ export class ReplicatedBroker {
 
   #health(): taskd.ClusterHealthResponse.$Properties {
     const { brokers, hasKeys } = this.#options;
-    const health = healthOf(brokers, this.#peers.links, this.#set, this.#terms.isServing, this.#mirror.missing);
+    const health = healthOf(brokers, this.#peers, this.#set, this.#terms.isServing, this.#mirror.missing);
     return { ...health, hasKeys: hasKeys?.() ?? false };
   }
 

@@ -8,8 +8,8 @@ import type { WithNameServers } from './registry-session.js';
 const columns: readonly Column<BrokerHealth>[] = [
   ['ID', ({ id }) => id],
   ['ADDRESS', ({ address }) => address],
-  ['ROLE', ({ role, isUp }) => (isUp ? role : '-')],
-  ['STATE', ({ isUp, problem }) => (isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down')],
+  ['ROLE', ({ role, isUp, isAwaited }) => (isUp && !isAwaited ? role : '-')],
+  ['STATE', stateOf],
 ];
 
 /** Adds the `taskctl cluster` commands, for replicated brokers. */
@@ -22,14 +22,15 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
     .action(() =>
       withNameServers(async ({ names, output }) => {
         const health = await names.brokers.health();
-        const { kind, brokers, partitions = null, problems } = health;
+        const { kind, brokers, partitions = null, problems, steps } = health;
         const healthy = problems.length === 0;
         if (output.isJson) {
-          const rows = brokers.map(({ isUp, ...broker }) => ({ ...broker, up: isUp }));
-          output.one({ healthy, kind, partitions, brokers: rows, problems });
+          const rows = brokers.map(({ isUp, isAwaited, ...broker }) => ({ ...broker, up: isUp, awaited: isAwaited }));
+          output.one({ healthy, kind, partitions, brokers: rows, problems, steps });
         } else {
           if (brokers.length > 0) output.list(brokers, columns, (broker) => broker, '');
-          output.lines(healthy ? [summary(health)] : problems.map((problem) => `not healthy: ${problem}`), '');
+          const verdict = healthy ? [summary(health)] : problems.map((problem) => `not healthy: ${problem}`);
+          output.lines([...verdict, ...steps.map((step) => `to do: ${step}`)], '');
         }
         return healthy ? undefined : ExitCode.FAILED;
       }),
@@ -48,8 +49,14 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
     );
 }
 
+function stateOf({ isUp, problem, isAwaited }: BrokerHealth): string {
+  if (isAwaited) return isUp ? 'waits to join' : 'not started';
+  return isUp ? (problem === '' ? 'up' : 'up, with a problem') : 'down';
+}
+
 function summary({ kind, brokers, partitions }: ClusterHealth): string {
   if (kind === 'kafka') return "this cluster has no brokers of its own: check its replicas with Kafka's tools";
   if (kind === 'single') return 'healthy: a single broker is registered; it has no replicas (see --brokers)';
-  return `healthy: each of ${brokers.length} brokers has all ${partitions} partitions`;
+  const { length } = brokers.filter(({ isAwaited }) => !isAwaited);
+  return `healthy: each of ${length} brokers has all ${partitions} partitions`;
 }

@@ -13,6 +13,7 @@
  * This file handles requests from the other brokers. token-exchange.ts sends such requests, and explains the protocol.
  */
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { readBrokersFile } from '../../broker/replicas/brokers-file.js';
 import { Connections } from '../../rpc/connections.js';
 import type { ServiceRegistry } from '../../rpc/service.js';
 import { type Address, type Credentials, formatAddress, type TlsIdentity } from '../../runtime/net.js';
@@ -119,16 +120,29 @@ export class BrokerKeys {
     this.#connections = connections;
     if (this.#isStopped) void connections.close();
     const callers = others.map((address) => ({ address: formatAddress(address), caller: connections.to(address) }));
-    this.#exchange = new TokenExchange(keeper, callers, () => readKeyCopy(this.#folder));
+    this.#exchange = new TokenExchange(
+      keeper,
+      callers,
+      () => readKeyCopy(this.#folder),
+      () => this.#brokersMin(),
+    );
     keeper.register(this.#server!, this.#exchange);
   }
 
   async #compare(digest: Uint8Array): Promise<taskd.CompareTokensResponse.$Properties> {
+    const brokersMin = await this.#brokersMin();
     const tokens = this.#keeper?.tokens;
-    if (tokens === undefined) return { hasKeys: false };
+    if (tokens === undefined) return { hasKeys: false, brokersMin };
     const { all } = tokens;
     await tokens.saved();
-    return digestOf(all).equals(digest) ? { hasKeys: true, isSame: true } : { hasKeys: true, tokens: writeCopies(all) };
+    const isSame = digestOf(all).equals(digest);
+    return { hasKeys: true, isSame, tokens: isSame ? [] : writeCopies(all), brokersMin };
+  }
+
+  /** The length of the shortest `--brokers` with which this broker can start. */
+  async #brokersMin(): Promise<number> {
+    const { dataFolder, others } = this.#options;
+    return (await readBrokersFile(this.#runtime.files, dataFolder))?.count ?? others.length + 1;
   }
 
   async #store(request: taskd.StoreTokensRequest): Promise<taskd.Empty.$Properties> {

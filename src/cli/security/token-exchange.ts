@@ -8,6 +8,9 @@
  *   disk. A change that it had acknowledged might then survive on just one other broker. Before the keyless broker
  *   counts again, it must get a list with that change. So a broker sends it the keys and the list only after an
  *   exchange with every other broker.
+ * - While a cluster grows, a broker with the short list counts two of three as a majority. Three of five might have
+ *   none of these two. So a broker with the long list sends no keys until no broker can start with the short list.
+ *   Until then the added brokers don't count, and its majority consists of all three first brokers.
  * - No request can fetch the keys, so a token is not enough to obtain them. A broker only pushes the keys, and only to
  *   the addresses in its own `--brokers`.
  */
@@ -36,8 +39,16 @@ export class TokenExchange implements TokenCopies {
   readonly #keeper: ClusterKeeper;
   readonly #others: readonly OtherBroker[];
   readonly #readKeys: () => Promise<KeyCopy>;
+  readonly #brokersMin: () => Promise<number>;
 
-  constructor(keeper: ClusterKeeper, others: readonly OtherBroker[], readKeys: () => Promise<KeyCopy>) {
+  /** `brokersMin` resolves with the length of the shortest list of brokers with which this broker can start. */
+  constructor(
+    keeper: ClusterKeeper,
+    others: readonly OtherBroker[],
+    readKeys: () => Promise<KeyCopy>,
+    brokersMin: () => Promise<number>,
+  ) {
+    this.#brokersMin = brokersMin;
     this.#keeper = keeper;
     this.#others = others;
     this.#readKeys = readKeys;
@@ -64,18 +75,28 @@ export class TokenExchange implements TokenCopies {
    * error. A broker that is down is not an error.
    */
   async repair(): Promise<void> {
-    const exchangeAll = (): Promise<Outcome[]> => Promise.all(this.#others.map((other) => this.#exchange(other)));
+    const counts: number[] = [];
+    const exchangeAll = (): Promise<Outcome[]> =>
+      Promise.all(this.#others.map((other) => this.#exchange(other, counts)));
     const first = await exchangeAll();
     // If a broker has no keys, exchange with all brokers again, because the first round can miss a change. Example: we
     // read the list of broker A. Then A and B store a change, and B loses its disk. Then B tells us that it has no
     // keys. Only a second exchange with A gives us that change.
     const outcomes = first.includes('keyless') && !first.some(isFailure) ? await exchangeAll() : first;
-    if (!outcomes.some(isFailure)) {
+    if (first.includes('keyless') && !outcomes.some(isFailure) && (await this.#haveOneList(counts))) {
       const keyless = this.#others.filter((_, i) => first[i] === 'keyless' && outcomes[i] === 'keyless');
       outcomes.push(...(await Promise.all(keyless.map((other) => this.#sendKeys(other)))));
     }
     const refusal = outcomes.find((outcome) => isFailure(outcome) && !isDown(outcome));
     if (refusal !== undefined) throw refusal;
+  }
+
+  /**
+   * False while a broker may have a shorter list than this one. `counts` has the answers of the other brokers. A broker
+   * of an older release answers 0. If it has the keys, it sends them itself.
+   */
+  async #haveOneList(counts: readonly number[]): Promise<boolean> {
+    return Math.min(await this.#brokersMin(), ...counts) > this.#others.length;
   }
 
   /**
@@ -95,10 +116,12 @@ export class TokenExchange implements TokenCopies {
     });
   }
 
-  async #exchange(other: OtherBroker): Promise<Outcome> {
+  /** Adds the other broker's `brokersMin` to `counts`, unless it runs an older release and has no keys. */
+  async #exchange(other: OtherBroker, counts?: number[]): Promise<Outcome> {
     const { tokens } = this.#keeper;
     try {
       const { message } = await other.caller.call(compareTokens, { digest: digestOf(tokens.all) });
+      if (message.hasKeys || message.brokersMin > 0) counts?.push(message.brokersMin);
       if (!message.hasKeys) return 'keyless';
       if (message.isSame) return 'merged';
       const theirs = readCopies(message.tokens);

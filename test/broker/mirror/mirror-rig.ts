@@ -45,6 +45,7 @@ export class MirrorRig {
           id: other,
           caller: connections.to({ host: `broker-${other}`, port: mirrorPort }),
           isUp: () => this.broker(other).isAlive,
+          isVoter: () => true,
         }));
       const leader = () => this.leaders[id];
       this.mirrors[id] = new FileMirror(runtime, server, data, peers, leader, id, (peer) => peer.clientId === 'broker');

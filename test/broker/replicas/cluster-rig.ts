@@ -25,7 +25,7 @@ const waitMsMax = 30_000;
 /** Three simulated brokers, and a client of one topic with one partition. */
 export class ClusterRig {
   readonly world: SimWorld;
-  readonly brokers: readonly SimBroker[];
+  readonly brokers: SimBroker[];
   topicId = 0;
   #clients = 0;
 

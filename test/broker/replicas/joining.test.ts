@@ -25,8 +25,6 @@ await t.test('a broker that does not belong to the cluster is refused, and the c
 
   broker.process.kill();
   const own = rig.copyOf(broker);
-  broker.list = addressesOf(5);
-  t.match(await rig.refusalOf(broker), /belongs to broker \d of 3, but --brokers makes this broker \d of 5/);
   broker.list = list.with(other.id - 1, rig.leader.address).with(rig.leader.id - 1, other.address);
   t.match(await rig.refusalOf(broker), /the lists of brokers differ.*in the same order/);
   broker.list = undefined;

@@ -1,4 +1,4 @@
-import { cpSync, existsSync, mkdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { freePort } from '../../../scripts/programs.js';
 import { ErrorCode } from '../../../src/base/errors.js';
@@ -29,6 +29,8 @@ const runtime = nodeRuntime(silentLogger);
 class Brokers {
   readonly keys: BrokerKeys[] = [];
   readonly addresses: readonly Address[];
+  /** The brokers that start with only the first three addresses. */
+  readonly short = new Set<number>();
   readonly folders: readonly string[];
   /** A node token. The string names only broker 0. */
   join!: ClusterEntry;
@@ -38,12 +40,12 @@ class Brokers {
   constructor(t: Test, ports: readonly number[]) {
     this.addresses = ports.map((port) => ({ host: '127.0.0.1', port }));
     this.folders = ports.map(() => temporaryFolder(t));
-    t.teardown(() => this.stop(0, 1, 2));
+    t.teardown(() => this.stop(...ports.keys()));
   }
 
   /** Broker 0 has created the cluster. None runs. */
-  static async create(t: Test): Promise<Brokers> {
-    const brokers = new Brokers(t, await Promise.all([freePort(), freePort(), freePort()]));
+  static async create(t: Test, length = 3): Promise<Brokers> {
+    const brokers = new Brokers(t, await Promise.all(Array.from({ length }, () => freePort())));
     const creator = await ClusterKeeper.open(brokers.folders[0]!, () => Date.now());
     brokers.join = parseServers(await creator.invite(brokers.addresses[0]!, 'nodes', ['node']));
     return brokers;
@@ -60,7 +62,7 @@ class Brokers {
   async start(...indexes: number[]): Promise<void> {
     for (const i of indexes) {
       const [dataFolder, address] = [this.folders[i]!, this.addresses[i]!];
-      const others = this.addresses.filter((each) => each !== address);
+      const others = this.addresses.slice(0, this.short.has(i) ? 3 : 5).filter((each) => each !== address);
       const cluster = (await hasClusterKeys(dataFolder, this.join, ['broker'], true))
         ? await ClusterKeeper.open(dataFolder, () => Date.now() + this.aheadMs)
         : await ClusterMember.join(runtime, withOtherBrokers(this.join, others), `n${i}`, dataFolder);
@@ -116,6 +118,32 @@ class Brokers {
     return parseServers(connectionString).credentials!.token;
   }
 }
+
+t.test('added brokers get the keys only when no broker can count two of three as a majority', async (t) => {
+  const brokers = await Brokers.create(t, 5);
+  for (const i of [0, 1, 2]) brokers.short.add(i);
+  await brokers.start(0, 1, 2);
+  await brokers.keys[0]!.refresh();
+  const lengthen = async (...indexes: number[]): Promise<void> => {
+    brokers.stop(...indexes);
+    for (const i of indexes) brokers.short.delete(i);
+    await brokers.start(...indexes);
+  };
+  await lengthen(0, 1, 3, 4);
+  await brokers.keys[0]!.refresh();
+  t.same(brokers.haveKeys, [true, true, true, false, false], 'a broker has the short list');
+  await brokers.issue(0, 'meanwhile');
+
+  const file = { id: 3, count: 3, clusterId: 'c', founding: 1, stamp: 1, seen: [] };
+  writeFileSync(`${brokers.folders[2]}/brokers`, JSON.stringify(file));
+  await lengthen(2, 0);
+  await brokers.keys[0]!.refresh();
+  t.same(brokers.haveKeys, [true, true, true, false, false], 'it can still return to that list');
+
+  writeFileSync(`${brokers.folders[2]}/brokers`, JSON.stringify({ ...file, count: 5 }));
+  await brokers.keys[0]!.refresh();
+  t.same(brokers.haveKeys, [true, true, true, true, true]);
+});
 
 t.test('the keys are copied once all brokers are running, and tokens need a majority', async (t) => {
   const brokers = await Brokers.create(t);

@@ -7,6 +7,7 @@ import { FaultPlan, fillDisk, mendDisk } from '../fault-plan.js';
 import { dataFolder, lackOf, leaderOf, networkOf, type SimBroker } from './brokers.js';
 import type { Clients } from './clients.js';
 import { copyFolder, type FolderCopy, flipBit } from './disks.js';
+import type { Growth } from './growth.js';
 
 const kinds = [
   'kill',
@@ -46,6 +47,9 @@ export class Faults {
   readonly rotten: Set<SimBroker> = new Set();
   readonly #world: SimWorld;
   readonly #brokers: readonly SimBroker[];
+  /** The number of brokers at the start. A partition of a growing cluster may have no more voters than that. */
+  readonly #firstCount: number;
+  readonly #growth: Growth | undefined;
   readonly #clients: Clients;
   readonly #random: Random;
   readonly #plan: FaultPlan<Fault>;
@@ -61,7 +65,9 @@ export class Faults {
   /** These lose their power when a client next learns of a committed record. */
   #lurking: readonly SimBroker[] = [];
 
-  constructor(world: SimWorld, brokers: readonly SimBroker[], clients: Clients) {
+  constructor(world: SimWorld, brokers: readonly SimBroker[], clients: Clients, growth: Growth | undefined) {
+    this.#firstCount = brokers.length;
+    this.#growth = growth;
     this.#world = world;
     this.#brokers = brokers;
     this.#clients = clients;
@@ -138,8 +144,9 @@ export class Faults {
     this.#startsMs.delete(broker);
     if (isTaskdError(error?.cause, ErrorCode.DATA_REPLACED) && this.#outdated === broker)
       this.#replaceFolder(broker, undefined);
-    else if (error !== undefined && !isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL))
-      this.#world.fail(error);
+    else if (error !== undefined && !isTaskdError(error, ErrorCode.STORAGE_FAILED, ErrorCode.STORAGE_FULL)) {
+      if (!this.#growth?.correctList(broker)) this.#world.fail(error);
+    }
     broker.start();
     if (this.#plan.isOn && this.#random.below(5) === 0) this.#crashSoon(broker, 1_500);
   }
@@ -161,7 +168,7 @@ export class Faults {
   }
 
   #mayLoseData(broker: SimBroker): boolean {
-    return this.#wasWhole && new Set([...this.rotten, ...this.#emptied, broker]).size < this.#brokers.length / 2;
+    return this.#wasWhole && new Set([...this.rotten, ...this.#emptied, broker]).size < this.#firstCount / 2;
   }
 
   #strike(kind: Fault, broker: SimBroker): void {

@@ -1,3 +1,4 @@
+import { maskOf } from '../../../src/broker/replicas/entries.js';
 import type { Replica } from '../../../src/broker/replicas/replica.js';
 import type { PartitionLog } from '../../../src/log/partition-log.js';
 import { replicaFolder } from '../../../src/log/replica-state.js';
@@ -23,6 +24,8 @@ interface Group {
   committed: { readonly end: number; readonly term: number; readonly seenInTerm: number };
   /** By offset: the term of the batch before a log's start. */
   readonly startTerms: Map<number, number>;
+  /** The voters of the first replica that was seen, as a bit mask. */
+  readonly firstVoters: number;
   /** By broker. */
   readonly disks: Map<number, Disk>;
 }
@@ -33,6 +36,8 @@ const nameOf = ({ topicId, partition }: Replica, { id }: SimBroker): string =>
 /**
  * Checkers that look into the brokers:
  * - A term has one leader, and a majority has stored its votes in that term.
+ * - Until a partition has had a leader, all its replicas have the same voters.
+ * - Once an added broker has joined, no broker takes part with the short list.
  * - A replica that was emptied doesn't vote before it has its committed batches again.
  * - Each later leader has all committed batches, and no replica commits other ones.
  * - The recovery point never passes a batch that is not committed.
@@ -49,11 +54,13 @@ export class Watch {
   /** Ids of the topics that a client has tried to delete. */
   readonly deleted: Set<number> = new Set();
   readonly #brokers: readonly SimBroker[];
+  readonly #firstCount: number;
   readonly #fail: (error: Error) => void;
   readonly #groups = new Map<number, Group>();
 
   constructor(brokers: readonly SimBroker[], fail: (error: Error) => void) {
     this.#brokers = brokers;
+    this.#firstCount = brokers.length;
     this.#fail = fail;
   }
 
@@ -62,6 +69,10 @@ export class Watch {
     for (const broker of this.#brokers) for (const replica of broker.set?.all() ?? []) this.#lookAt(broker, replica);
     const holders = this.#brokers.filter(({ set, isReady }) => set?.hasLease && isReady);
     if (holders.length > 1) this.#fail(new Error(`brokers ${holders.map(({ id }) => id)} serve clients`));
+    if (this.#brokers.some(({ id, set }) => id > this.#firstCount && set !== undefined)) {
+      const short = this.#brokers.find(({ set, isOpen, hasOldCopy }) => isOpen && !hasOldCopy && set?.count === 3);
+      if (short !== undefined) this.#fail(new Error(`broker ${short.id} has the short list in a grown cluster`));
+    }
   }
 
   /** A client has learned that the records of a partition below `end` are committed. */
@@ -69,7 +80,8 @@ export class Watch {
     if (!this.needsMajority || this.#holders(key, end) > this.#brokers.length / 2) return;
     this.look();
     const count = this.#holders(key, end);
-    if (count < this.#brokers.length / 2) this.#fail(new Error(`offset ${end - 1} is promised, but on ${count} disks`));
+    if (count <= this.#votersAt(key, end) / 2)
+      this.#fail(new Error(`offset ${end - 1} is promised, but on ${count} disks`));
   }
 
   /** Returns how a replica differs from the leader's, or undefined if all are the same and sleep. */
@@ -115,6 +127,13 @@ export class Watch {
     }
   }
 
+  /** The number of voters that the partition had at least when it committed the records below `end`. */
+  #votersAt(key: number, end: number): number {
+    const logs = Array.from(this.#groups.get(key)?.disks.values() ?? []).flatMap(({ raft }) => raft?.log ?? []);
+    const counts = logs.flatMap((log) => (log.committedEnd >= end ? log.membershipAt(end).voters.length : []));
+    return Math.max(this.#firstCount, ...counts);
+  }
+
   #holders(key: number, end: number): number {
     const disks = [...(this.#groups.get(key)?.disks.values() ?? [])];
     return disks.filter(({ log, formerEnd }) => Math.max(log.syncedEnd, formerEnd) >= end).length;
@@ -128,6 +147,7 @@ export class Watch {
         leaders: new Map(),
         startTerms: new Map(),
         committed: { end: 0, term: 0, seenInTerm: 0 },
+        firstVoters: log.keeper.state.raft!.voters,
         disks: new Map(),
       };
       this.#groups.set(key, group);
@@ -162,16 +182,19 @@ export class Watch {
     const lacksCommitted = start.offset < committed.end && raft.log.termAt(committed.end) !== committed.term;
     if ((startTerms.get(start.offset) ?? start.term) !== start.term) return `has a wrong term before ${start.offset}`;
     startTerms.set(start.offset, start.term);
+    const { voters } = raft.log.membership;
+    if (leaders.size === 0 && raft.log.end === 0 && maskOf(voters) !== group.firstVoters)
+      return `begins with other voters: ${voters}`;
     if (raft.role === 'leader') {
       if (isServed && !raft.isEstablished) return 'is served before it knows what is committed';
       if ((leaders.get(raft.term) ?? raft.id) !== raft.id) return `is the second leader of term ${raft.term}`;
       if (!leaders.has(raft.term) && this.needsMajority) {
-        const states = Array.from(group.disks.values(), ({ log }) => log.keeper.state);
+        const states = voters.flatMap((id) => group.disks.get(id)?.log.keeper.state ?? []);
         const votes = states.filter(
           ({ term, raft: own }) => term > raft.term || (term === raft.term && own!.vote !== 0),
         );
         // A replica that was just created may not have been looked at yet.
-        if (states.length - votes.length > this.#brokers.length / 2) return `leads with ${votes.length} stored votes`;
+        if (states.length - votes.length > voters.length / 2) return `leads with ${votes.length} stored votes`;
       }
       leaders.set(raft.term, raft.id);
       if (lacksCommitted && raft.term >= committed.seenInTerm) return `leads without offset ${committed.end - 1}`;
