@@ -8,7 +8,8 @@
  * - Otherwise the broker *joins*, and creates an empty replica of each partition. Each replica starts with the highest
  *   term that any other broker has for that partition. If the other brokers have seen this broker's id before, this
  *   broker has lost its disk, including the record of its votes. It may already have voted in a replica's starting
- *   term, so it never votes in that term. In later terms, it votes only after it has caught up.
+ *   term, so it never votes in that term. In later terms, it votes only after it has caught up. A broker that is added
+ *   to a running cluster joins in the same way: see growth.ts.
  */
 import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { partitionKey } from '../../base/partition-key.js';

@@ -131,6 +131,13 @@ t.test(
   },
 );
 
+t.test("a learner's copy does not count for an upload", async (t) => {
+  const cluster = await Cluster.start();
+  cluster.rig.learners.add(2);
+  cluster.rig.broker(1).kill();
+  await t.rejects(cluster.upload(content('a')), /could not be stored on a majority/);
+});
+
 t.test('without a majority, an upload fails and leaves nothing', async (t) => {
   const cluster = await Cluster.start();
   cluster.rig.broker(1).kill();

@@ -16,6 +16,8 @@ export class MirrorRig {
   readonly mirrors: FileMirror[] = [];
   /** By broker: the leader as this broker knows it. */
   readonly leaders: ({ id: number; term: number } | undefined)[] = [];
+  /** The brokers that don't vote. */
+  readonly learners: Set<number> = new Set();
   #term = 0;
 
   private constructor(seed: number) {
@@ -45,7 +47,7 @@ export class MirrorRig {
           id: other,
           caller: connections.to({ host: `broker-${other}`, port: mirrorPort }),
           isUp: () => this.broker(other).isAlive,
-          isVoter: () => true,
+          isVoter: () => !this.learners.has(other),
         }));
       const leader = () => this.leaders[id];
       this.mirrors[id] = new FileMirror(runtime, server, data, peers, leader, id, (peer) => peer.clientId === 'broker');

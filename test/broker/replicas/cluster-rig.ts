@@ -120,9 +120,9 @@ export class ClusterRig {
     return offset;
   }
 
-  read(): Promise<string[]> {
+  read(addresses?: readonly Address[]): Promise<string[]> {
     return this.call(async ({ runtime, callers, topics }) => {
       return (await readAll({ runtime, connections: callers, topics }, this.topicId, 0)).texts;
-    });
+    }, addresses);
   }
 }

@@ -62,7 +62,7 @@ await t.test('a grown cluster works without two of its first brokers, and refuse
   t.match(await rig.refusalOf(first), /the lists of brokers differ/, 'also with an empty folder');
   first.list = long;
   await rig.heal();
-  t.strictSame(await rig.read(), ['first', 'second']);
+  t.strictSame(await rig.read(long), ['first', 'second']);
 });
 
 await t.test('an added broker that leads can add a partition to a topic from before the growth', async (t) => {
