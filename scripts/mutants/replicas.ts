@@ -89,32 +89,41 @@ export const replicasMutants: MutantList = {
       edits: [edit('joining', 'isDamaged, voters, startOffset: 0', 'isDamaged, voters: 0b1110, startOffset: 0')],
     },
     {
-      name: 'growth: a new partition begins with the voters in the list',
+      name: 'a leader sleeps although a follower lacks records',
+      edits: [edit('replica', 'peersUp.every((id) => this.#hasAll(raft, id))', 'true')],
+    },
+  ],
+};
+
+/** The safety rules by which three brokers become five. */
+export const growthMutants: MutantList = {
+  subject: 'growth',
+  simulation: 'growth',
+  seeds: 100,
+  mutants: [
+    {
+      name: 'a new partition begins with the voters in the list',
       edits: [edit('replica-set', 'isDamaged: false, voters,', 'isDamaged: false, voters: 2 ** (this.count + 1) - 2,')],
     },
     {
-      name: "growth: a follower ignores the voters of a new partition's leader",
+      name: "a follower ignores the voters of a new partition's leader",
       edits: [edit('replica-set', 'fields.voters || this.members.founders', 'this.members.founders')],
     },
     {
-      name: 'growth: an added broker takes the long list for the founders',
+      name: 'an added broker takes the long list for the founders',
       edits: [edit('joining', 'member.firstCount || member.count', 'id > 3 ? 5 : member.firstCount')],
     },
     {
-      name: 'growth: the long list is not stored',
+      name: 'the long list is not stored',
       edits: [edit('peers', 'await stamps.save(1, length);', '')],
     },
     {
-      name: 'growth: a folder with the long list starts with the short one',
+      name: 'a folder with the long list starts with the short one',
       edits: [edit('growth', ' && file.count <= count', '')],
     },
     {
-      name: 'growth: an empty folder joins with the short list',
+      name: 'an empty folder joins with the short list',
       edits: [edit('growth', '(isShorter && isMember)', 'isShorter')],
-    },
-    {
-      name: 'a leader sleeps although a follower lacks records',
-      edits: [edit('replica', 'peersUp.every((id) => this.#hasAll(raft, id))', 'true')],
     },
   ],
 };

@@ -28,7 +28,7 @@ import { policiesMutants } from './policies.js';
 import { producerMutants } from './producer.js';
 import { raftMutants } from './raft.js';
 import { registryMutants } from './registry.js';
-import { replicasMutants } from './replicas.js';
+import { growthMutants, replicasMutants } from './replicas.js';
 import { schedulerCoreMutants } from './scheduler-core.js';
 import { schedulerOutagesMutants } from './scheduler-outages.js';
 import { simulations } from './simulations.js';
@@ -58,6 +58,7 @@ const lists: readonly MutantList[] = [
   clockMutants,
   raftMutants,
   replicasMutants,
+  growthMutants,
 ];
 
 const root = resolve(import.meta.dirname, '../../..');

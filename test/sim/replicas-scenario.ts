@@ -13,7 +13,7 @@ const stepMs = 60_000;
 /** The brokers are checked after this many events. */
 const lookEvents = 16;
 /** In each seed that is a multiple of this, the cluster grows from three brokers to five during the faults. */
-const growingSeeds = 5;
+export const growingSeeds = 5;
 
 /**
  * Runs 3 or 5 brokers with clients under one seed: first with faults. Then the cluster must heal, pass the audit, fall
