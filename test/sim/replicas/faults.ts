@@ -101,6 +101,7 @@ export class Faults {
       if (this.#plan.isOn) for (const { process } of this.#lurking) process.kill({ powerLoss: true });
       this.#lurking = [];
     };
+    if (this.#growth !== undefined) this.#growth.onShortened = (broker) => this.#replaceFolder(broker, undefined);
     this.#keep();
     this.#plan.start((kind) => this.#strike(kind, this.#victim()));
   }

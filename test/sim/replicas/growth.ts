@@ -10,6 +10,8 @@ const [shortList, longList] = [addressesOf(3), addressesOf(5)];
  * wait for a healthy cluster. Now and then, a broker gets the short list again.
  */
 export class Growth {
+  /** Called for some of the brokers that get the short list again. */
+  onShortened: (broker: SimBroker) => void = () => {};
   readonly #world: SimWorld;
   readonly #random: Random;
   readonly #first: readonly SimBroker[];
@@ -56,8 +58,9 @@ export class Growth {
     this.#world.after(random.unit() * pauseMsMax, () => {
       if (!this.#isOn) return;
       const broker = this.#first[random.below(this.#first.length)]!;
-      if (random.below(8) === 0) {
+      if (random.below(this.#steps.length > 0 ? 8 : 2) === 0) {
         this.#restart(broker, shortList);
+        if (random.below(2) === 0) this.onShortened(broker);
         this.#steps.push(() => this.#restart(broker, longList));
       } else this.#steps.splice(random.below(this.#steps.length || 1), 1)[0]?.();
       this.#next(this.#steps.length > 0 ? pauseMsMax : 2_000);
