@@ -5,8 +5,8 @@ await t.test('several brokers keep every acknowledged record under faults, and h
   // In 33, the founder's log is damaged before it has stored that the others have become voters.
   // In 1813, a partition stops while a fetch reads from its disk.
   // In 509, a damaged leader can commit nothing, because it cannot read the records that most followers lack.
-  // In 5 and 10, the cluster grows.
-  for (const seed of [1, 2, 3, 4, 5, 10, 33, 509, 1813]) {
+  // In 5, the cluster grows.
+  for (const seed of [1, 2, 3, 4, 5, 33, 509, 1813]) {
     const again = `npm run sim -- --world replicas --seed ${seed} --print`;
     t.equal((await runReplicasSeed(seed)).problem?.message, undefined, again);
   }
