@@ -3,6 +3,7 @@ import type { SpaceOptions } from '../log/disk-space.js';
 import { LogStore } from '../log/log-store.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { ArtifactOptions } from './artifacts/artifact-store.js';
+import type { Backups } from './backup/backups.js';
 import type { QuotaRates } from './client-quota.js';
 import type { DelayLevelsOptions } from './delay/delay-levels.js';
 import type { GroupLogOptions } from './groups/group-log.js';
@@ -36,6 +37,8 @@ export interface BrokerOptions {
   readonly isArtifactsOnly?: boolean;
   /** With replicas: copies artifacts and history blocks to the other brokers. */
   readonly mirror?: FileMirror;
+  /** If set, the broker sends backups. It must then run on `backups.runtime`. */
+  readonly backups?: Backups;
 }
 
 /** Opens the data folder. Also installs a handler that exits the process if records can no longer be stored safely. */
@@ -50,6 +53,7 @@ export async function openStore(
     ...(segmentBytes === undefined ? {} : { segmentBytes }),
     ...(space === undefined ? {} : { space }),
   });
+  options.backups?.removeLeftovers();
   store.onFailed = (error) => {
     runtime.logger.error({ error }, `records can no longer be stored safely, so taskd exits: ${error.message}`);
     runtime.process.exit(1);

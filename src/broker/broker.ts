@@ -30,6 +30,7 @@ import {
   openDelayLevel,
   produce,
   searchHistory,
+  sendBackup,
   trimLog,
 } from '../wire/methods.js';
 import { ArtifactService, artifactsTopic } from './artifacts/artifact-service.js';
@@ -450,6 +451,13 @@ export class Broker {
     });
     this.#serve(services, searchHistory, (parts, request, call) => parts.history.search(request, call));
     this.#serve(services, initProducer, (parts, _request, call) => parts.topics.initProducer(call));
+    const { backups } = this.#options;
+    if (backups === undefined) return;
+    services.onStream(sendBackup, (_request, stream) => {
+      if (!this.#isServing) return stream.end(this.#isStopped ? stopped() : starting());
+      const checks = { isStopped: () => this.#isStopped, hasArtifacts: () => this.#artifacts!.hasAllFiles };
+      void backups.send(stream, { ...this.#needParts(), ...checks });
+    });
   }
 
   #serve<Q, A, QIn, AIn>(

@@ -5,6 +5,7 @@ import {
   artifactsService,
   brokerService,
   defaultNamespace,
+  kafkaKey,
   listedBrokers,
   nameServerService,
   schedulerService,
@@ -24,6 +25,7 @@ import {
   type Method,
   setOverride,
 } from '../wire/methods.js';
+import { type BackupReport, downloadBackup } from './backup-download.js';
 import { plainAddress } from './broker-list.js';
 import { BrokerClient, type BrokerManager } from './broker-manager.js';
 import {
@@ -99,6 +101,8 @@ export interface NameServers {
   nodes(): Promise<readonly NodeAnswer[]>;
   /** Asks every registered server of the cluster for its connections. */
   connections(): Promise<readonly ServerConnections[]>;
+  /** Stores a backup of the brokers' data in `folder`, an absolute path. See `downloadBackup`. */
+  backup(folder: string, stop: AbortSignal): Promise<BackupReport>;
   services(namespace: string): Promise<Listed<ServiceCount>>;
   instances(scope: Required<WatchScope>, service: string): Promise<Listed<RegisteredInstance>>;
   overrides(namespace: string): Promise<readonly InstanceOverride[]>;
@@ -205,6 +209,21 @@ export class NameServerClient implements NameServers {
     );
     const idOf = ({ address, answer }: ServerConnections): string => (isTaskdError(answer) ? address : answer.nodeId);
     return answers.filter((each, i) => answers.findIndex((other) => idOf(other) === idOf(each)) === i);
+  }
+
+  async backup(folder: string, stop: AbortSignal): Promise<BackupReport> {
+    const { items } = await this.instances(ownScope, brokerService);
+    if (items.some(({ metadata }) => metadata[kafkaKey] !== undefined)) {
+      throw new TaskdError(ErrorCode.INVALID, "this cluster has no brokers of its own: back it up with Kafka's tools");
+    }
+    const listed = listedBrokers(items);
+    const brokers = listed.length > 0 ? listed : items.flatMap(({ addresses }) => addresses);
+    if (brokers.length === 0) throw new TaskdError(ErrorCode.NOT_READY, 'no broker is registered: start one');
+    const apart = (await this.instances(ownScope, artifactsService)).items.length > 0;
+    const job = { runtime: this.#runtime, connections: this.#connections, brokers, folder, stop };
+    const report = await downloadBackup(job);
+    const warning = 'the backup lacks the data folder of the server with the role "artifacts"';
+    return apart ? { ...report, warnings: [...report.warnings, warning] } : report;
   }
 
   async services(namespace: string): Promise<Listed<ServiceCount>> {

@@ -20,6 +20,7 @@
 import type { MetricSet } from '../base/counters.js';
 import { connectionsMax, nameServerConnectionsMax } from '../base/limits.js';
 import type { ArtifactOptions } from '../broker/artifacts/artifact-store.js';
+import { Backups } from '../broker/backup/backups.js';
 import { Broker } from '../broker/broker.js';
 import { noQuota, type QuotaRates } from '../broker/client-quota.js';
 import { type HistoryOptions, historyDefaults } from '../broker/history/history-store.js';
@@ -235,8 +236,10 @@ class RolesProcess implements RunningRoles {
     addBackgroundReadMetrics(metrics, runtime.files.backgroundReads);
 
     const { brokers } = this.#options;
+    const backups = new Backups(runtime, dataFolder);
     const brokerOptions = {
       dataFolder,
+      backups,
       autoCreateTopics,
       produceQuota,
       fetchQuota,
@@ -249,7 +252,7 @@ class RolesProcess implements RunningRoles {
       isArtifactsOnly: this.#has('artifacts'),
     };
     if (brokers !== undefined) {
-      this.#replicated = new ReplicatedBroker(runtime, server, identity, address, {
+      this.#replicated = new ReplicatedBroker(backups.runtime, server, identity, address, {
         ...brokerOptions,
         brokers: brokerList(brokers, this.address),
         client: this.#self,
@@ -262,7 +265,7 @@ class RolesProcess implements RunningRoles {
       });
       await this.#replicated.checkFolder();
     } else if (this.#has('broker') || this.#has('artifacts')) {
-      this.#broker = await Broker.start(runtime, server, identity, address, brokerOptions);
+      this.#broker = await Broker.start(backups.runtime, server, identity, address, brokerOptions);
       identity.clusterId = this.#broker.clusterId;
       this.#broker.registerMetrics(metrics);
     }

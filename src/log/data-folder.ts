@@ -34,6 +34,9 @@ export const kafkaHistoryName = 'kafka-history';
  */
 export const brokersName = 'brokers';
 
+/** Name of a marker file. If it exists, the folder is a backup that was not completed. See cli/backup-folder.ts. */
+export const incompleteBackupName = 'incomplete-backup';
+
 /** Names that other parts of taskd, such as the name server, create in the data folder. */
 const otherRoles = ['nameserver', 'discovery-cache', 'discovery-cache.new', 'security', 'security.new'];
 const kafkaNames = [onKafkaName, `${onKafkaName}.new`, kafkaHistoryName];
@@ -169,6 +172,10 @@ async function readMeta(
  * `allowedNames`.
  */
 export async function assertNew(files: Files, folder: string): Promise<void> {
+  if (await files.exists(`${folder}/${incompleteBackupName}`)) {
+    const what = `${folder} is an incomplete backup (it contains "${incompleteBackupName}")`;
+    throw new TaskdError(ErrorCode.INVALID, `${what}; use a backup for which taskctl has exited with 0`);
+  }
   for (const { name } of await files.list(folder)) {
     if (allowedNames.has(name)) continue;
     const what = `${folder} is not empty and not a taskd data folder (it contains "${name}" but no "meta")`;

@@ -14,7 +14,7 @@ import type { Files } from '../runtime/files.js';
 import type { Gap } from './gaps.js';
 import { readRange } from './segment-scan.js';
 
-const gapsName = 'gaps';
+export const gapsName = 'gaps';
 const freshName = 'gaps.new';
 const head = 'taskd gaps 1\n';
 const bytesMax = 1 << 20;

@@ -30,6 +30,11 @@ export interface LogStats {
   readonly bytesRemoved: number;
 }
 
+export interface LogCut {
+  readonly state: ReplicaState;
+  readonly segments: readonly { readonly base: number; readonly length: number }[];
+}
+
 type StateChange = Partial<Pick<ReplicaState, 'term' | 'truncationEnd' | 'raft'>>;
 
 /** Limits on the age and the total size of a log's records. In both fields, 0 means no limit. */
@@ -126,6 +131,21 @@ export class LogKeeper {
     if (state.raft === undefined || (state.snapshotEnd ?? 0) <= end) return;
     state.snapshotEnd = undefined;
     this.#host.journal.put(state);
+  }
+
+  /**
+   * Describes a copy of the log that has exactly the synced batches: its state, and the length of each segment. The
+   * state is that of a single broker, so that the copy can also found a new cluster.
+   */
+  cut(syncedEnd: number): LogCut {
+    const { topicId, partition, replicaId, salt, term, logStart, snapshotEnd } = this.#state;
+    const state = {
+      ...{ topicId, partition, replicaId, salt, term, logStart, recoveryPoint: syncedEnd },
+      ...{ clean: undefined, point: undefined, truncationEnd: undefined },
+      snapshotEnd: (snapshotEnd ?? 0) <= syncedEnd ? snapshotEnd : undefined,
+    };
+    const stored = this.#segments.filter(({ isOnDisk }) => isOnDisk);
+    return { state, segments: stored.map(({ base, synced }) => ({ base, length: synced })) };
   }
 
   /** Sets how long records are kept. */

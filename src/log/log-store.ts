@@ -1,6 +1,7 @@
 import { toHex } from '../base/bytes.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../base/errors.js';
 import { segmentBytesMax } from '../base/limits.js';
+import { partitionKey } from '../base/partition-key.js';
 import { AgeClock, heldAfterJumpMs } from '../runtime/age-clock.js';
 import type { Timer } from '../runtime/clock.js';
 import type { FolderLock } from '../runtime/files.js';
@@ -10,6 +11,7 @@ import { Device } from './device.js';
 import { DiskSpace, type SpaceOptions } from './disk-space.js';
 import { HangWatch } from './hang-watch.js';
 import type { LogHost } from './log-host.js';
+import type { LogCut } from './log-keeper.js';
 import { PartitionLog } from './partition-log.js';
 import { ReadHandles } from './read-handles.js';
 import { recover } from './recovery.js';
@@ -259,6 +261,17 @@ export class LogStore {
   async finishRemovals(): Promise<void> {
     for (const topicId of new Set(this.replicas().map((replica) => replica.topicId)))
       if (await this.#trash.has(topicId)) await this.remove(topicId);
+  }
+
+  /** Syncs the batches that wait for a flush interval. */
+  flush(): void {
+    for (const log of this.#open) if (log.flushIntervalMs > 0) log.flush();
+  }
+
+  /** Returns `LogKeeper.cut` of each open log, by `partitionKey`. All logs are cut at the same moment. */
+  cut(): Map<number, LogCut> {
+    const logs = [...this.#open];
+    return new Map(logs.map((log) => [partitionKey(log.topicId, log.partition), log.keeper.cut(log.syncedEnd)]));
   }
 
   /** For metrics: number of segment files that are open for reading. */

@@ -81,6 +81,28 @@ function journalFileLost(folder: string, file: number, how: 'missing' | 'empty')
   return storageFailed(what, `put the same file back if it was moved (not an older copy of it), or ${remedy}`);
 }
 
+/** Returns the names and contents of the files of a new journal that holds `states`. */
+export function newJournalFiles(diskId: Uint8Array, states: readonly ReplicaState[]): [string, Uint8Array][] {
+  const lastReplicaId = states.reduce((most, { replicaId }) => Math.max(most, replicaId), 0);
+  const contents = [encodeGeneration(1, diskId, lastReplicaId, states), new Uint8Array(generationBytesMin)];
+  return journalNames.map((name, file) => [name, contents[file]!]);
+}
+
+function encodeGeneration(
+  generation: number,
+  diskId: Uint8Array,
+  lastReplicaId: number,
+  states: readonly ReplicaState[],
+): Uint8Array {
+  const bytes = new Uint8Array(startRecordBytes + states.length * replicaRecordBytes);
+  writeStartRecord(bytes, 0, generation, states.length + 1, diskId, lastReplicaId);
+  for (const [i, state] of states.entries()) {
+    const header = { generation, number: i + 1, flushStart: 0 };
+    writeReplicaRecord(bytes, startRecordBytes + i * replicaRecordBytes, header, state);
+  }
+  return bytes;
+}
+
 export class StateJournal {
   /** Called on a full disk. Resolves with true if it freed some space. The write is then tried again immediately. */
   makeRoom: () => Promise<boolean> = () => Promise.resolve(false);
@@ -261,18 +283,11 @@ export class StateJournal {
   async #writeGeneration(): Promise<void> {
     this.#file = 1 - this.#file;
     this.#generation++;
-    this.#number = 0;
-    const bytes = new Uint8Array(startRecordBytes + this.#states.size * replicaRecordBytes);
-    writeStartRecord(bytes, 0, this.#generation, this.#states.size + 1, this.#diskId, this.#lastReplicaId);
-    let at = startRecordBytes;
-    for (const state of this.#states.values()) {
-      writeReplicaRecord(bytes, at, { generation: this.#generation, number: ++this.#number, flushStart: 0 }, state);
-      at += replicaRecordBytes;
-    }
-    this.#number++;
+    const bytes = encodeGeneration(this.#generation, this.#diskId, this.#lastReplicaId, [...this.#states.values()]);
+    this.#number = this.#states.size + 1;
     this.#changed.clear();
     this.#removed.clear();
-    this.#end = at;
+    this.#end = bytes.length;
     await this.#write(bytes, 0);
   }
 

@@ -4,13 +4,14 @@
  *
  * Methods are grouped into numbered services, and a comment such as "2: the broker" begins each service. A method's id
  * is `service << 8 | number`, where `number` identifies the method within its service. Ids are never reused. Service 6,
- * services 9 and above, and some methods of service 4 are defined in the `*-methods.ts` files.
+ * services 9 and above, and some methods of services 2 and 4 are defined in the `*-methods.ts` files.
  */
 import { taskd } from './generated/messages.js';
 import type { Method } from './method.js';
 import { type MethodOf, method, rows } from './method-rows.js';
 
 export * from './artifact-methods.js';
+export * from './backup-methods.js';
 export type { AuthRole, Codec, Method, MethodShape } from './method.js';
 export type { MethodOf } from './method-rows.js';
 export * from './mirror-methods.js';

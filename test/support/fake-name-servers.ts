@@ -56,6 +56,7 @@ export class FakeNameServers implements NameServers {
     () => Promise.reject(new Error('no broker is registered')),
     async () => [],
   );
+  backup: NameServers['backup'] = () => Promise.reject(new Error('no broker is registered'));
   readonly calls: unknown[][] = [];
   answers: readonly NodeAnswer[] = [];
   isFrozen = false;

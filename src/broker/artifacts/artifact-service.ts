@@ -140,6 +140,12 @@ export class ArtifactService {
     });
   }
 
+  /** True if the file of every artifact is in this broker's folder. A new leader may have yet to copy some. */
+  get hasAllFiles(): boolean {
+    if (this.#parts === undefined) return this.#host?.hasLog() === false;
+    return (this.#parts.store.mirror?.missingHere ?? 0) === 0;
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();

@@ -1,8 +1,10 @@
+import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { BrokerHealth, ClusterHealth } from '../broker-manager.js';
 import { ExitCode } from '../exit-codes.js';
 import type { Column } from '../output.js';
-import { parseCount } from '../quantities.js';
+import { parsePath } from '../paths.js';
+import { counted, parseCount } from '../quantities.js';
 import type { WithNameServers } from './registry-session.js';
 
 const columns: readonly Column<BrokerHealth>[] = [
@@ -12,9 +14,9 @@ const columns: readonly Column<BrokerHealth>[] = [
   ['STATE', stateOf],
 ];
 
-/** Adds the `taskctl cluster` commands, for replicated brokers. */
+/** Adds the `taskctl cluster` commands. */
 export function addBrokers(program: Command, withNameServers: WithNameServers): void {
-  const cluster = program.command('cluster').description('the brokers and their replicas');
+  const cluster = program.command('cluster').description('the brokers, their replicas and backups');
   cluster
     .command('health')
     .description('show the brokers and any problems with their replicas; exit with 1 if there are problems')
@@ -44,6 +46,23 @@ export function addBrokers(program: Command, withNameServers: WithNameServers): 
       withNameServers(async ({ names, output }) => {
         const leader = await names.brokers.moveLeader(id ?? 0);
         output.done(`broker ${leader} is the leader`, { leader });
+        return undefined;
+      }),
+    );
+  cluster
+    .command('backup')
+    .description('store a consistent copy of all data in a folder on this host, while the servers keep running')
+    .argument('<folder>', 'a new or empty folder', parsePath)
+    .addHelpText('after', '\nExamples:\n  taskctl cluster backup /backups/taskd-2027-01-31')
+    .action((path: string) =>
+      withNameServers(async ({ names, output, onStop }) => {
+        const stop = new AbortController();
+        onStop(() => stop.abort());
+        const folder = resolve(path);
+        const { files, bytes, warnings } = await names.backup(folder, stop.signal);
+        for (const warning of warnings) output.note(warning);
+        const size = `${counted(files, 'file')}, ${(bytes / 1024 ** 2).toFixed(1)} MiB`;
+        output.done(`the backup in ${folder} is complete: ${size}`, { folder, files, bytes });
         return undefined;
       }),
     );

@@ -1,4 +1,5 @@
 import { ErrorCode, isTaskdError, type TaskdError } from '../../../src/base/errors.js';
+import { Backups } from '../../../src/broker/backup/backups.js';
 import { Broker } from '../../../src/broker/broker.js';
 import type { BrokerOptions } from '../../../src/broker/broker-options.js';
 import type { BrokersFile } from '../../../src/broker/replicas/brokers-file.js';
@@ -122,16 +123,17 @@ export class SimBroker {
     const { address, list, id } = this;
     const identity = { nodeId: name, incarnation: lives, roles: ['broker'], clusterId: '' };
     const server = new RpcServer(runtime, identity);
-    const options = { ...this.#options, dataFolder, autoCreateTopics: false };
+    const backups = new Backups(runtime, dataFolder);
+    const options = { ...this.#options, dataFolder, backups, autoCreateTopics: false };
     if (list === undefined) {
-      const single = await Broker.start(runtime, server, identity, () => address, options);
+      const single = await Broker.start(backups.runtime, server, identity, () => address, options);
       await server.listen(address);
       return () => server.drain().then(() => single.stop());
     }
     const client = { clientId: name, kind: 'broker' };
     const connections = new Connections(runtime, client);
     const several = { ...options, brokers: { addresses: list, id }, client, connections, onOutdated };
-    const broker = new ReplicatedBroker(runtime, server, identity, () => address, several);
+    const broker = new ReplicatedBroker(backups.runtime, server, identity, () => address, several);
     this.#broker = broker;
     await broker.checkFolder();
     await server.listen(address);
