@@ -47,6 +47,7 @@ export class BackupFolder {
     }
     await (await files.open(`${folder}/${incompleteBackupName}`, 'create')).close();
     await files.syncFolder(folder);
+    await syncParents(files, folder);
     return new BackupFolder(files, folder, isNew);
   }
 
@@ -64,7 +65,6 @@ export class BackupFolder {
     this.#syncOpen();
     await Promise.all(this.#syncs);
     for (const folder of [...this.#subfolders, this.#folder]) await files.syncFolder(folder);
-    await syncParents(files, this.#folder);
     const marker = `${this.#folder}/${incompleteBackupName}`;
     const handle = await files.open(marker, 'through');
     await handle.write([meta], 0).finally(() => handle.close());

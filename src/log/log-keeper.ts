@@ -1,6 +1,7 @@
 import { thrownMessage } from '../base/thrown.js';
 import { setBackMsMax } from '../batch/append-time.js';
 import type { Runtime } from '../runtime/runtime.js';
+import type { Gap } from './gaps.js';
 import { indexPath, isIndexName, removeIndex } from './index-file.js';
 import type { LogHost } from './log-host.js';
 import { type ReplicaState, replicaFolder, type SegmentPosition } from './replica-state.js';
@@ -33,6 +34,7 @@ export interface LogStats {
 export interface LogCut {
   readonly state: ReplicaState;
   readonly segments: readonly { readonly base: number; readonly length: number }[];
+  readonly hasGapsFile: boolean;
 }
 
 type StateChange = Partial<Pick<ReplicaState, 'term' | 'truncationEnd' | 'raft'>>;
@@ -137,7 +139,7 @@ export class LogKeeper {
    * Describes a copy of the log that has exactly the synced batches: its state, and the length of each segment. The
    * state is that of a single broker, so that the copy can also found a new cluster.
    */
-  cut(syncedEnd: number): LogCut {
+  cut({ syncedEnd, gaps }: { readonly syncedEnd: number; readonly gaps: readonly Gap[] }): LogCut {
     const { topicId, partition, replicaId, salt, term, logStart, snapshotEnd } = this.#state;
     const state = {
       ...{ topicId, partition, replicaId, salt, term, logStart, recoveryPoint: syncedEnd },
@@ -145,7 +147,8 @@ export class LogKeeper {
       snapshotEnd: (snapshotEnd ?? 0) <= syncedEnd ? snapshotEnd : undefined,
     };
     const stored = this.#segments.filter(({ isOnDisk }) => isOnDisk);
-    return { state, segments: stored.map(({ base, synced }) => ({ base, length: synced })) };
+    const segments = stored.map(({ base, synced }) => ({ base, length: synced }));
+    return { state, segments, hasGapsFile: gaps.some(({ isGivenUp }) => isGivenUp) };
   }
 
   /** Sets how long records are kept. */

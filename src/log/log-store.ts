@@ -271,7 +271,7 @@ export class LogStore {
   /** Returns `LogKeeper.cut` of each open log, by `partitionKey`. All logs are cut at the same moment. */
   cut(): Map<number, LogCut> {
     const logs = [...this.#open];
-    return new Map(logs.map((log) => [partitionKey(log.topicId, log.partition), log.keeper.cut(log.syncedEnd)]));
+    return new Map(logs.map((log) => [partitionKey(log.topicId, log.partition), log.keeper.cut(log)]));
   }
 
   /** For metrics: number of segment files that are open for reading. */

@@ -129,9 +129,10 @@ function allPartitions({ cluster, partitions, hasArtifacts }: BackupSource): Nam
 }
 
 /** Indexes are left out, because a broker rebuilds them. */
-function logFiles({ state, segments }: LogCut): CutFile[] {
+function logFiles({ state, segments, hasGapsFile }: LogCut): CutFile[] {
   const folder = replicaFolder(state);
-  const others = state.snapshotEnd === undefined ? [gapsName] : [gapsName, snapshotName(state.snapshotEnd)];
+  const others = hasGapsFile ? [gapsName] : [];
+  if (state.snapshotEnd !== undefined) others.push(snapshotName(state.snapshotEnd));
   return [
     ...others.map((name) => ({ path: `${folder}/${name}` })),
     ...segments.map(({ base, length }) => ({ path: `${folder}/${segmentName(base)}`, length })),

@@ -1,4 +1,5 @@
 import { BatchClass } from '../../../src/batch/header.js';
+import type { BrokerOptions } from '../../../src/broker/broker-options.js';
 import type { Replica } from '../../../src/broker/replicas/replica.js';
 import { type Delivered, Producer } from '../../../src/client/producer.js';
 import { replicaFolder } from '../../../src/log/replica-state.js';
@@ -29,9 +30,9 @@ export class ClusterRig {
   topicId = 0;
   #clients = 0;
 
-  constructor(seed = 1) {
+  constructor(seed = 1, options?: Partial<BrokerOptions>) {
     this.world = new SimWorld(seed);
-    this.brokers = newBrokers(this.world, 3);
+    this.brokers = newBrokers(this.world, 3, options);
   }
 
   /** Resolves with a healthy cluster whose topic has the record "first". */

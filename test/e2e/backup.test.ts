@@ -1,0 +1,89 @@
+/** Backs up real servers under load, and compares what was acknowledged with what the restored servers have. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import t from 'tap';
+import { freePort } from '../../scripts/programs.js';
+import { MetricSet } from '../../src/base/counters.js';
+import { silentLogger } from '../../src/base/logger.js';
+import { NameServerClient } from '../../src/cli/name-servers.js';
+import { type RunningRoles, startRoles } from '../../src/cli/roles.js';
+import { roleNames } from '../../src/cli/settings.js';
+import { TaskdClient } from '../../src/client/client.js';
+import type { Address } from '../../src/runtime/net.js';
+import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
+import { Worker } from '../../src/worker/worker.js';
+
+await t.test('a backup of a standalone server is restored as three brokers', async (t) => {
+  const root = mkdtempSync(join(tmpdir(), 'taskd-backup-'));
+  let running: RunningRoles[] = [];
+  const stop = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
+  t.teardown(() => stop().then(() => rmSync(root, { recursive: true, force: true })));
+  const start = async (...folders: string[]) => {
+    const addresses: Address[] = [];
+    for (const _ of folders) addresses.push({ host: '127.0.0.1', port: await freePort() });
+    const cluster = folders.length === 1 ? { nameServers: [] } : { nameServers: addresses, brokers: addresses };
+    const settings = { ...cluster, roles: roleNames, shards: 2, nodeId: undefined, space: { reserveBytesMax: 0 } };
+    running = await Promise.all(
+      addresses.map((listen, i) => {
+        const options = { ...settings, listen, dataFolder: join(root, folders[i]!) };
+        return startRoles(nodeRuntime(silentLogger), options, new MetricSet());
+      }),
+    );
+    const options = { servers: addresses.map(({ host, port }) => `${host}:${port}`), logger: silentLogger };
+    const backup = async (folder: string): Promise<void> => {
+      const names = new NameServerClient({ servers: addresses, credentials: undefined });
+      await names.backup(join(root, folder), new AbortController().signal).finally(() => names.close());
+    };
+    return { options, backup, client: new TaskdClient(options) };
+  };
+
+  const first = await start('single');
+  const { client } = first;
+  const processors = { double: async (value: unknown) => 2 * Number(value) };
+  const worker = new Worker({ ...first.options, app: 'shop', processors });
+  await worker.start();
+  await client.jobs.put('shop', 'yearly', { processor: 'double', arguments: 1, cron: '0 0 29 2 *' });
+  const { digest } = await client.artifacts.putBytes('shop', Buffer.alloc(1_500_000, 'artifact'));
+  await client.topics.create('orders', { partitions: 1 });
+  const producer = client.producer();
+  await producer.send('orders', { value: 'consumed' });
+  const { delayedId } = await producer.send('orders', { value: 'later', delayMs: 3_600_000 });
+  const consumer = client.consumer({ group: 'billing', topics: ['orders'] });
+  await consumer.run(async () => void consumer.close());
+  const partitions = (await client.groups.describe('billing')).partitions.map(({ committed }) => ({ committed }));
+  const waiting = await client.runs.submit('shop', { processor: 'double', arguments: 0, delayMs: 3_600_000 });
+
+  const ended: string[] = [];
+  const step = async (): Promise<void> => {
+    await producer.send('orders', { value: String(ended.length) });
+    const { id } = await client.runs.submit('shop', { processor: 'double', arguments: ended.length });
+    await client.runs.result(id);
+    ended.push(id);
+  };
+  while (ended.length < 10) await step();
+  const before = [...ended];
+  let isDone = false;
+  const done = first.backup('backup').finally(() => (isDone = true));
+  while (!isDone) await step();
+  await done;
+  await Promise.all([worker.drain(), client.close()]);
+  await stop();
+  t.same(readdirSync(join(root, 'backup')), ['artifacts', 'data', 'meta', 'state.0', 'state.1']);
+
+  const { client: restored } = await start('empty-1', 'backup', 'empty-3');
+  const { jobs, runs, artifacts, groups } = restored;
+  t.match(await jobs.list('shop'), [{ name: 'yearly' }]);
+  t.same(
+    await Promise.all(before.map(async (id) => (await runs.result(id)).value)),
+    before.map((_, i) => 2 * i),
+  );
+  t.equal((await runs.get(waiting.id)).state, 'SCHEDULED');
+  t.ok(Buffer.alloc(1_500_000, 'artifact').equals(await artifacts.read('shop', digest)));
+  t.match(await groups.describe('billing'), { partitions });
+  const found = new Set<string>();
+  for await (const { id } of runs.history({ app: 'shop' })) found.add(id);
+  t.ok(found.has(before[0]!), 'the history');
+  t.equal(await restored.cancelDelayed(delayedId!), true);
+  await restored.close();
+});
