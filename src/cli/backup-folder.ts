@@ -36,7 +36,7 @@ export class BackupFolder {
     this.#isNew = isNew;
   }
 
-  /** Creates the folder if it is missing, and marks it as incomplete. Rejects with ALREADY_EXISTS unless it is empty. */
+  /** Creates the folder if needed, and marks it as incomplete. Rejects with ALREADY_EXISTS unless it is empty. */
   static async begin(files: Files, folder: string): Promise<BackupFolder> {
     const isNew = !(await files.exists(folder));
     await files.makeFolder(folder);
