@@ -34,6 +34,7 @@ export class PartitionState {
   readonly #log: PartitionLog;
   readonly #leader: LeaderLog;
   readonly #host: StateHost;
+  #isLoaded = false;
   #trimOffset = 0;
   #recordsEnd = 0;
   /** `log.bytesAppended` at the last snapshot. */
@@ -95,6 +96,7 @@ export class PartitionState {
     if (snapshot === undefined && this.#log.keeper.state.snapshotEnd !== undefined)
       this.#leader.stateIsIncomplete("its snapshot can't be read");
     this.#savedBytes = this.#log.bytesAppended - bytes;
+    this.#isLoaded = true;
     await this.finishTrim();
   }
 
@@ -105,10 +107,13 @@ export class PartitionState {
     if (this.#saving === undefined && this.unsavedBytes >= due) void this.save();
   }
 
-  /** Saves a snapshot if there is anything new. A failure is only logged, because a later attempt may succeed. */
+  /**
+   * Saves a snapshot if the state is loaded and there is anything new. A failure is only logged, because a later
+   * attempt may succeed.
+   */
   async save(): Promise<void> {
     while (this.#saving !== undefined) await this.#saving;
-    if (this.unsavedBytes === 0) return;
+    if (!this.#isLoaded || this.unsavedBytes === 0) return;
     this.#saving = this.#saveNow().catch((error) => {
       const { topicId, partition } = this.#log;
       this.#host.logger.warn({ topicId, partition, error }, 'the snapshot of a partition could not be saved');

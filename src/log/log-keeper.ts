@@ -179,6 +179,8 @@ export class LogKeeper {
     if (last === undefined) return;
     const { firstTimestampMs: firstMs, end } = last;
     const { retentionBytes } = this.#retention;
+    // After a start, the time is unknown. Read it for the next call.
+    if (firstMs === undefined) this.#reader.firstTimestamp(last).catch(() => {});
     const isOld = firstMs !== undefined && this.#runtime.clock.wallMs() - firstMs >= segmentMsMax;
     if (isOld || (retentionBytes > 0 && end >= retentionBytes)) this.rollNext();
   }

@@ -333,7 +333,7 @@ export class SegmentReader {
   async #beganMs(segments: readonly Segment[], at: number): Promise<number | undefined> {
     const nowMs = this.#runtime.clock.wallMs();
     for (let i = at; i < segments.length; i++) {
-      const firstMs = await this.#firstTimestamp(segments[i]!);
+      const firstMs = await this.firstTimestamp(segments[i]!);
       if (firstMs === undefined && i === at && this.#gaps.at(segments[i]!.base) === undefined) return undefined;
       if (firstMs !== undefined && firstMs <= nowMs + setBackMsMax) return firstMs;
     }
@@ -347,7 +347,7 @@ export class SegmentReader {
     return lastMs !== undefined && lastMs >= timestampMs && lastMs <= latestMs;
   }
 
-  async #firstTimestamp(segment: Segment): Promise<number | undefined> {
+  async firstTimestamp(segment: Segment): Promise<number | undefined> {
     // A new segment may have no file yet, and nothing in it is synced.
     if (segment.synced === 0) return undefined;
     if (segment.firstTimestampMs !== undefined) return segment.firstTimestampMs;

@@ -1,11 +1,13 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
 import { readBatch } from '../../src/batch/header.js';
 import { writeGaps } from '../../src/log/gaps-file.js';
 import { LogStore } from '../../src/log/log-store.js';
 import { segmentName } from '../../src/log/segment.js';
+import { SegmentIndexes } from '../../src/log/segment-indexes.js';
 import { type FileRegion, releasePieces } from '../../src/runtime/file-region.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -91,6 +93,36 @@ t.test('`eachHeader` does not read in the background, because a new leader waits
   t.same([headers, runtime.files.backgroundReads.bytes], [1, bytes]);
   await store.close();
 });
+
+t.test(
+  'after a start, recent records are read without a scan, and the segment is still closed after a day',
+  async (t) => {
+    const folder = temporaryFolder(t);
+    const before = await LogStore.open(runtime, folder, {});
+    const old = await before.create(7, 3);
+    for (let i = 0; i < 100; i++) old.append(batchOf('y'.repeat(1_000)));
+    await synced(old);
+    await before.close();
+    const store = await LogStore.open(runtime, folder, {});
+    const log = await store.open(7, 3);
+    const offset = log.append(batchOf('new'));
+    await synced(log);
+    const scans = t.capture(SegmentIndexes.prototype, 'ensure', SegmentIndexes.prototype.ensure);
+    releasePieces(await log.regions(offset, 100));
+    t.equal(scans().length, 0);
+    const rolls = t.capture(log.keeper, 'rollNext');
+    const wallMs = runtime.clock.wallMs();
+    t.capture(runtime.clock, 'wallMs', () => wallMs + 25 * 3_600_000);
+    for (let i = 0, count = 0; count === 0; i++, count = rolls().length) {
+      if (i > 1_000) throw new Error('the segment was not closed');
+      log.keeper.closeLast();
+      await sleep(2);
+    }
+    t.equal((await log.read(0, 1)).length, 1);
+    t.equal(scans().length, 1, 'an older record needs the scan');
+    await store.close();
+  },
+);
 
 t.test('the file of a trimmed segment is removed after its last region was released', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'taskd-segment-reader-'));

@@ -34,10 +34,7 @@ const { ReplicaKind: Kind } = taskd;
 
 /** Length of the lease. Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
-/**
- * For how many ticks an idle follower sleeps after a recent heartbeat. The sleep ends before an election can be due,
- * and the next heartbeat normally ends it sooner.
- */
+/** For how many ticks an idle follower sleeps after a recent heartbeat. The sleep ends before an election is due. */
 const followerSleepTicks = 5;
 const recentMs = 200;
 /** Number of ticks between two checks for reasons why this broker should not lead (see `ReplicaSet.problem`). */
@@ -293,6 +290,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     const deletedTopics = frame.topics.filter((topicId) => this.#events.wasDeleted(topicId));
     if (deletedTopics.length > 0) link.flush({ deletedTopics });
     this.#pump();
+    this.#timer.review();
   }
 
   #receiveControl(link: Link, sentMs: number, fields: taskd.ReplicaMessage, payload: Uint8Array): void {

@@ -46,6 +46,8 @@ const leaderTicks = 6;
 const followerTicks = 25;
 /** Average interval at which a damaged replica sends REPLICA_ASK, to make a leader contact it. */
 const askTicks = 10;
+/** A partition with at most this many records counts as new. Elections and changes of the voters write a few. */
+const newEndMax = 8;
 
 export const onFullDisk = 'is on a full disk';
 
@@ -83,6 +85,8 @@ export class Replica {
   #ticksLeft = 0;
   /** True if the leader's last append showed that this replica is missing committed records. */
   #isBehind = false;
+  /** The committed end that the leader's last append named. */
+  #leaderEnd = 0;
   #isStopped = false;
 
   private constructor(host: ReplicaHost, log: PartitionLog) {
@@ -116,8 +120,10 @@ export class Replica {
     const { raft, log } = this;
     if (this.#failure !== undefined) return 'has failed';
     if (this.#damage !== undefined) return 'is damaged';
-    if (raft === undefined || this.#isBehind || log.keeper.state.raft!.isDamaged) return 'is catching up';
-    if (!this.#isVoter) return 'is catching up';
+    if (raft === undefined || log.keeper.state.raft!.isDamaged) return 'is catching up';
+    // Another broker may win the first election of a new partition. That is no reason to give up leading all others.
+    const isNew = this.#host.leader === raft.id && Math.max(log.logEnd, this.#leaderEnd) <= newEndMax;
+    if ((this.#isBehind || !this.#isVoter) && !isNew) return 'is catching up';
     return isTaskdError(log.refusal, ErrorCode.STORAGE_FULL) ? onFullDisk : undefined;
   }
 
@@ -171,6 +177,7 @@ export class Replica {
     } else if (isFromLeader) {
       this.#ticksLeft = 0;
       this.#isBehind = kind === Kind.REPLICA_RESTART || fields.otherEnd > raft.log.committedEnd;
+      this.#leaderEnd = kind === Kind.REPLICA_RESTART ? Number.POSITIVE_INFINITY : fields.otherEnd;
     } else if (kind === Kind.REPLICA_ASK) this.#ticksLeft = followerTicks;
     else if (kind === Kind.REPLICA_VOTE || kind === Kind.REPLICA_PRE_VOTE) {
       this.#ticksLeft = followerTicks;

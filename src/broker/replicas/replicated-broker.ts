@@ -345,6 +345,7 @@ export class ReplicatedBroker {
     const to = id === 0 ? links.find(canLead) : links.find((link) => link.id === id);
     if (id > set.count)
       throw new TaskdError(ErrorCode.INVALID, `there is no broker ${id}: the ids are 1 to ${set.count}`);
+    if (to !== undefined && canLead(to)) await this.#terms.announce(to);
     if (to === undefined || !canLead(to)) {
       const why =
         to === undefined
@@ -352,7 +353,6 @@ export class ReplicatedBroker {
           : `broker ${id} can't lead: ${to.isUp ? to.problem : 'it is down'}`;
       throw new TaskdError(ErrorCode.CONFLICT, `${why}; see "taskctl cluster health"`);
     }
-    await this.#terms.announce(to);
     if ((await this.#terms.handOver(to)) || set.leader === to.id) return set.leader!;
     throw new TaskdError(ErrorCode.CONFLICT, `broker ${to.id} did not take over in time; try again`);
   }

@@ -40,6 +40,13 @@ export class Ticks {
     this.#timer = undefined;
   }
 
+  /** Call this after a frame was processed. Shortens the sleep if the broker is no longer idle. */
+  review(): void {
+    if (!this.isRunning || this.#wakeMs <= this.#tickedMs + tickMs || this.#ticksToSleep() > 1) return;
+    this.#timer!.cancel();
+    this.#arm(1);
+  }
+
   /** Performs the ticks that are due. */
   catchUp(): void {
     const nowMs = this.#clock.monotonicMs();

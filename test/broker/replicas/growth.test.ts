@@ -75,8 +75,10 @@ await t.test('an added broker that leads can add a partition to a topic from bef
   await rig.pass(1_000);
   await rig.call(({ callers }) => callers.to(rig.leader.address).call(moveLeader, { to: 5 }));
   await rig.until(() => leaderOf(rig.brokers)?.id === 5 && lackOf(rig.brokers) === undefined);
+  const { term } = rig.leader.set!.control.raft!;
   await rig.call(({ topics }) => topics.ask(alterTopic, { name: 'old', partitions: 2 }), long);
   await rig.heal();
+  t.same([rig.leader.id, rig.leader.set!.control.raft!.term], [5, term], 'the leader stays');
   const { raft, isLeading } = [...rig.leader.set!.all()].find((each) => each.topicId === topicId && each.partition)!;
   t.same([isLeading, raft!.log.start.membership.voters, raft!.log.membership.voters.length], [true, [1, 2, 3], 5]);
 });

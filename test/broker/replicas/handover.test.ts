@@ -1,0 +1,99 @@
+import t from 'tap';
+import { ErrorCode } from '../../../src/base/errors.js';
+import { BatchClass } from '../../../src/batch/header.js';
+import { Producer } from '../../../src/client/producer.js';
+import { checkMarks, describeTopics, moveLeader } from '../../../src/wire/methods.js';
+import type { SimBroker } from '../../sim/replicas/brokers.js';
+import { ClusterRig } from './cluster-rig.js';
+
+const move = (rig: ClusterRig, { id: to }: SimBroker): Promise<unknown> =>
+  rig.call(({ callers }) =>
+    callers
+      .to(rig.leader.address)
+      .call(moveLeader, { to })
+      .catch((error: unknown) => error),
+  );
+
+const startId = (rig: ClusterRig): Promise<number> =>
+  rig.call(async ({ topics }) => (await topics.ask(checkMarks, {})).startId);
+
+/** Appends 200 batches of 1,000 bytes. */
+function fill(rig: ClusterRig): Promise<void> {
+  return rig.call(async ({ runtime, callers, topics }) => {
+    const producer = new Producer(runtime, callers, topics, {});
+    for (let i = 0; i < 200; i++)
+      await producer.send(rig.topicId, 0, { value: Buffer.alloc(1_000) }, BatchClass.CLIENT);
+  });
+}
+
+await t.test('a client is connected to the successor before that one leads', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const seen = await rig.call(async ({ runtime, callers }) => {
+    void callers.to(leader.address).call(moveLeader, { to: followers[1].id });
+    await new Promise<void>((resolve) => runtime.clock.timer(150, resolve));
+    return [leader.set!.isLeading, ...followers.map(({ address }) => callers.serverAt(address) !== undefined)];
+  });
+  t.same(seen, [true, false, true]);
+});
+
+await t.test('the start id outlasts a handover, but not an election', async (t) => {
+  const rig = await ClusterRig.start();
+  const first = await startId(rig);
+  const [successor] = rig.followers;
+  await move(rig, successor);
+  t.same([await startId(rig), rig.leader.id], [first, successor.id]);
+  successor.process.kill();
+  t.not(await startId(rig), first);
+});
+
+await t.test('a leader that is starting answers a probe once it serves', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  for (const { process } of followers) process.disk.syncExtraMs = 10;
+  leader.process.kill();
+  await rig.until(() => followers.some(({ set }) => set!.isLeading));
+  const elected = followers.find(({ set }) => set!.isLeading)!;
+  const seen = await rig.call(async ({ callers }) => {
+    const wasReady = elected.isReady;
+    await callers.to(elected.address).call(describeTopics, {});
+    return [wasReady, elected.isReady];
+  });
+  t.same(seen, [false, true]);
+});
+
+await t.test('the successor gets a snapshot, and knows where in its file the rest begins', async (t) => {
+  const rig = await ClusterRig.start();
+  await fill(rig);
+  const [successor] = rig.followers;
+  await move(rig, successor);
+  const { keeper, logEnd, bytes } = rig.replicaOn(successor)!.log;
+  const snapshot = await rig.call(() => keeper.loadSnapshot(logEnd));
+  t.ok(snapshot!.end > 200, `${snapshot!.end}`);
+  t.ok(bytes - snapshot!.endPosition!.position < 8_192);
+});
+
+await t.test('no snapshot is saved of a partition that is still being opened', async (t) => {
+  const rig = await ClusterRig.start();
+  await fill(rig);
+  const { leader, followers } = rig;
+  const logs = followers.map((follower) => rig.replicaOn(follower)!.log);
+  for (const log of logs) log.eachHeader = () => new Promise(() => {});
+  leader.process.kill();
+  await rig.until(() => followers.some(({ isReady, set }) => isReady && set!.isLeading));
+  await move(rig, followers.find(({ set }) => !set!.isLeading)!);
+  t.same(
+    logs.map(({ keeper }) => keeper.state.snapshotEnd),
+    [undefined, undefined],
+  );
+});
+
+await t.test('a leader stays if its successor is lost during the notice', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const { term } = leader.set!.control.raft!;
+  const moving = move(rig, followers[0]);
+  rig.world.process('killer').start((runtime) => void runtime.clock.timer(100, () => followers[0].process.kill()));
+  t.match(await moving, { code: ErrorCode.CONFLICT, message: /it is down/ });
+  t.same([rig.leader.id, leader.set!.control.raft!.term], [leader.id, term]);
+});
