@@ -1,5 +1,6 @@
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import { type BatchHeader, readHeader } from '../../batch/header.js';
+import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import type { Partition } from '../partition.js';
 
@@ -29,6 +30,7 @@ export class BatchCursor {
   #current: ReadBatch | undefined;
   #isReading = false;
   #isClosed = false;
+  #retry: Timer | undefined;
 
   constructor(runtime: Runtime, partition: Partition, offset: number, wake: () => void) {
     this.#runtime = runtime;
@@ -84,6 +86,7 @@ export class BatchCursor {
 
   close(): void {
     this.#isClosed = true;
+    this.#retry?.cancel();
     this.drop();
   }
 
@@ -134,9 +137,9 @@ export class BatchCursor {
       this.#runtime.logger.warn({ ...fields, error }, 'a read of delayed records failed; trying again');
     }
     this.#isReading = true;
-    this.#runtime.clock.timer(pauseMs, () => {
+    this.#retry = this.#runtime.clock.timer(pauseMs, () => {
       this.#isReading = false;
-      if (!this.#isClosed) this.#wake();
+      this.#wake();
     });
   }
 }

@@ -26,11 +26,13 @@
  * Order of effects: 1. read committed records; 2. move them; 3. when their destinations have committed them, write
  * `Moved`, at most once a second; 4. when `Moved` is committed, trim the log.
  */
+
 import { delayLevelFor, delaySpanMs } from '../../base/delay-level.js';
 import { TaskdError } from '../../base/errors.js';
 import { setBackMsMax } from '../../batch/append-time.js';
 import { BatchBuilder } from '../../batch/builder.js';
 import { BatchClass } from '../../batch/header.js';
+import type { Timer } from '../../runtime/clock.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { moverProducerId } from '../mover-table.js';
 import type { Appended, CommitListener, Partition } from '../partition.js';
@@ -100,6 +102,7 @@ export class LevelMover implements CommitListener {
    */
   #head: { readonly offset: number; readonly expiryMs: number; readonly wakeMs: number } | undefined;
   #isWriting = false;
+  #retry: Timer | undefined;
   /** Number of moved records, for metrics. */
   moved = 0;
 
@@ -123,6 +126,7 @@ export class LevelMover implements CommitListener {
 
   stop(): void {
     this.#pump.stop();
+    this.#retry?.cancel();
     this.#partition.unlisten(this);
     this.#express?.batches.close();
     this.#due?.batches.close();
@@ -167,11 +171,10 @@ export class LevelMover implements CommitListener {
       this.#due = this.#cursor(cursorNumbers.due, moved.due);
       this.wake();
     } catch (error) {
+      if (this.#pump.isStopped) return;
       const { topicId, partition } = this.#partition;
       this.#host.runtime.logger.error({ topicId, partition, error }, 'a delay level could not be read; trying again');
-      this.#host.runtime.clock.timer(readAgainMs, () => {
-        if (!this.#pump.isStopped) void this.#begin();
-      });
+      this.#retry = this.#host.runtime.clock.timer(readAgainMs, () => void this.#begin());
     }
   }
 
