@@ -12,7 +12,7 @@ import type { Logger } from '../../base/logger.js';
 import { isPartition, partitionKey } from '../../base/partition-key.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { PartitionLog } from '../../log/partition-log.js';
-import { heartbeatTicks } from '../../raft/raft.js';
+
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -27,16 +27,14 @@ import { LeaderContact } from './leader-contact.js';
 import type { Link } from './link.js';
 import type { Outgoing } from './raft-wire.js';
 import { onFullDisk, Replica, type ReplicaHost } from './replica.js';
-import { Ticks } from './ticks.js';
+import { busy, idleFollower, idleLeader, type Pace, recentMs, Ticks } from './ticks.js';
 import { withRoom } from './with-room.js';
 
 const { ReplicaKind: Kind } = taskd;
 
 /** Length of the lease. Must be below 450 ms, the time for which a follower ignores vote requests after a heartbeat. */
 const leaseMs = 400;
-/** For how many ticks an idle follower sleeps after a recent heartbeat. The sleep ends before an election is due. */
-const followerSleepTicks = 5;
-const recentMs = 200;
+
 /** Number of ticks between two checks for reasons why this broker should not lead (see `ReplicaSet.problem`). */
 const checkTicks = 10;
 /**
@@ -128,7 +126,7 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
     this.#timer = new Ticks(
       this.clock,
       (isLate) => this.#tick(isLate),
-      () => this.#ticksToSleep(),
+      () => this.#pace(),
     );
   }
 
@@ -365,11 +363,11 @@ export class ReplicaSet implements ReplicaHost, SharedLogs {
 
   // Time.
 
-  #ticksToSleep(): number {
+  #pace(): Pace {
     const { raft } = this.#control;
-    if (this.#awake.size > 1 || raft?.leader === undefined) return 1;
-    if (raft.role === 'leader') return heartbeatTicks;
-    return this.contact.silentMs < recentMs ? followerSleepTicks : 1;
+    if (this.#awake.size > 1 || raft?.leader === undefined) return busy;
+    if (raft.role === 'leader') return idleLeader;
+    return this.contact.silentMs < recentMs ? idleFollower : busy;
   }
 
   #tick(isLate: boolean): void {

@@ -5,26 +5,40 @@
  * Call `catchUp` before each frame is processed. A tick that was due before a heartbeat then never counts as time after
  * that heartbeat. The leader's lease depends on this: a follower ignores vote requests for a number of ticks.
  */
-import { tickMs } from '../../raft/raft.js';
+import { heartbeatTicks, tickMs } from '../../raft/raft.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 
 /** If the timer is late by more than this, assume that the process was paused. */
 const lateMs = 200;
 
+/** For how many ticks the timer is set, and how long each of them is. */
+export interface Pace {
+  readonly ticks: number;
+  readonly tickMs: number;
+}
+
+export const busy: Pace = { ticks: 1, tickMs };
+/** After a heartbeat that is at most `recentMs` old, this sleep ends before an election is due. */
+export const idleFollower: Pace = { ticks: 5, tickMs };
+export const recentMs = 250;
+/** One heartbeat each 200 ms, which is half of the lease. Nothing but liveness depends on a leader's ticks. */
+export const idleLeader: Pace = { ticks: heartbeatTicks, tickMs: 2 * tickMs };
+
 export class Ticks {
   readonly #clock: Clock;
   readonly #tick: (isLate: boolean) => void;
-  readonly #ticksToSleep: () => number;
+  readonly #wantedPace: () => Pace;
+  #pace = busy;
   #timer: Timer | undefined;
   /** When the last performed tick was due. */
   #tickedMs = 0;
   #wakeMs = 0;
 
-  /** `ticksToSleep` returns for how many ticks the timer may be set. After a pause, there is one tick with `isLate`. */
-  constructor(clock: Clock, tick: (isLate: boolean) => void, ticksToSleep: () => number) {
+  /** After a pause, there is one tick with `isLate`. */
+  constructor(clock: Clock, tick: (isLate: boolean) => void, wantedPace: () => Pace) {
     this.#clock = clock;
     this.#tick = tick;
-    this.#ticksToSleep = ticksToSleep;
+    this.#wantedPace = wantedPace;
   }
 
   get isRunning(): boolean {
@@ -32,7 +46,7 @@ export class Ticks {
   }
 
   start(): void {
-    this.#arm(1);
+    this.#arm(busy);
   }
 
   stop(): void {
@@ -42,9 +56,9 @@ export class Ticks {
 
   /** Call this after a frame was processed. Shortens the sleep if the broker is no longer idle. */
   review(): void {
-    if (!this.isRunning || this.#wakeMs <= this.#tickedMs + tickMs || this.#ticksToSleep() > 1) return;
+    if (!this.isRunning || this.#pace === busy || this.#pace === this.#wantedPace()) return;
     this.#timer!.cancel();
-    this.#arm(1);
+    this.#arm(busy);
   }
 
   /** Performs the ticks that are due. */
@@ -54,19 +68,20 @@ export class Ticks {
       this.#tickedMs = this.#wakeMs = nowMs;
       this.#tick(true);
     }
-    while (this.isRunning && this.#tickedMs + tickMs <= Math.min(nowMs, this.#wakeMs)) {
-      this.#tickedMs += tickMs;
+    while (this.isRunning && this.#tickedMs + this.#pace.tickMs <= Math.min(nowMs, this.#wakeMs)) {
+      this.#tickedMs += this.#pace.tickMs;
       this.#tick(false);
     }
   }
 
   /** Counts from now. So Raft's time runs slower while the process is overloaded, and no timeout expires too soon. */
-  #arm(ticks: number): void {
+  #arm(pace: Pace): void {
+    this.#pace = pace;
     this.#tickedMs = Math.ceil(this.#clock.monotonicMs());
-    this.#wakeMs = this.#tickedMs + ticks * tickMs;
+    this.#wakeMs = this.#tickedMs + pace.ticks * pace.tickMs;
     this.#timer = this.#clock.timer(this.#wakeMs - this.#clock.monotonicMs(), () => {
       this.catchUp();
-      if (this.isRunning) this.#arm(this.#ticksToSleep());
+      if (this.isRunning) this.#arm(this.#wantedPace());
     });
   }
 }

@@ -1,8 +1,8 @@
 import t from 'tap';
-import { Ticks } from '../../../src/broker/replicas/ticks.js';
+import { busy, idleFollower, type Pace, Ticks } from '../../../src/broker/replicas/ticks.js';
 
 /** A clock whose only timer fires when the test says so. */
-function rig(ticksToSleep: () => number) {
+function rig(pace: () => Pace) {
   const clock = {
     nowMs: 0,
     dueMs: 0,
@@ -17,7 +17,7 @@ function rig(ticksToSleep: () => number) {
     },
   };
   const seen: boolean[] = [];
-  const ticks = new Ticks(clock, (isLate) => seen.push(isLate), ticksToSleep);
+  const ticks = new Ticks(clock, (isLate) => seen.push(isLate), pace);
   const at = (ms: number, step: () => void): boolean[] => {
     clock.nowMs = ms;
     step();
@@ -29,25 +29,25 @@ function rig(ticksToSleep: () => number) {
 }
 
 t.test('ticks that were due before a frame are performed before it, and only once', async (t) => {
-  const { clock, ticks, at } = rig(() => 5);
+  const { clock, ticks, at } = rig(() => idleFollower);
   t.equal(clock.dueMs, 300);
   t.equal(at(199, () => ticks.catchUp()).length, 2);
   t.equal(at(300, () => clock.fire()).length, 3);
 });
 
 t.test('a late timer adds no ticks, and a pause gives one late tick', async (t) => {
-  const { clock, at } = rig(() => 1);
+  const { clock, at } = rig(() => busy);
   t.same(at(290, clock.fire), [false]);
   t.equal(clock.dueMs, 340);
   t.same(at(5_000, clock.fire), [true]);
 });
 
 t.test('a frame that brings work ends the sleep', async (t) => {
-  let sleep = 5;
-  const { clock, ticks, at } = rig(() => sleep);
+  let pace = idleFollower;
+  const { clock, ticks, at } = rig(() => pace);
   at(60, () => ticks.review());
   t.equal(clock.dueMs, 300);
-  sleep = 1;
+  pace = busy;
   at(70, () => ticks.review());
   t.equal(clock.dueMs, 120);
 });
