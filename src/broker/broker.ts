@@ -455,7 +455,7 @@ export class Broker {
     if (backups === undefined) return;
     services.onStream(sendBackup, (_request, stream) => {
       if (!this.#isServing) return stream.end(this.#isStopped ? stopped() : starting());
-      const checks = { isStopped: () => this.#isStopped, hasArtifacts: () => this.#artifacts!.hasAllFiles };
+      const checks = { isStopped: () => this.#isStopped, artifacts: () => this.#artifacts!.store };
       void backups.send(stream, { ...this.#needParts(), ...checks });
     });
   }

@@ -8,6 +8,7 @@ import { type Address, formatAddress } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
 import { sendBackup } from '../wire/methods.js';
+import { checkBackup } from './backup-check.js';
 import { BackupFolder } from './backup-folder.js';
 
 const dialMs = 2_000;
@@ -44,13 +45,17 @@ export interface BackupJob {
   readonly stop: AbortSignal;
 }
 
-/** Resolves when the whole backup is durable. After a failure, removes what it has written. */
+/** Resolves when the whole backup is checked and durable. After a failure, removes what it has written. */
 export async function downloadBackup(job: BackupJob): Promise<BackupReport> {
   let target: BackupFolder | undefined;
   try {
     target = await BackupFolder.begin(job.runtime.files, job.folder);
-    const { files, bytes, meta, warnings } = await receiveFromAny(job, target);
+    const end = await receiveFromAny(job, target);
+    const { files, bytes, meta, warnings } = end;
     if (files !== target.totals.files || bytes !== target.totals.bytes) throw damaged('the list of files');
+    await checkBackup(job.runtime.files, job.folder, end, job.stop).catch((error: unknown) => {
+      throw job.stop.aborted ? interrupted() : error;
+    });
     await target.finish(Buffer.from(meta));
     return { files, bytes, warnings };
   } catch (error) {
@@ -90,8 +95,7 @@ async function receiveFromAny(job: BackupJob, target: BackupFolder): Promise<tas
 
 async function receive(job: BackupJob, address: Address, target: BackupFolder): Promise<taskd.BackupEnd> {
   const { runtime, connections, stop } = job;
-  const interrupted = new TaskdError(ErrorCode.CANCELLED, 'the command was stopped');
-  if (stop.aborted) throw interrupted;
+  if (stop.aborted) throw interrupted();
   const connection = await connections.dial(address, dialMs);
   const parts: { readonly message: taskd.BackupPart; readonly bytes: Uint8Array }[] = [];
   let failure: Error | undefined;
@@ -111,7 +115,7 @@ async function receive(job: BackupJob, address: Address, target: BackupFolder): 
       end: (error) => fail(error ?? damaged('the end of the backup')),
     });
     for (;;) {
-      if (stop.aborted) throw interrupted;
+      if (stop.aborted) throw interrupted();
       const { message, bytes } = parts.shift() ?? {};
       if (message?.end) return message.end as taskd.BackupEnd;
       if (message !== undefined && bytes !== undefined) {
@@ -132,6 +136,10 @@ async function receive(job: BackupJob, address: Address, target: BackupFolder): 
     stop.removeEventListener('abort', onStop);
     connection.close();
   }
+}
+
+function interrupted(): TaskdError {
+  return new TaskdError(ErrorCode.CANCELLED, 'the command was stopped');
 }
 
 function damaged(what: string): TaskdError {

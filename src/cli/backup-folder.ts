@@ -45,10 +45,17 @@ export class BackupFolder {
       const text = `${folder} is not empty (it contains "${other.name}"): choose a new or an empty folder`;
       throw new TaskdError(ErrorCode.ALREADY_EXISTS, text);
     }
-    await (await files.open(`${folder}/${incompleteBackupName}`, 'create')).close();
-    await files.syncFolder(folder);
-    await syncParents(files, folder);
-    return new BackupFolder(files, folder, isNew);
+    const marker = await files.open(`${folder}/${incompleteBackupName}`, 'create');
+    const target = new BackupFolder(files, folder, isNew);
+    try {
+      await marker.close();
+      await files.syncFolder(folder);
+      await syncParents(files, folder);
+    } catch (error) {
+      await target.discard().catch(() => {});
+      throw error;
+    }
+    return target;
   }
 
   /** Appends bytes to a file. `path` is relative to the folder. A new path completes the previous file. */
@@ -69,7 +76,13 @@ export class BackupFolder {
     const handle = await files.open(marker, 'through');
     await handle.write([meta], 0).finally(() => handle.close());
     await files.rename(marker, `${this.#folder}/meta`);
-    await files.syncFolder(this.#folder);
+    try {
+      await files.syncFolder(this.#folder);
+    } catch (error) {
+      // Put the marker back, so that the folder can be discarded.
+      await files.rename(`${this.#folder}/meta`, marker).catch(() => {});
+      throw error;
+    }
   }
 
   /** Removes what was written. The marker goes last. If it is gone already, this rejects and removes nothing. */
@@ -82,7 +95,7 @@ export class BackupFolder {
       const path = `${this.#folder}/${name}`;
       if (this.#names.has(name)) await (isFolder ? files.removeFolder(path) : files.remove(path));
     }
-    await files.syncFolder(this.#folder);
+    if (this.#names.size > 0) await files.syncFolder(this.#folder);
     await files.remove(marker);
     if (this.#isNew && (await files.list(this.#folder)).length === 0) await files.removeFolder(this.#folder);
   }

@@ -68,10 +68,18 @@ interface Tally {
   lastTimestampMs: number | undefined;
 }
 
-/** Examines the log in `folder`. Rejects with `FileError` when the disk can't be read. */
-export async function examineLog(files: Files, folder: string, state: ReplicaState): Promise<Examination> {
+/**
+ * Examines the log in `folder`. Rejects with `FileError` when the disk can't be read. Once `stop` is aborted, rejects
+ * with its reason before the next segment.
+ */
+export async function examineLog(
+  files: Files,
+  folder: string,
+  state: ReplicaState,
+  stop?: AbortSignal,
+): Promise<Examination> {
   const recorded = await readGaps(files, folder);
-  return new Examiner(files, folder, state, recorded === 'damaged' ? undefined : recorded).run();
+  return new Examiner(files, folder, state, recorded === 'damaged' ? undefined : recorded).run(stop);
 }
 
 class Examiner {
@@ -96,11 +104,14 @@ class Examiner {
     this.#point = { position: 0, offset: state.logStart, term: 0, timestampMs: 0 };
   }
 
-  async run(): Promise<Examination> {
+  async run(stop: AbortSignal | undefined): Promise<Examination> {
     const segments = await this.#findSegments();
     if (segments.length === 0) this.#problem ??= 'there is no segment file: restore the folder from a copy';
     this.#begin(segments[0]);
-    for (const [i, segment] of segments.entries()) await this.#one(segment, segments[i + 1]);
+    for (const [i, segment] of segments.entries()) {
+      stop?.throwIfAborted();
+      await this.#one(segment, segments[i + 1]);
+    }
     if (this.#point.term > this.#state.term) {
       const terms = `the log holds term ${this.#point.term}, the state journal only ${this.#state.term}`;
       this.#problem ??= `${terms}: the journal is older than the log; restore the whole data folder from a copy`;

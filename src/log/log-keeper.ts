@@ -34,7 +34,7 @@ export interface LogStats {
 export interface LogCut {
   readonly state: ReplicaState;
   readonly segments: readonly { readonly base: number; readonly length: number }[];
-  readonly hasGapsFile: boolean;
+  readonly gaps: readonly Gap[];
 }
 
 type StateChange = Partial<Pick<ReplicaState, 'term' | 'truncationEnd' | 'raft'>>;
@@ -137,18 +137,21 @@ export class LogKeeper {
 
   /**
    * Describes a copy of the log that has exactly the synced batches: its state, and the length of each segment. The
-   * state is that of a single broker, so that the copy can also found a new cluster.
+   * state is that of a single broker, so that the copy can also found a new cluster. It has the position of the last
+   * batch, so that recovery scans no more of the copy than of the original.
    */
-  cut({ syncedEnd, gaps }: { readonly syncedEnd: number; readonly gaps: readonly Gap[] }): LogCut {
-    const { topicId, partition, replicaId, salt, term, logStart, snapshotEnd } = this.#state;
+  cut(log: { syncedEnd: number; lastSynced: SegmentPosition | undefined; gaps: readonly Gap[] }): LogCut {
+    const { syncedEnd, lastSynced, gaps } = log;
+    const { topicId, partition, replicaId, salt, term, logStart, snapshotEnd, recoveryPoint } = this.#state;
+    const point = lastSynced ?? (recoveryPoint === syncedEnd ? this.#state.point : undefined);
     const state = {
       ...{ topicId, partition, replicaId, salt, term, logStart, recoveryPoint: syncedEnd },
-      ...{ clean: undefined, point: undefined, truncationEnd: undefined },
+      ...{ clean: undefined, point, truncationEnd: undefined },
       snapshotEnd: (snapshotEnd ?? 0) <= syncedEnd ? snapshotEnd : undefined,
     };
     const stored = this.#segments.filter(({ isOnDisk }) => isOnDisk);
     const segments = stored.map(({ base, synced }) => ({ base, length: synced }));
-    return { state, segments, hasGapsFile: gaps.some(({ isGivenUp }) => isGivenUp) };
+    return { state, segments, gaps };
   }
 
   /** Sets how long records are kept. */

@@ -78,7 +78,7 @@ export class PartitionLog {
   /** The log's new end during a truncation. Caps the offset that is passed to `onSynced`. */
   #truncationEnd = Number.POSITIVE_INFINITY;
   /** File position of the last synced batch; undefined when unknown. */
-  #lastSynced: SegmentPosition | undefined;
+  lastSynced: SegmentPosition | undefined;
   /** The error that `append` throws now. */
   #refusal: TaskdError | undefined;
   #problem: string | undefined;
@@ -105,7 +105,7 @@ export class PartitionLog {
     this.keeper = new LogKeeper(runtime, host, folder, state, this.#segments, this.#reader);
     const last = recovered.segments.at(-1);
     if (last !== undefined && last.end > 0) {
-      this.#lastSynced = { segmentBase: last.base, position: last.lastPosition };
+      this.lastSynced = { segmentBase: last.base, position: last.lastPosition };
     }
     const { clock, files } = runtime;
     this.#writer = new GroupWriter(clock, files, host.device, folder, this.#segments, host.segmentBytes, {
@@ -379,7 +379,7 @@ export class PartitionLog {
 
   #truncated(end: number, point: TruncationPoint): void {
     this.#logEnd = this.#syncedEnd = end;
-    this.#lastSynced = undefined;
+    this.lastSynced = undefined;
     this.#lastTimestampMs = point.lastHeader?.appendTimestamp ?? 0;
     this.#unsyncedBytes = 0;
     this.#tailCache.clear(end);
@@ -437,7 +437,7 @@ export class PartitionLog {
     const point = Math.min(this.#syncedEnd, this.#truncationEnd, this.committedEnd);
     if (this.#state.recoveryPoint >= point || this.#problem !== undefined) return false;
     this.#state.recoveryPoint = point;
-    this.#state.point = point === this.#syncedEnd ? this.#lastSynced : undefined;
+    this.#state.point = point === this.#syncedEnd ? this.lastSynced : undefined;
     this.#host.journal.put(this.#state);
     return true;
   }
@@ -455,7 +455,7 @@ export class PartitionLog {
 
   /** Position after the last synced batch. The next batch begins there, unless it begins a new segment. */
   #endPosition(): SegmentPosition | undefined {
-    const base = this.#lastSynced?.segmentBase;
+    const base = this.lastSynced?.segmentBase;
     const segment = this.#segments.findLast((each) => each.base === base);
     return segment === undefined ? undefined : { segmentBase: segment.base, position: segment.synced };
   }
@@ -475,7 +475,7 @@ export class PartitionLog {
     if (end <= this.#syncedEnd) return;
     this.#syncedEnd = end;
     const isWhole = end === group.end;
-    this.#lastSynced = isWhole ? { segmentBase: group.segment.base, position: group.lastPosition } : undefined;
+    this.lastSynced = isWhole ? { segmentBase: group.segment.base, position: group.lastPosition } : undefined;
     this.#tailCache.synced(end);
     this.#host.recoveryPointMoved(this.#bytesSincePoint > recoveryBytesMax);
     this.onSynced(end);

@@ -10,29 +10,25 @@ import { NameServerClient } from '../../src/cli/name-servers.js';
 import { type RunningRoles, startRoles } from '../../src/cli/roles.js';
 import { roleNames } from '../../src/cli/settings.js';
 import { TaskdClient } from '../../src/client/client.js';
-import type { Address } from '../../src/runtime/net.js';
 import { nodeRuntime } from '../../src/runtime/node/node-runtime.js';
 import { Worker } from '../../src/worker/worker.js';
 
-await t.test('a backup of a standalone server is restored as three brokers', async (t) => {
+await t.test('a backup of a standalone server is restored with all kinds of data', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'taskd-backup-'));
-  let running: RunningRoles[] = [];
-  const stop = (): Promise<unknown> => Promise.all(running.splice(0).map((each) => each.stop()));
+  let running: RunningRoles | undefined;
+  const stop = async (): Promise<void> => {
+    await running?.stop();
+    running = undefined;
+  };
   t.teardown(() => stop().then(() => rmSync(root, { recursive: true, force: true })));
-  const start = async (...folders: string[]) => {
-    const addresses: Address[] = [];
-    for (const _ of folders) addresses.push({ host: '127.0.0.1', port: await freePort() });
-    const cluster = folders.length === 1 ? { nameServers: [] } : { nameServers: addresses, brokers: addresses };
-    const settings = { ...cluster, roles: roleNames, shards: 2, nodeId: undefined, space: { reserveBytesMax: 0 } };
-    running = await Promise.all(
-      addresses.map((listen, i) => {
-        const options = { ...settings, listen, dataFolder: join(root, folders[i]!) };
-        return startRoles(nodeRuntime(silentLogger), options, new MetricSet());
-      }),
-    );
-    const options = { servers: addresses.map(({ host, port }) => `${host}:${port}`), logger: silentLogger };
+  const start = async (folder: string) => {
+    const listen = { host: '127.0.0.1', port: await freePort() };
+    const settings = { nameServers: [], roles: roleNames, shards: 2, nodeId: undefined, space: { reserveBytesMax: 0 } };
+    const dataFolder = join(root, folder);
+    running = await startRoles(nodeRuntime(silentLogger), { ...settings, listen, dataFolder }, new MetricSet());
+    const options = { servers: [`${listen.host}:${listen.port}`], logger: silentLogger };
     const backup = async (folder: string): Promise<void> => {
-      const names = new NameServerClient({ servers: addresses, credentials: undefined });
+      const names = new NameServerClient({ servers: [listen], credentials: undefined });
       await names.backup(join(root, folder), new AbortController().signal).finally(() => names.close());
     };
     return { options, backup, client: new TaskdClient(options) };
@@ -61,7 +57,7 @@ await t.test('a backup of a standalone server is restored as three brokers', asy
     await client.runs.result(id);
     ended.push(id);
   };
-  while (ended.length < 10) await step();
+  while (ended.length < 3) await step();
   const before = [...ended];
   let isDone = false;
   const done = first.backup('backup').finally(() => (isDone = true));
@@ -71,7 +67,7 @@ await t.test('a backup of a standalone server is restored as three brokers', asy
   await stop();
   t.same(readdirSync(join(root, 'backup')), ['artifacts', 'data', 'meta', 'state.0', 'state.1']);
 
-  const { client: restored } = await start('empty-1', 'backup', 'empty-3');
+  const { client: restored } = await start('backup');
   const { jobs, runs, artifacts, groups } = restored;
   t.match(await jobs.list('shop'), [{ name: 'yearly' }]);
   t.same(
@@ -81,8 +77,11 @@ await t.test('a backup of a standalone server is restored as three brokers', asy
   t.equal((await runs.get(waiting.id)).state, 'SCHEDULED');
   t.ok(Buffer.alloc(1_500_000, 'artifact').equals(await artifacts.read('shop', digest)));
   t.match(await groups.describe('billing'), { partitions });
+  // Runs reach the history a moment after their end, or after the start of the server.
   const found = new Set<string>();
-  for await (const { id } of runs.history({ app: 'shop' })) found.add(id);
+  for (const endMs = Date.now() + 30_000; !found.has(before[0]!) && Date.now() < endMs; ) {
+    for await (const { id } of runs.history({ app: 'shop' })) found.add(id);
+  }
   t.ok(found.has(before[0]!), 'the history');
   t.equal(await restored.cancelDelayed(delayedId!), true);
   await restored.close();

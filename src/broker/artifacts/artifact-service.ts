@@ -140,10 +140,9 @@ export class ArtifactService {
     });
   }
 
-  /** True if the file of every artifact is in this broker's folder. A new leader may have yet to copy some. */
-  get hasAllFiles(): boolean {
-    if (this.#parts === undefined) return this.#host?.hasLog() === false;
-    return (this.#parts.store.mirror?.missingHere ?? 0) === 0;
+  /** The store, for backups. Undefined if no artifact was ever stored. */
+  get store(): ArtifactStore | 'opening' | undefined {
+    return this.#parts?.store ?? (this.#host?.hasLog() === false ? undefined : 'opening');
   }
 
   stop(): void {

@@ -22,6 +22,11 @@ const creditMax = 16;
 /** End a backup whose client has taken nothing for this long. */
 const stalledMs = 60_000;
 const checkMs = 1_000;
+/**
+ * End a backup that keeps files when less than this multiple of the minimum is free. At the minimum itself, it would be
+ * too late: the broker then refuses records until 9/8 of it are free, and the kept files may be less than that.
+ */
+const roomFactor = 1.25;
 
 type Part = taskd.BackupPart.$Properties;
 
@@ -56,15 +61,23 @@ export class Backups {
     this.#hold = hold;
     const who = { token: stream.peer.principal?.name, peer: stream.peer.address };
     logger.info(who, 'a backup has begun');
+    const { clusterId, diskId, space } = source.store;
+    const assertWanted = (): void => {
+      if (!stream.isOpen) throw new TaskdError(ErrorCode.CANCELLED, 'the client has gone');
+      if (!hold.hasFiles || space.leftBytes >= roomFactor * space.minFreeBytes) return;
+      const text = "the broker's disk is nearly full, so it can't keep deleted files for the backup: free some space";
+      throw new TaskdError(ErrorCode.STORAGE_FULL, text);
+    };
     try {
-      const { states, files: cutFiles, warnings } = await takeCut(clock, this.#folder, source, hold);
-      const { clusterId, diskId, space } = source.store;
-      const sender = new Sender(this.#own, stream, () => space.isLow && hold.hasFiles);
-      for await (const file of cutFiles) await sender.sendFile(this.#folder, file, hold);
+      const cut = await takeCut(clock, this.#folder, source, hold, assertWanted);
+      const { states, gaps, tally } = cut;
+      const sender = new Sender(this.#own, stream, assertWanted);
+      for await (const file of cut.files) if (await sender.sendFile(this.#folder, file, hold)) tally?.add(file.path);
+      const warnings = [...cut.warnings, ...(tally?.warnings() ?? [])];
       for (const [path, bytes] of newJournalFiles(Buffer.from(diskId, 'hex'), states)) await sender.send(path, bytes);
       const { totals } = sender;
       const meta = Buffer.from(encodeMeta({ clusterId, diskId })).toString();
-      await sender.push({ end: { ...totals, meta, warnings } });
+      await sender.push({ end: { ...totals, meta, warnings, gaps } });
       stream.end();
       logger.info({ ...who, ...totals }, 'a backup was sent');
     } catch (error) {
@@ -89,23 +102,24 @@ class Sender {
   readonly totals = { files: 0, bytes: 0 };
   readonly #runtime: Runtime;
   readonly #stream: ServerStream<Part>;
-  readonly #lacksSpace: () => boolean;
+  readonly #assertWanted: () => void;
   /** Used in turns. When a buffer is filled again, the client has returned the credit for its previous part. */
   readonly #buffers: Uint8Array[] = [];
   #parts = 0;
 
-  constructor(runtime: Runtime, stream: ServerStream<Part>, lacksSpace: () => boolean) {
+  constructor(runtime: Runtime, stream: ServerStream<Part>, assertWanted: () => void) {
     this.#runtime = runtime;
     this.#stream = stream;
-    this.#lacksSpace = lacksSpace;
+    this.#assertWanted = assertWanted;
   }
 
-  async sendFile(folder: string, { path, length }: CutFile, hold: Hold): Promise<void> {
-    if (length === 0) return this.send(path, new Uint8Array(0));
+  /** Resolves with false if the file doesn't exist, and the cut allows that. */
+  async sendFile(folder: string, { path, length }: CutFile, hold: Hold): Promise<boolean> {
+    if (length === 0) return this.send(path, new Uint8Array(0)).then(() => true);
     const source = `${folder}/${path}`;
     const handle = await hold.open(source);
     if (handle === undefined && length !== undefined) throw new FileError('ENOENT', source);
-    if (handle === undefined) return;
+    if (handle === undefined) return false;
     try {
       hold.paths.delete(source);
       const size = length ?? (await handle.size());
@@ -118,6 +132,7 @@ class Sender {
         at += bytes.length;
       } while (at < size);
       this.totals.files++;
+      return true;
     } finally {
       await handle.close();
     }
@@ -136,12 +151,8 @@ class Sender {
     const stream = this.#stream;
     const endMs = clock.monotonicMs() + stalledMs;
     for (;;) {
-      if (!stream.isOpen) throw new TaskdError(ErrorCode.CANCELLED, 'the client has gone');
+      this.#assertWanted();
       if (stream.credit > creditMax) throw new TaskdError(ErrorCode.INVALID, `the credit is above ${creditMax}`);
-      if (this.#lacksSpace()) {
-        const text = "the broker's disk is nearly full, so it can't keep deleted files for the backup: free some space";
-        throw new TaskdError(ErrorCode.STORAGE_FULL, text);
-      }
       if (stream.push(part, payload)) return;
       if (clock.monotonicMs() >= endMs) {
         const text = `the client has stored nothing for ${stalledMs / 1_000} s: check its disk and the network`;

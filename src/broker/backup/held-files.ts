@@ -5,7 +5,7 @@
  * Open files are not wrapped, so reads and writes cost the same as without this class.
  */
 import { FileError, type FileHandle, type Files } from '../../runtime/files.js';
-import { makeSubfolder } from '../../runtime/whole-file.js';
+import { makeSubfolder, parentOf } from '../../runtime/whole-file.js';
 import { isMissing } from '../artifacts/artifact-files.js';
 
 export const heldName = 'backup-held';
@@ -14,7 +14,7 @@ export const heldName = 'backup-held';
 export class Hold {
   /** Single files to keep. */
   readonly paths: Set<string> = new Set();
-  /** Folders in which all files are kept. */
+  /** Folders in which all files are kept, also those in their direct subfolders. */
   readonly folders: Set<string> = new Set();
   readonly #files: Files;
   readonly #heldFolder: string;
@@ -22,6 +22,7 @@ export class Hold {
   readonly #moved = new Map<string, Promise<string | undefined>>();
   /** The same for renamed folders. A deleted topic's folder is renamed to a path in the trash. */
   readonly #renamed = new Map<string, Promise<string | undefined>>();
+  #moves = 0;
 
   constructor(files: Files, dataFolder: string) {
     this.#files = files;
@@ -69,16 +70,31 @@ export class Hold {
   /** Takes the place of `Files.remove`. */
   async remove(path: string): Promise<void> {
     const earlier = this.#moved.get(path);
-    if (earlier !== undefined) await earlier;
-    else if (this.paths.has(path) || [...this.folders].some((folder) => path.startsWith(`${folder}/`))) {
-      const to = `${this.#heldFolder}/${this.#moved.size}`;
-      const moving = makeSubfolder(this.#files, this.#heldFolder).then(() => this.#files.rename(path, to));
-      const moved = outcome(moving, to);
-      this.#moved.set(path, moved);
-      if ((await moved) !== undefined) return;
+    const folder = parentOf(path);
+    const isNeeded = this.paths.has(path) || this.folders.has(folder) || this.folders.has(parentOf(folder));
+    if (earlier !== undefined || !isNeeded) {
+      await earlier;
+      return this.#files.remove(path);
     }
-    // If the move has failed, for example on a full disk, the backup fails, but not the deletion.
-    await this.#files.remove(path);
+    const moving = this.#move(path);
+    this.#moved.set(
+      path,
+      moving.catch((error: unknown) => {
+        // The file was absent already, so it is neither kept nor lost.
+        if (isMissing(error)) this.#moved.delete(path);
+        return undefined;
+      }),
+    );
+    await moving;
+  }
+
+  /** Returns the file's new path. If the move fails, as on a full disk, the backup fails, but not the deletion. */
+  async #move(path: string): Promise<string | undefined> {
+    const to = `${this.#heldFolder}/${this.#moves++}`;
+    const moving = makeSubfolder(this.#files, this.#heldFolder).then(() => this.#files.rename(path, to));
+    const moved = await outcome(moving, to);
+    if (moved === undefined) await this.#files.remove(path);
+    return moved;
   }
 
   /** Takes the place of `Files.rename`. */

@@ -55,11 +55,6 @@ export class ArtifactMirror {
     });
   }
 
-  /** The number of files that the leader itself lacks. Before its first pass, all files count as missing. */
-  get missingHere(): number {
-    return this.#repairs[0]!.missing;
-  }
-
   /**
    * Copies files to the followers. The files must be durable on this broker. Resolves once a majority of the voters
    * has them. The caller must then add them to their table in the same event-loop turn.

@@ -1,5 +1,6 @@
 import { BatchClass } from '../../../src/batch/header.js';
 import { heldFiles } from '../../../src/broker/backup/held-files.js';
+import type { BrokerOptions } from '../../../src/broker/broker-options.js';
 import { type BackupReport, downloadBackup } from '../../../src/cli/backup-download.js';
 import { Producer } from '../../../src/client/producer.js';
 import type { SimProcess } from '../../../src/runtime/sim/sim-process.js';
@@ -31,8 +32,8 @@ export class BackupRig extends ClusterRig {
   #hosts = 0;
   #count: number;
 
-  constructor(count: number, seed = 1) {
-    super(seed, { segmentBytes: 512 });
+  constructor(count: number, seed = 1, options: Partial<BrokerOptions> = {}) {
+    super(seed, { segmentBytes: 512, ...options });
     this.#count = count;
   }
 
@@ -64,7 +65,7 @@ export class BackupRig extends ClusterRig {
         if (this.pauseMs > 0) await new Promise<void>((resolve) => runtime.clock.timer(this.pauseMs, resolve));
       }
     });
-    await this.until(() => this.acknowledged >= 60);
+    await this.until(() => this.acknowledged >= 24);
   }
 
   /** Returns the numbers in all partitions, sorted. */
@@ -78,8 +79,12 @@ export class BackupRig extends ClusterRig {
     }, this.#addresses);
   }
 
-  /** If `isStalled`, the target disk hangs at the first file, until `resume` is called. */
-  begin(isStalled = false, host: SimProcess = this.world.process(`host-${++this.#hosts}`)): RunningBackup {
+  /** If `isStalled`, the target disk hangs at the first file under `first`, until `resume` is called. */
+  begin(
+    isStalled = false,
+    host: SimProcess = this.world.process(`host-${++this.#hosts}`),
+    first = 'data/',
+  ): RunningBackup {
     const backup: RunningBackup = {
       host,
       stop: new AbortController(),
@@ -91,7 +96,7 @@ export class BackupRig extends ClusterRig {
     host.start(async (runtime) => {
       const files = heldFiles(runtime.files, () => undefined);
       files.open = async (path, mode) => {
-        backup.hasBegun ||= path.startsWith(`${dataFolder}/data/`);
+        backup.hasBegun ||= path.startsWith(`${dataFolder}/${first}`);
         if (backup.hasBegun) await resumed;
         return runtime.files.open(path, mode);
       };

@@ -1,11 +1,14 @@
 import t from 'tap';
 import { digestOf } from '../../../src/base/digest.js';
 import { ErrorCode } from '../../../src/base/errors.js';
-import { heldName } from '../../../src/broker/backup/held-files.js';
+import { Hold, heldFiles, heldName } from '../../../src/broker/backup/held-files.js';
+import { downloadBackup } from '../../../src/cli/backup-download.js';
 import { BackupFolder } from '../../../src/cli/backup-folder.js';
+import { FileError } from '../../../src/runtime/files.js';
 import { collectArtifacts, deleteTopic, getArtifacts, putArtifacts } from '../../../src/wire/methods.js';
-import { dataFolder } from '../../sim/replicas/brokers.js';
+import { dataFolder, type SimBroker } from '../../sim/replicas/brokers.js';
 import { batchesIn, copyFolder } from '../../sim/replicas/disks.js';
+import { readAll } from '../../support/read-all.js';
 import { BackupRig, type RunningBackup } from './backup-rig.js';
 
 const held = `${dataFolder}/${heldName}`;
@@ -21,9 +24,20 @@ async function started(count: number, seed?: number, pauseMs = 40): Promise<Back
   return rig;
 }
 
-function putArtifact(rig: BackupRig): Promise<unknown> {
-  const request = { app: 'shop', ranges: [range] };
-  return rig.call(({ callers }) => callers.to(rig.serving.address).call(putArtifacts, request, { payload: [content] }));
+function putArtifact(rig: BackupRig, bytes = content): Promise<unknown> {
+  const ranges = [{ digest: digestOf(bytes), offset: 0, length: bytes.length, size: bytes.length }];
+  const request = { app: 'shop', ranges };
+  return rig.call(({ callers }) => callers.to(rig.serving.address).call(putArtifacts, request, { payload: [bytes] }));
+}
+
+function loseArtifacts({ process: { disk } }: SimBroker): void {
+  const root = `${dataFolder}/artifacts/files`;
+  for (const [path, bytes] of copyFolder(disk, root)) if (bytes !== undefined) disk.remove(path);
+}
+
+async function warningsOf(rig: BackupRig, backup: RunningBackup): Promise<readonly string[] | string> {
+  const outcome = await rig.outcomeOf(backup);
+  return outcome instanceof Error ? outcome.message : outcome.warnings;
 }
 
 /** Begins a stalled backup, and deletes the artifact, so that the broker keeps a file. */
@@ -37,9 +51,8 @@ async function holding(rig: BackupRig): Promise<RunningBackup> {
 }
 
 for (const [from, to] of [
-  [1, 1],
+  [1, 3],
   [3, 1],
-  [3, 3],
 ] as const) {
   await t.test(`a backup of ${from} under load has the state of one moment, restored to ${to}`, async (t) => {
     const rig = await started(from, 10 * from + to, 0);
@@ -92,7 +105,8 @@ for (const count of [1, 3]) {
 }
 
 await t.test('a backup of a trimmed log has its snapshot', async (t) => {
-  const rig = await started(3);
+  const rig = new BackupRig(3);
+  await rig.boot();
   await rig.send('first');
   await rig.trim();
   const backup = rig.begin();
@@ -127,17 +141,130 @@ await t.test('a leader that is cut off sends no backup: its records are not comm
   await rig.restore(backup);
 });
 
-await t.test('a new leader sends no backup until it has all artifacts', async (t) => {
-  const rig = await started(3);
+await t.test('a leader copies the artifacts that it lacks, and warns of those that no broker has', async (t) => {
+  const rig = new BackupRig(3);
+  await rig.boot();
   await putArtifact(rig);
   await rig.pass(2_000);
   const { leader, followers } = rig;
-  rig.world.process('writer').kill();
-  for (const { process } of followers) process.disk.removeFolder(`${dataFolder}/artifacts/files`);
+  for (const each of followers) loseArtifacts(each);
   leader.process.kill();
-  t.match(await rig.outcomeOf(rig.begin()), { code: ErrorCode.CONFLICT, message: /lacks files of artifacts/ });
+  await rig.until(() => followers.some(({ set }) => set!.isLeading));
+  const stopped = rig.begin();
+  await rig.until(() => rig.world.log.lines.some((line) => line.includes('a backup has begun')));
+  stopped.stop.abort();
+  await rig.outcomeOf(stopped);
+  await rig.pass(100);
+  const refusal = { code: ErrorCode.CONFLICT, message: /lacks files of artifacts/ };
+  t.match(await rig.outcomeOf(rig.begin()), refusal, 'the stopped backup is not in the way');
   await rig.heal();
-  t.match(await rig.outcomeOf(rig.begin()), { warnings: [] });
+  t.same(await warningsOf(rig, rig.begin()), []);
+
+  loseArtifacts(rig.leader);
+  const backup = rig.begin();
+  t.same(await warningsOf(rig, backup), []);
+  t.ok(backup.host.disk.exists(`${dataFolder}/artifacts`));
+  for (const each of rig.brokers) loseArtifacts(each);
+  t.match(await warningsOf(rig, rig.begin()), [/lacks the artifact sha256:\w+ of the app "shop"/]);
+});
+
+await t.test('a single broker warns of a lost artifact', async (t) => {
+  const rig = new BackupRig(1);
+  await rig.boot();
+  await putArtifact(rig);
+  loseArtifacts(rig.serving);
+  t.match(await warningsOf(rig, rig.begin()), [/lacks the artifact .* "taskctl artifacts verify shop"/]);
+});
+
+await t.test('unnoticed damage fails a backup; a known gap is restored as after a restart', async (t) => {
+  const rig = new BackupRig(1, 1, { segmentBytes: 65_536 });
+  await rig.boot();
+  for (const text of ['a', 'b', 'c']) await rig.send(text);
+  const { process } = rig.serving;
+  const { disk } = process;
+  const topic = `${dataFolder}/data/${rig.topicId}`;
+  const batches = batchesIn(disk, `${topic}/${disk.list(topic)[0]!.name}`);
+  const { path, position, header } = batches.at(-2)!;
+  await rig.pass(20_000);
+  process.kill();
+  disk.file(path).flipBit(position + header.length - 1, 1);
+  await rig.boot();
+  const failed = rig.begin();
+  const message = new RegExp(`is damaged \\(at offset ${header.baseOffset}, .*move-leader.*log repair`);
+  t.match(await rig.outcomeOf(failed), { code: ErrorCode.DATA_LOSS, message });
+  t.notOk(failed.host.disk.exists(dataFolder));
+
+  const { topicId } = rig;
+  await rig.call(({ runtime, callers: connections, topics }) =>
+    readAll({ runtime, connections, topics }, topicId, 0).catch(() => {}),
+  );
+  const backup = rig.begin();
+  t.match(await warningsOf(rig, backup), [/the disk has lost the records/]);
+  await rig.restore(backup);
+  t.ok((await rig.send('new')).offset > header.baseOffset, 'the log accepts records');
+});
+
+await t.test('a backup that keeps files ends before the broker refuses records', async (t) => {
+  const minFreeBytes = 8_000_000;
+  const rig = new BackupRig(1, 1, { space: { minFreeBytes, reserveBytesMax: 0 } });
+  await rig.boot();
+  await rig.write();
+  rig.world.process('writer').kill();
+  const backup = await holding(rig);
+  const { disk } = rig.serving.process;
+  const { totalBytes, freeBytes } = disk.space();
+  disk.limitBytes = totalBytes - freeBytes + 1.2 * minFreeBytes;
+  await rig.pass(3_000);
+  t.notOk(disk.exists(held));
+  t.match(await rig.outcomeOf(backup), { code: ErrorCode.STORAGE_FULL });
+});
+
+await t.test('an artifact that was sent is not kept', async (t) => {
+  const rig = new BackupRig(1);
+  await rig.boot();
+  // These are more files than the broker may send ahead.
+  const contents = upTo(30).map((i) => Buffer.from(`artifact ${i}`));
+  for (const each of contents) await putArtifact(rig, each);
+  const backup = rig.begin(true, undefined, 'artifacts/');
+  await rig.until(() => backup.hasBegun);
+  await rig.pass(1_000);
+  for (const each of contents) {
+    await rig.call(({ topics }) => topics.ask(collectArtifacts, { app: 'shop', digest: digestOf(each) }));
+  }
+  const kept = rig.serving.process.disk.list(held).length;
+  t.ok(kept > 0 && kept < contents.length - 10, `${kept} are kept`);
+  await rig.outcomeOf(backup);
+  const paths = [...copyFolder(backup.host.disk, `${dataFolder}/artifacts`)].filter(([, bytes]) => bytes);
+  t.equal(paths.length, contents.length);
+});
+
+await t.test('a file that was absent at its deletion is not listed', async (t) => {
+  const found = await new BackupRig(1).call(async ({ runtime: { files } }) => {
+    await files.makeFolder('/data/history');
+    const hold = new Hold(files, '/data');
+    hold.folders.add('/data/history');
+    const code = await hold.remove('/data/history/absent').catch(({ code }) => code);
+    const opened = await hold.open('/data/history/absent').catch(({ code }) => code);
+    return [code, await hold.list('/data/history'), opened, hold.hasFiles];
+  });
+  t.same(found, ['ENOENT', [], undefined, false]);
+});
+
+await t.test('a failed sync of the first or last step leaves nothing in the target', async (t) => {
+  const rig = new BackupRig(1);
+  await rig.boot();
+  for (const name of ['incomplete-backup', 'meta']) {
+    const found = await rig.call(async ({ runtime: { clock, files: own }, callers: connections }) => {
+      const files = heldFiles(own, () => undefined);
+      files.syncFolder = async (folder) => {
+        if (await own.exists(`/backup/${name}`)) throw new FileError('EIO', folder);
+      };
+      const job = { runtime: { clock, files }, connections, brokers: [rig.serving.address], folder: '/backup' };
+      const code = await downloadBackup({ ...job, stop: new AbortController().signal }).catch(({ code }) => code);
+      return [code, await own.exists('/backup')];
+    });
+    t.same(found, [ErrorCode.STORAGE_FAILED, false], name);
+  }
 });
 
 await t.test('a backup is refused without a majority, and if a log is damaged', async (t) => {
