@@ -1,13 +1,14 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+
 import t from 'tap';
 import { readBatch } from '../../src/batch/header.js';
 import { writeGaps } from '../../src/log/gaps-file.js';
 import { LogStore } from '../../src/log/log-store.js';
 import { segmentName } from '../../src/log/segment.js';
 import { SegmentIndexes } from '../../src/log/segment-indexes.js';
+import { SegmentReader } from '../../src/log/segment-reader.js';
 import { type FileRegion, releasePieces } from '../../src/runtime/file-region.js';
 import { SeededRandom } from '../../src/runtime/sim/seeded-random.js';
 import { temporaryFolder } from '../support/broker-node.js';
@@ -113,11 +114,11 @@ t.test(
     const rolls = t.capture(log.keeper, 'rollNext');
     const wallMs = runtime.clock.wallMs();
     t.capture(runtime.clock, 'wallMs', () => wallMs + 25 * 3_600_000);
-    for (let i = 0, count = 0; count === 0; i++, count = rolls().length) {
-      if (i > 1_000) throw new Error('the segment was not closed');
-      log.keeper.closeLast();
-      await sleep(2);
-    }
+    const reads = t.capture(SegmentReader.prototype, 'firstTimestamp', SegmentReader.prototype.firstTimestamp);
+    log.keeper.closeLast();
+    await (reads()[0] as { returned: unknown }).returned;
+    log.keeper.closeLast();
+    t.equal(rolls().length, 1);
     t.equal((await log.read(0, 1)).length, 1);
     t.equal(scans().length, 1, 'an older record needs the scan');
     await store.close();

@@ -10,6 +10,7 @@ await t.test('idle brokers send few frames, and leave sleeping replicas alone', 
   const looks = t.intercept(rig.replicaOn(rig.leader)!, 'problem', { value: undefined });
   await rig.pass(3_000);
   const empty = flushes().filter(({ args }) => args[0] !== undefined).length;
-  t.ok(empty < heartbeats().length, `${empty} frames without messages`);
+  t.ok(empty <= 20, `${empty} frames without messages: only the followers' keep-alives to each other`);
+  t.equal(heartbeats().length, 15);
   t.equal(looks().length, 0);
 });
