@@ -2,7 +2,7 @@ import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
 import { historyPageMax } from '../../base/history-limits.js';
 import { parseRunId } from '../../client/run-id.js';
 import type { ServerCall } from '../../rpc/service.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import type { taskd } from '../../wire/generated/messages.js';
 import type { HistoryStore } from './history-store.js';
 import { foldCase, runBits, textBits } from './run-text.js';
@@ -28,6 +28,7 @@ export class HistoryService {
   #store: Promise<HistoryStore> | undefined;
   /** The value of `#store`, once it has resolved. */
   #openStore: HistoryStore | undefined;
+  #retry: Timer | undefined;
   #searches = 0;
 
   constructor(clock: Clock, open: OpenStore) {
@@ -38,7 +39,7 @@ export class HistoryService {
   /** If a history exists, opens it in the background. */
   start(): void {
     this.#opened().catch(() => {
-      if (!this.#stopping.signal.aborted) this.#clock.timer(retryMs, () => this.start());
+      if (!this.#stopping.signal.aborted) this.#retry = this.#clock.timer(retryMs, () => this.start());
     });
   }
 
@@ -76,6 +77,7 @@ export class HistoryService {
 
   async stop(): Promise<void> {
     this.#stopping.abort(new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one'));
+    this.#retry?.cancel();
     const store = await this.#store?.catch(() => undefined);
     await store?.stop();
   }
