@@ -125,10 +125,11 @@ export class MirrorTerm implements MirrorParts {
 
   /**
    * The number of missing files: the most artifacts that any one broker lacks, plus the most history files that any one
-   * broker lacks.
+   * broker lacks. An added broker counts only once it votes.
    */
   get missing(): number {
-    return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(({ missing }) => missing)), 0);
+    const lacking = ({ peer, missing }: Repair): number => (peer?.isVoter() === false ? 0 : missing);
+    return this.#repairs.reduce((sum, repairs) => sum + Math.max(0, ...repairs.map(lacking)), 0);
   }
 
   /** Starts a repair for each of the `brokers`. An undefined entry means this broker, the leader. */

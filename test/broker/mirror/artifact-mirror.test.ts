@@ -138,6 +138,18 @@ t.test("a learner's copy does not count for an upload", async (t) => {
   await t.rejects(cluster.upload(content('a')), /could not be stored on a majority/);
 });
 
+t.test('a broker that has yet to join does not count as lacking files', async (t) => {
+  const cluster = await Cluster.start();
+  const { rig } = cluster;
+  rig.broker(2).kill();
+  await cluster.upload(content('a'));
+  const untilMs = rig.world.nowMs + 10_000;
+  await rig.until(() => rig.world.nowMs > untilMs);
+  t.equal(rig.mirrors[0]!.missing, 1);
+  rig.learners.add(2);
+  t.equal(rig.mirrors[0]!.missing, 0);
+});
+
 t.test('without a majority, an upload fails and leaves nothing', async (t) => {
   const cluster = await Cluster.start();
   cluster.rig.broker(1).kill();
