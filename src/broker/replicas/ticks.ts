@@ -54,11 +54,14 @@ export class Ticks {
     this.#timer = undefined;
   }
 
-  /** Call this after a frame was processed. Shortens the sleep if the broker is no longer idle. */
+  /**
+   * Call this after a frame was processed. Shortens the sleep if the broker is no longer idle. The ticks keep their
+   * times: if they followed the leader's frames, all followers would tick together, and split their votes more often.
+   */
   review(): void {
     if (!this.isRunning || this.#pace === busy || this.#pace === this.#wantedPace()) return;
     this.#timer!.cancel();
-    this.#arm(busy);
+    this.#arm(busy, this.#tickedMs);
   }
 
   /** Performs the ticks that are due. */
@@ -74,12 +77,12 @@ export class Ticks {
     }
   }
 
-  /** Counts from now. So Raft's time runs slower while the process is overloaded, and no timeout expires too soon. */
-  #arm(pace: Pace): void {
+  /** By default, counts from now. So Raft's time slows while the process is overloaded, and nothing expires too soon. */
+  #arm(pace: Pace, fromMs: number = Math.ceil(this.#clock.monotonicMs())): void {
     this.#pace = pace;
-    this.#tickedMs = Math.ceil(this.#clock.monotonicMs());
+    this.#tickedMs = fromMs;
     this.#wakeMs = this.#tickedMs + pace.ticks * pace.tickMs;
-    this.#timer = this.#clock.timer(this.#wakeMs - this.#clock.monotonicMs(), () => {
+    this.#timer = this.#clock.timer(Math.max(0, this.#wakeMs - this.#clock.monotonicMs()), () => {
       this.catchUp();
       if (this.isRunning) this.#arm(this.#wantedPace());
     });

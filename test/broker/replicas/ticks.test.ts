@@ -42,12 +42,12 @@ t.test('a late timer adds no ticks, and a pause gives one late tick', async (t) 
   t.same(at(5_000, clock.fire), [true]);
 });
 
-t.test('a frame that brings work ends the sleep', async (t) => {
+t.test('a frame that brings work ends the sleep, and does not shift the ticks', async (t) => {
   let pace = idleFollower;
   const { clock, ticks, at } = rig(() => pace);
   at(60, () => ticks.review());
   t.equal(clock.dueMs, 300);
   pace = busy;
   at(70, () => ticks.review());
-  t.equal(clock.dueMs, 120);
+  t.equal(clock.dueMs, 100);
 });
