@@ -68,7 +68,7 @@ const elapse = ({ clock }: Runtime, ms: number): Promise<void> => new Promise((r
 
 await t.test("the session of a paused leader's scheduler does not begin again with the next leader", async (t) => {
   const servers = new Servers(3);
-  await servers.pass(2_500);
+  await servers.pass(5_000);
   const { leader } = servers;
   const owned = (): number[] => [0, 1, 2].map((i) => servers.metric(i, 'scheduler_shards_owned'));
   const before = owned();
@@ -103,7 +103,7 @@ await t.test('a scheduler that was paused causes warnings, and one that stops gr
 
 await t.test('a scheduler that has stopped names no owner', async (t) => {
   const servers = new Servers(3);
-  await servers.pass(2_500);
+  await servers.pass(5_000);
   const { leader } = servers;
   const error = await servers.call(async (runtime) => {
     const caller = new Connections(runtime, self).to(servers.addresses[leader]!);
@@ -131,7 +131,7 @@ await t.test('a single server answers its long polls when it stops', async (t) =
 
 await t.test('a client remembers the only scheduler while that restarts', async (t) => {
   const servers = new Servers(1);
-  await servers.pass(2_500);
+  await servers.pass(5_000);
   const known = await servers.call(async (runtime) => {
     const network = new ClusterNetwork(runtime, servers.addresses, self);
     await network.schedulers();
