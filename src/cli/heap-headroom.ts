@@ -1,5 +1,4 @@
 import { availableParallelism } from 'node:os';
-import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 /**
@@ -8,7 +7,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
  * 20%.
  */
 const smallHeapBytes = 140 * 1024 * 1024;
-/** The heap is checked after garbage collections, at most this often. Loading a shard can fill it within a second. */
+/** Check often, because loading a large shard can make the heap large within a second. */
 const checkMs = 200;
 
 /**
@@ -37,10 +36,5 @@ export function keepHeapHeadroom(): void {
     percent = wanted;
   };
   check();
-  let timer: NodeJS.Timeout | undefined;
-  const due = (): void => {
-    timer = undefined;
-    check();
-  };
-  new PerformanceObserver(() => (timer ??= setTimeout(due, checkMs).unref())).observe({ type: 'gc' });
+  setInterval(check, checkMs).unref();
 }
