@@ -63,7 +63,13 @@ t.test("cluster health shows the leader's view", async (t) => {
 
 t.test('cluster health says what is left to do while the cluster grows', async (t) => {
   const five = { brokers: 'h:1,h:2,h:3,h:4,h:5' };
-  const added = (id: number, isUp: boolean) => ({ id, address: { host: 'h', port: id }, isUp, problem: '', isAwaited: true });
+  const added = (id: number, isUp: boolean) => ({
+    id,
+    address: { host: 'h', port: id },
+    isUp,
+    problem: '',
+    isAwaited: true,
+  });
   const long = (id: number, isUp: boolean): Report =>
     report(id, 2, [], { brokers: [...report(id, 2).brokers!, added(4, true), added(5, isUp)], hasKeys: true });
   const begun = await taskctl('health', five, long(1, false), report(2, 2), long(3, false));
