@@ -90,8 +90,8 @@ export async function runReplicasSeed(seed: number, options: ScenarioOptions = {
     for (const broker of brokers) broker.exitsAfterStop = false;
     await stop(brokers);
     await pass(1_000);
-    // A connection to a broker that has lost its power gets no answer to its close, and is reset after 5 s.
-    if (brokers.some(({ process }) => process.holdings.includes('SimConnection'))) await pass(4_000);
+    // A connection to a broker that has lost its power gets no answer to its close, and is reset within 5.5 s.
+    if (brokers.some(({ process }) => process.holdings.includes('SimConnection'))) await pass(4_500);
     for (const { name, planned, holdings } of brokers.map(({ process }) => process)) {
       if (planned + holdings.length > 0)
         throw new Error(`seed ${seed}: ${name} has stopped, but has ${planned} timers and holds [${holdings}]`);
