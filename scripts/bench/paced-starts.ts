@@ -1,11 +1,8 @@
 /** Measures the time from submit to start at 200 runs per second. The load processes of all systems share this code. */
 import { setTimeout as wait } from 'node:timers/promises';
+import { percentile, steadyLoad } from './steady-load.js';
 
 const runsPerSecond = 200;
-
-export function percentile(sorted: readonly number[], share: number): number {
-  return sorted[Math.floor(sorted.length * share)]!;
-}
 
 export class PacedStarts {
   readonly #submit: (atMs: number) => void;
@@ -21,8 +18,8 @@ export class PacedStarts {
   }
 
   async figures(seconds: number): Promise<{ startP50ms: number; startP99ms: number }> {
-    const times = (await this.#measure(seconds)).sort((a, b) => a - b);
-    return { startP50ms: percentile(times, 0.5), startP99ms: percentile(times, 0.99) };
+    const times = await this.#measure(seconds);
+    return { startP50ms: percentile(times, 50), startP99ms: percentile(times, 99) };
   }
 
   /**
@@ -35,17 +32,10 @@ export class PacedStarts {
     return new Promise(() => {});
   }
 
-  /** Submits on schedule, whether earlier runs have started or not. */
   async #measure(seconds: number): Promise<number[]> {
     this.#times = [];
-    const from = performance.now();
-    const count = seconds * runsPerSecond;
-    for (let i = 0; i < count; i++) {
-      const ahead = from + (i * 1_000) / runsPerSecond - performance.now();
-      if (ahead > 0) await wait(ahead);
-      this.#submit(performance.now());
-    }
-    while (this.#times.length < count) await wait(20);
+    await steadyLoad(runsPerSecond, seconds, async () => this.#submit(performance.now()));
+    while (this.#times.length < seconds * runsPerSecond) await wait(20);
     return this.#times;
   }
 }

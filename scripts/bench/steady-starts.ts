@@ -5,7 +5,7 @@
  * second each, and all of them meet the same conditions.
  */
 import type { Program } from '../programs.js';
-import { percentile } from './paced-starts.js';
+import { percentile } from './steady-load.js';
 
 /** Long enough for Node.js to compile the code that runs at this rate. */
 const warmUpSeconds = 60;
@@ -40,8 +40,7 @@ export async function steadyStarts(
   }
   const metrics: Record<string, number> = {};
   for (const { prefix, times } of sides) {
-    times.sort((a, b) => a - b);
-    for (const percent of [50, 90, 99]) metrics[`${prefix}startP${percent}ms`] = percentile(times, percent / 100);
+    for (const percent of [50, 90, 99]) metrics[`${prefix}startP${percent}ms`] = percentile(times, percent);
   }
   return metrics;
 }

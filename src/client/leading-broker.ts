@@ -26,7 +26,7 @@ const roundMsMax = 500;
  * pause is 200 ms. A long search probably means that most brokers are down, and then frequent probes don't help.
  */
 const searchMsPerRoundMs = 25;
-/** For this long after a search begins, a broker isn't asked again while the leader that it named has a probe. */
+/** For this long, a search skips a broker that has named a leader whose probe is still unanswered. */
 const heldMsMax = 250;
 /** Interval between checks for silent brokers. */
 const watchMs = 200;

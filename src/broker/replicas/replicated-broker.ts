@@ -12,7 +12,6 @@ import type { LogStore } from '../../log/log-store.js';
 import type { ClientIdentity } from '../../rpc/connection.js';
 import type { Connections } from '../../rpc/connections.js';
 import type { NodeIdentity } from '../../rpc/server.js';
-
 import { type Address, formatAddress } from '../../runtime/net.js';
 import type { Runtime } from '../../runtime/runtime.js';
 import { taskd } from '../../wire/generated/messages.js';

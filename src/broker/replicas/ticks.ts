@@ -18,10 +18,10 @@ export interface Pace {
 }
 
 export const busy: Pace = { ticks: 1, tickMs };
-/** After a heartbeat that is at most `recentMs` old, this sleep ends before an election is due. */
+/** For a follower that has heard the leader within `recentMs`. Its sleep delays an election by at most one tick. */
 export const idleFollower: Pace = { ticks: 5, tickMs };
 export const recentMs = 250;
-/** One heartbeat each 200 ms, which is half of the lease. Nothing but liveness depends on a leader's ticks. */
+/** One heartbeat each 200 ms, which is half of the lease. Safety doesn't depend on a leader's ticks. */
 export const idleLeader: Pace = { ticks: heartbeatTicks, tickMs: 2 * tickMs };
 
 export class Ticks {
