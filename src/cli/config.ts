@@ -436,7 +436,7 @@ export function readConfig(
     ...(values.plugin === undefined
       ? {}
       : { pluginFiles: [...new Set(values.plugin.map((path) => resolve(workingDirectory, path)))] }),
-    autoCreateTopics: command === 'standalone' && values.autoCreate !== false,
+    autoCreateTopics: values.autoCreate ?? command === 'standalone',
     produceQuota: values.produceQuota ?? noQuota,
     fetchQuota: values.fetchQuota ?? noQuota,
     zeroCopy: values.zeroCopy ?? 'auto',

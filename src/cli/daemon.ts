@@ -152,13 +152,13 @@ export class Daemon {
       };
       // Print the join string before starting the roles. A replicated broker waits for the other brokers at startup,
       // and they need this string to join.
-      const keeper = cluster instanceof ClusterKeeper ? cluster : undefined;
-      if (keeper !== undefined && early !== undefined) {
-        const own = early.addresses[early.id - 1]!;
-        await this.#invite(keeper, [own, ...otherNameServers(options.nameServers, own)]);
-      }
+      const invite = async (own: Address): Promise<void> => {
+        if (cluster instanceof ClusterKeeper)
+          await this.#invite(cluster, [own, ...otherNameServers(options.nameServers, own)]);
+      };
+      if (early !== undefined) await invite(early.addresses[early.id - 1]!);
       this.#roles = await startRoles(runtime, options, this.#metrics);
-      if (keeper !== undefined && early === undefined) await this.#invite(keeper, [this.#roles.address]);
+      if (early === undefined) await invite(this.#roles.address);
     } catch (error) {
       const { line, exitCode } = explainStart(error, config);
       process.stderr.write(`taskd: ${line}\n`);

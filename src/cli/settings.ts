@@ -196,8 +196,8 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   autoCreate: {
     flag: '--auto-create <on|off>',
     env: 'TASKD_AUTO_CREATE',
-    help: 'create a missing topic, with one partition, when a client sends to it, or reads it without a group (default: on)',
-    commands: ['standalone'],
+    help: 'create a missing topic, with one partition, when a client sends to it, or reads it without a group (default: on for standalone, else off)',
+    commands: both,
   },
   produceQuota: {
     flag: '--produce-quota <rates>',
@@ -256,7 +256,7 @@ export const settings: Readonly<Record<SettingName, Setting>> = {
   adminListen: {
     flag: '--admin-listen <host:port>',
     env: 'TASKD_ADMIN_LISTEN',
-    help: 'the address on which to serve /metrics, /livez and /readyz, such as 0.0.0.0:7401 (default: 127.0.0.1:7401)',
+    help: 'the address of the console, the HTTP API, /metrics, /livez and /readyz, such as 0.0.0.0:7401 (default: 127.0.0.1:7401)',
     commands: both,
   },
   adminPort: {

@@ -39,6 +39,13 @@ t.test('without flags and variables, all settings have their defaults', async (t
   });
 });
 
+t.test('a broker creates missing topics only if it is standalone, or is told to', async (t) => {
+  const role = 'broker,nameserver';
+  t.equal(readConfig('roles', { role }, {}, '/').autoCreateTopics, false);
+  t.equal(readConfig('roles', { role, autoCreate: 'on' }, {}, '/').autoCreateTopics, true);
+  t.equal(readConfig('standalone', { autoCreate: 'off' }, {}, '/').autoCreateTopics, false);
+});
+
 t.test('a quota is a rate for every client, and rates for single clients', async (t) => {
   const read = (rates: string) => readConfig('roles', { role: 'broker,nameserver', produceQuota: rates }, {}, '/');
   t.strictSame(read('10MiB').produceQuota, { perClient: 10_485_760, clients: new Map() });
