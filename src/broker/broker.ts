@@ -92,6 +92,8 @@ const topicsOpeningMax = 8;
  * partitions that are ready.
  */
 const sharedOpeningMs = 3_000;
+/** A new leader reads the history only after this delay, because clients wait for its first answers. */
+const historyDelayMs = 500;
 
 /** The broker of one process: topics and their logs, produce and fetch. */
 export class Broker {
@@ -340,7 +342,8 @@ export class Broker {
     await this.#startGroups(cluster, topics, partitions);
     this.#assertRunning();
     delay.start();
-    history.start();
+    if (shared === undefined) history.start();
+    else history.startAfter(historyDelayMs);
     this.#startArtifacts(this.#parts);
     this.#isServing = true;
   }

@@ -3,7 +3,7 @@ import { withoutTokens } from '../base/secrets.js';
 import { parseCommandLine } from './command-line.js';
 import { ConfigError, type DaemonConfig, readConfig } from './config.js';
 import { ExitCode } from './exit-codes.js';
-import { keepHeapHeadroom } from './heap-headroom.js';
+import { compiledAtOnce, keepHeapHeadroom } from './v8-tuning.js';
 
 /** Runs the program `taskd`. `argv` excludes the paths of node and the script. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -40,7 +40,8 @@ export async function main(argv: readonly string[]): Promise<void> {
   }
   keepHeapHeadroom();
   // Load the rest of the program only now, so that `--help` and error messages appear quickly.
-  const { Daemon } = await import('./daemon.js');
+  const load = (): Promise<typeof import('./daemon.js')> => import('./daemon.js');
+  const { Daemon } = await (config.brokers === undefined ? load() : compiledAtOnce(load));
   await new Daemon(config).run();
 }
 

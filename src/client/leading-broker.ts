@@ -26,7 +26,7 @@ const roundMsMax = 500;
  * pause is 200 ms. A long search probably means that most brokers are down, and then frequent probes don't help.
  */
 const searchMsPerRoundMs = 25;
-/** For this long, a search skips a broker that has named a leader whose probe is still unanswered. */
+/** For this long, a search skips its rounds while a broker has named a leader whose probe is still unanswered. */
 const heldMsMax = 250;
 /** Interval between checks for silent brokers. */
 const watchMs = 200;
@@ -164,8 +164,8 @@ export class LeadingBroker {
     const pauseMs = Math.min(roundMsMax, Math.max(roundMs, searchMs / searchMsPerRoundMs));
     this.#round = this.#clock.timer(pauseMs, () => this.#nextRound());
     // A new leader holds probes until it serves. Until then, the other brokers would only name it again.
-    const isHeld = ({ problem }: Member): boolean => searchMs < heldMsMax && this.#hinted(problem)?.probe !== undefined;
-    for (const member of this.#members.filter((each) => !isHeld(each))) this.#probe(member);
+    const isHeld = this.#members.some(({ problem }) => this.#hinted(problem)?.probe !== undefined);
+    if (!isHeld || searchMs >= heldMsMax) for (const member of this.#members) this.#probe(member);
   }
 
   #hinted(error: TaskdError | undefined): Member | undefined {

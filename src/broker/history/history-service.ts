@@ -28,7 +28,7 @@ export class HistoryService {
   #store: Promise<HistoryStore> | undefined;
   /** The value of `#store`, once it has resolved. */
   #openStore: HistoryStore | undefined;
-  #retry: Timer | undefined;
+  #startTimer: Timer | undefined;
   #searches = 0;
 
   constructor(clock: Clock, open: OpenStore) {
@@ -38,9 +38,12 @@ export class HistoryService {
 
   /** If a history exists, opens it in the background. */
   start(): void {
-    this.#opened().catch(() => {
-      if (!this.#stopping.signal.aborted) this.#retry = this.#clock.timer(retryMs, () => this.start());
-    });
+    this.#opened().catch(() => this.startAfter(retryMs));
+  }
+
+  /** Calls `start` after a delay. A request that needs the history opens it sooner. */
+  startAfter(delayMs: number): void {
+    if (!this.#stopping.signal.aborted) this.#startTimer = this.#clock.timer(delayMs, () => this.start());
   }
 
   /** See `HistoryStore.indexPending`. */
@@ -77,7 +80,7 @@ export class HistoryService {
 
   async stop(): Promise<void> {
     this.#stopping.abort(new TaskdError(ErrorCode.DRAINING, 'this broker is stopping: ask another one'));
-    this.#retry?.cancel();
+    this.#startTimer?.cancel();
     const store = await this.#store?.catch(() => undefined);
     await store?.stop();
   }

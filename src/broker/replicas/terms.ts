@@ -104,6 +104,14 @@ export class Terms {
     return this.#successor !== undefined;
   }
 
+  /** True if this broker was elected, or the leader is handing over to it. */
+  get #isNext(): boolean {
+    if (this.#shared === undefined) return false;
+    const { leader, members, contact, control } = this.#shared.logs;
+    const leadersTerm = (control.raft?.term ?? 0) - Number(leader === undefined);
+    return leader === members.self || contact.handover?.term === leadersTerm;
+  }
+
   attach(shared: SharedStore & { readonly logs: ReplicaSet }): void {
     this.#shared = shared;
   }
@@ -238,9 +246,7 @@ export class Terms {
   }
 
   #hold(answer: () => void): void {
-    const logs = this.#shared?.logs;
-    const isElected = logs !== undefined && logs.leader === logs.members.self;
-    if (!isElected || this.isServing || this.#isHandingOver || this.#isClosed) return void answer();
+    if (!this.#isNext || this.isServing || this.#isHandingOver || this.#isClosed) return void answer();
     this.#held.push(answer);
     this.#holdTimer ??= this.#runtime.clock.timer(holdMsMax, () => this.#answerHeld());
   }

@@ -38,3 +38,17 @@ export function keepHeapHeadroom(): void {
   check();
   setInterval(check, checkMs).unref();
 }
+
+/**
+ * Calls `load`, and makes V8 compile all functions of the loaded modules now, instead of at their first call. A broker
+ * that becomes the leader runs hundreds of functions for the first time while clients wait.
+ */
+export async function compiledAtOnce<T>(load: () => Promise<T>): Promise<T> {
+  setFlagsFromString('--no-flush-bytecode');
+  setFlagsFromString('--no-lazy');
+  try {
+    return await load();
+  } finally {
+    setFlagsFromString('--lazy');
+  }
+}
