@@ -6,6 +6,7 @@
  * direction only, to the other broker. That broker opens its own connection for the frames that it sends.
  */
 import { ErrorCode, isTaskdError, type TaskdError } from '../../base/errors.js';
+import { thrownMessage } from '../../base/thrown.js';
 import { type ClientIdentity, dial, type RpcConnection } from '../../rpc/connection.js';
 import type { Timer } from '../../runtime/clock.js';
 import { bytesOf } from '../../runtime/file-region.js';
@@ -17,6 +18,8 @@ import type { Outgoing } from './raft-wire.js';
 
 const dialMs = 1_000;
 const retryMs = 200;
+/** Log the reason once if no connection can be made for this long. A restart of a broker takes less. */
+const reportMs = 5_000;
 /**
  * Send an empty frame as a keep-alive if no frame was sent for this long. This is longer than the interval of the
  * leader's heartbeats.
@@ -80,6 +83,9 @@ export class Link {
   readonly #host: LinkHost;
   #connection: RpcConnection | undefined;
   #retry: Timer | undefined;
+  /** When the first of the failed attempts to connect ended. Undefined after a success. */
+  #failedMs: number | undefined;
+  #isReported = false;
   #isDialing = false;
   #heardMs: number = Number.NEGATIVE_INFINITY;
   #openedMs = 0;
@@ -201,6 +207,7 @@ export class Link {
       if (!this.#isClosed && sender.folder === this.#host.identity().folder) this.#opened(connection, message);
     } catch (error) {
       if (isTaskdError(error, ...refusals)) refusal = error;
+      else this.#failed(error);
     }
     this.#isDialing = false;
     this.wasTried = true;
@@ -211,7 +218,18 @@ export class Link {
     if (!this.#isClosed) this.#host.met(this, refusal);
   }
 
+  #failed(error: unknown): void {
+    const { clock, logger } = this.#runtime;
+    this.#failedMs ??= clock.monotonicMs();
+    if (this.#isReported || this.#isClosed || clock.monotonicMs() - this.#failedMs < reportMs) return;
+    this.#isReported = true;
+    logger.warn({ broker: this.id, reason: thrownMessage(error) }, 'cannot connect to another broker; trying again');
+  }
+
   #opened(connection: RpcConnection, answer: taskd.MeetResponse): void {
+    if (this.#isReported) this.#runtime.logger.info({ broker: this.id }, 'connected to another broker again');
+    this.#failedMs = undefined;
+    this.#isReported = false;
     this.#connection = connection;
     this.answer = answer;
     this.#openedMs = this.#runtime.clock.monotonicMs();

@@ -1,4 +1,6 @@
+import dns from 'node:dns';
 import * as net from 'node:net';
+import { promisify } from 'node:util';
 import { hostConnectionsMax } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { RegionStats } from '../file-region.js';
@@ -12,6 +14,7 @@ import {
   type TlsTrust,
 } from '../net.js';
 import { addressAttempts } from './address-attempts.js';
+import { HostLookups } from './host-lookups.js';
 import type { KernelCalls } from './kernel-calls.js';
 import { NodeConnection } from './node-connection.js';
 import { toNetError } from './node-net-error.js';
@@ -22,6 +25,11 @@ import { connectTls } from './tls-client.js';
 
 /** Length of the accept queue. It is long, so that all clients can reconnect at the same time after a restart. */
 export const acceptBacklog = 4_096;
+
+/** The longest wait for DNS, if a name has been looked up before. */
+const lookupWaitMsMax = 500;
+/** One for the process, as there is one pool of threads. Reads `dns.lookup` at each call, as `net.connect` does. */
+const lookups = new HostLookups((host, options) => promisify(dns.lookup)(host, options));
 
 class NodeListener implements Listener {
   readonly address: Address;
@@ -113,13 +121,17 @@ function connect(address: Address, timeoutMs: number, onread?: net.OnReadOpts): 
       port: address.port,
       allowHalfOpen: true,
       noDelay: true,
+      lookup: lookups.option(Math.min(lookupWaitMsMax, timeoutMs / 4)),
       ...addressAttempts(timeoutMs),
     };
     const socket = net.connect(onread === undefined ? options : { ...options, onread });
     socket.pause(); // Read nothing until the socket is handed over.
+    let isLookingUp = net.isIP(address.host) === 0;
+    socket.once('lookup', () => (isLookingUp = false));
     const timeout = setTimeout(() => {
       socket.destroy();
-      reject(new NetError('ETIMEDOUT', `${what}: no answer within ${timeoutMs} ms`));
+      const cause = isLookingUp ? 'DNS has not answered' : 'no answer';
+      reject(new NetError('ETIMEDOUT', `${what}: ${cause} within ${timeoutMs} ms`));
     }, timeoutMs);
     const failed = (error: Error): void => {
       clearTimeout(timeout);

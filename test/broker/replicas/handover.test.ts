@@ -62,6 +62,21 @@ await t.test('a leader that is starting answers a probe once it serves', async (
   t.same(seen, [false, true]);
 });
 
+await t.test('the successor holds a probe that arrives before its election', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  for (const { process } of rig.brokers) process.disk.syncExtraMs = 10;
+  const seen = await rig.call(async ({ runtime, callers }) => {
+    const { set, address, id } = followers[0];
+    void callers.to(leader.address).call(moveLeader, { to: id });
+    while (set!.contact.handover === undefined) await new Promise<void>((resolve) => runtime.clock.timer(1, resolve));
+    const wasElected = set!.leader === id;
+    await callers.to(address).call(describeTopics, {});
+    return [wasElected, followers[0].isReady];
+  });
+  t.same(seen, [false, true]);
+});
+
 await t.test('the successor gets a snapshot, and knows where in its file the rest begins', async (t) => {
   const rig = await ClusterRig.start();
   await fill(rig);

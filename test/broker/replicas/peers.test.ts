@@ -6,6 +6,7 @@ import type { ServiceRegistry } from '../../../src/rpc/service.js';
 import { SimWorld } from '../../../src/runtime/sim/sim-world.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { addressesOf, dataFolder } from '../../sim/replicas/brokers.js';
+import { ClusterRig } from './cluster-rig.js';
 
 const cluster = { count: 3, clusterId: 'c', founding: 1, stamp: 1 };
 const identityOf = (process: number): taskd.BrokerIdentity =>
@@ -49,4 +50,21 @@ await t.test('the time of a heartbeat is returned only to the process that sent 
   t.equal(peers.header(link).followedMs, 5_000);
   link.answer = new taskd.MeetResponse({ receiver: identityOf(8) });
   t.equal(peers.header(link).followedMs, 0);
+});
+
+await t.test("a broker logs once why it can't connect to another one, and when it can again", async (t) => {
+  const rig = await ClusterRig.start();
+  const count = (text: string): number => rig.world.log.lines.filter((line) => line.includes(text)).length;
+  const [follower] = rig.followers;
+  follower.process.kill();
+  await rig.pass(3_000);
+  t.equal(count('cannot connect to another broker'), 0);
+  await rig.pass(12_000);
+  t.equal(count('cannot connect to another broker'), 2);
+  t.match(
+    rig.world.log.lines.find((line) => line.includes('cannot connect')),
+    follower.address.host,
+  );
+  await rig.heal();
+  t.equal(count('connected to another broker again'), 2);
 });
