@@ -47,12 +47,15 @@ export class Downloads {
   readonly #runtime: Runtime;
   readonly #folder: MirrorFolder;
   readonly #peers: readonly MirrorPeer[];
+  readonly #minFreeBytes: number | undefined;
   /** The downloads in progress, by name. */
   readonly #running = new Map<string, Promise<Failure | undefined>>();
   /** Monotonic time at which the rate limit allows the next background read. */
   #nextReadMs = 0;
 
-  constructor(runtime: Runtime, folder: MirrorFolder, peers: readonly MirrorPeer[]) {
+  /** For `minFreeBytes`, see `SpaceOptions`. */
+  constructor(runtime: Runtime, folder: MirrorFolder, peers: readonly MirrorPeer[], minFreeBytes: number | undefined) {
+    this.#minFreeBytes = minFreeBytes;
     this.#runtime = runtime;
     this.#folder = folder;
     this.#peers = peers;
@@ -152,7 +155,8 @@ export class Downloads {
   /** Throws ENOSPC if storing `bytes` more would leave too little disk space for the logs. */
   async #needRoom(folder: string, bytes: number): Promise<void> {
     const { freeBytes, totalBytes } = await this.#runtime.files.space(folder);
-    if (freeBytes - bytes < defaultMinFreeBytes(totalBytes)) throw new FileError('ENOSPC', folder);
+    if (freeBytes - bytes < (this.#minFreeBytes ?? defaultMinFreeBytes(totalBytes)))
+      throw new FileError('ENOSPC', folder);
   }
 
   async #isIntactBlock(path: string): Promise<boolean> {

@@ -8,6 +8,7 @@
 import { transferBytesMax } from '../../base/artifact-limits.js';
 import { crc32 } from '../../base/crc32.js';
 import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import type { SpaceOptions } from '../../log/disk-space.js';
 import type { Caller } from '../../rpc/caller.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../../rpc/service.js';
 import type { Runtime } from '../../runtime/runtime.js';
@@ -51,14 +52,14 @@ export class FileMirror {
   constructor(
     runtime: Runtime,
     services: ServiceRegistry,
-    dataFolder: string,
+    { dataFolder, space }: { readonly dataFolder: string; readonly space?: SpaceOptions },
     peers: readonly MirrorPeer[],
     leader: KnownLeader,
     selfId: number,
     isMember: (peer: Peer) => boolean,
   ) {
     const folder = new MirrorFolder(runtime.files, dataFolder);
-    const downloads = new Downloads(runtime, folder, peers);
+    const downloads = new Downloads(runtime, folder, peers, space?.minFreeBytes);
     const lifetime = new Lifetime(runtime.clock);
     // Unlike other incarnations, this one is a random number. That is enough, because the leader only checks whether
     // the number has changed, to detect a restart.

@@ -89,7 +89,7 @@ export class ReplicatedBroker {
     const mirror = new FileMirror(
       runtime,
       services,
-      options.dataFolder,
+      options,
       this.#peers.links.map((link) => ({
         id: link.id,
         caller: options.connections.to(link.address, 'bulk'),

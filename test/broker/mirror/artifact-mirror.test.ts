@@ -159,6 +159,18 @@ t.test('without a majority, an upload fails and leaves nothing', async (t) => {
   await cluster.untilAllHave();
 });
 
+t.test('a follower keeps as much space free as its setting says', async (t) => {
+  const cluster = await Cluster.start();
+  const { rig } = cluster;
+  rig.broker(1).kill();
+  rig.broker(2).kill();
+  rig.broker(2).disk.limitBytes = 1_000_000;
+  rig.space = { reserveBytesMax: 0, minFreeBytes: 1_000 };
+  await rig.boot(2);
+  t.equal(await cluster.upload(content('a', 970_000)), 970_000);
+  await t.rejects(cluster.upload(content('b', 29_500)), { message: /majority of the brokers/ });
+});
+
 t.test('an upload in parts waits for a slow majority longer than one request may', async (t) => {
   const cluster = await Cluster.start();
   const source = content('a', 2 * MIB);

@@ -1,5 +1,6 @@
 /** Three simulated brokers with mirrors. There is no Raft: a test names the leader and gives it the logs. */
 import { FileMirror } from '../../../src/broker/mirror/file-mirror.js';
+import type { SpaceOptions } from '../../../src/log/disk-space.js';
 import { Connections } from '../../../src/rpc/connections.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import type { Runtime } from '../../../src/runtime/runtime.js';
@@ -18,6 +19,8 @@ export class MirrorRig {
   readonly leaders: ({ id: number; term: number } | undefined)[] = [];
   /** The brokers that don't vote. */
   readonly learners: Set<number> = new Set();
+  /** For brokers that start later. */
+  space: SpaceOptions = { reserveBytesMax: 0 };
   #term = 0;
 
   private constructor(seed: number) {
@@ -50,7 +53,16 @@ export class MirrorRig {
           isVoter: () => !this.learners.has(other),
         }));
       const leader = () => this.leaders[id];
-      this.mirrors[id] = new FileMirror(runtime, server, data, peers, leader, id, (peer) => peer.clientId === 'broker');
+      const options = { dataFolder: data, space: this.space };
+      this.mirrors[id] = new FileMirror(
+        runtime,
+        server,
+        options,
+        peers,
+        leader,
+        id,
+        (peer) => peer.clientId === 'broker',
+      );
       await server.listen({ host: `broker-${id}`, port: mirrorPort }, true);
     });
   }
