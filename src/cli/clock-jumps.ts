@@ -1,3 +1,4 @@
+import { untilMultiple } from '../runtime/clock.js';
 import type { Runtime } from '../runtime/runtime.js';
 
 const checkMs = 1_000;
@@ -18,7 +19,7 @@ export function logClockJumps({ clock, logger }: Pick<Runtime, 'clock' | 'logger
         'the clock of this machine has jumped, or the machine was suspended: see "Wrong clocks" in docs/operations.md';
       logger.warn({ seconds: Math.round(byMs / 1_000) }, text);
     }
-    clock.timer(checkMs, check);
+    clock.timer(untilMultiple(clock, checkMs), check);
   };
   check();
 }

@@ -1,5 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
+import { untilMultiple } from '../runtime/clock.js';
+import { NodeClock } from '../runtime/node/node-clock.js';
 
 /**
  * Target size of the heap just before a full collection. The growth that is needed to reach this size is clamped to
@@ -7,8 +9,11 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
  * 20%.
  */
 const smallHeapBytes = 140 * 1024 * 1024;
-/** Check often, because loading a large shard can make the heap large within a second. */
+/** Check often while the heap changes, because loading a large shard can make it large within a second. */
 const checkMs = 200;
+const changeBytesMin = 256 * 1024;
+/** Otherwise, check at multiples of this period. The process wakes at those times anyway: see `untilMultiple`. */
+const idleCheckMs = 500;
 
 /**
  * Tunes how far the heap may grow between full garbage collections.
@@ -25,10 +30,15 @@ const checkMs = 200;
  */
 export function keepHeapHeadroom(): void {
   const hasFewCores = availableParallelism() <= 2;
+  const clock = new NodeClock();
   let percent = 0;
+  let checkedBytes = 0;
   const check = (): void => {
-    const old = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'old_space');
-    const room = smallHeapBytes / (old?.space_used_size ?? 1) - 1;
+    const bytes = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'old_space')?.space_used_size ?? 1;
+    const isIdle = Math.abs(bytes - checkedBytes) < changeBytesMin;
+    checkedBytes = bytes;
+    setTimeout(check, isIdle ? Math.ceil(untilMultiple(clock, idleCheckMs)) : checkMs).unref();
+    const room = smallHeapBytes / bytes - 1;
     const wanted = Math.min(300, Math.max(20, 20 * Math.floor(5 * room)));
     if (wanted === percent) return;
     setFlagsFromString(`--heap-growing-percent=${wanted}`);
@@ -36,7 +46,6 @@ export function keepHeapHeadroom(): void {
     percent = wanted;
   };
   check();
-  setInterval(check, checkMs).unref();
 }
 
 /**

@@ -20,6 +20,7 @@
  * uses the path of the file `meta`, so it also notices if the folder was moved, deleted, emptied or unmounted.
  */
 import { thrownMessage } from '../base/thrown.js';
+import { untilMultiple } from '../runtime/clock.js';
 import { FileError } from '../runtime/files.js';
 import type { Runtime } from '../runtime/runtime.js';
 import { ReserveFile } from './reserve-file.js';
@@ -227,7 +228,8 @@ export class DiskSpace {
         'free disk space could not be read',
       );
     }
-    if (!this.#isStopped) this.#runtime.clock.timer(measureMs, () => void this.#measure());
+    const { clock } = this.#runtime;
+    if (!this.#isStopped) clock.timer(untilMultiple(clock, measureMs), () => void this.#measure());
   }
 
   #setLow(isLow: boolean): void {

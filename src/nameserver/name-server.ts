@@ -20,7 +20,7 @@ import type { Logger } from '../base/logger.js';
 import { isClusterName, type Principal } from '../rpc/access.js';
 import type { NodeIdentity } from '../rpc/server.js';
 import type { Peer, ServerCall, ServiceRegistry } from '../rpc/service.js';
-import type { Clock, Timer } from '../runtime/clock.js';
+import { type Clock, type Timer, untilMultiple } from '../runtime/clock.js';
 import type { Address, Credentials } from '../runtime/net.js';
 import type { Runtime } from '../runtime/runtime.js';
 import type { taskd } from '../wire/generated/messages.js';
@@ -358,7 +358,7 @@ export class NameServer {
   }
 
   #armTick(): void {
-    this.#ticker = this.#clock.timer(tickMs, () => {
+    this.#ticker = this.#clock.timer(untilMultiple(this.#clock, tickMs), () => {
       this.#armTick();
       const nowMs = this.#clock.monotonicMs();
       this.#core.tick(nowMs, this.#clock.wallMs());
