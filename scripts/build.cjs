@@ -1,12 +1,14 @@
 'use strict';
 /**
  * Builds everything into build/: the Protobuf codec from proto/, then src, test, scripts and examples with TypeScript,
- * then the CommonJS entry points and the console. The folder is emptied first; otherwise deleted tests would still run.
+ * then the CommonJS entry points, the console and the bundle of taskctl. The folder is emptied first; otherwise deleted
+ * tests would still run.
  */
 const { spawnSync } = require('node:child_process');
 const { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs');
 const { dirname, join, relative, sep } = require('node:path');
 const { buildConsole } = require('./build-console.cjs');
+const { buildTaskctl } = require('./build-taskctl.cjs');
 const { publishTypes } = require('./publish-types.cjs');
 
 const root = join(__dirname, '..');
@@ -117,3 +119,4 @@ buildConsole(root);
 publishTypes(root);
 writeSuites(join('build', 'test'));
 write(join('build', 'launchers', 'package.json'), '{ "type": "commonjs" }\n');
+buildTaskctl(root);

@@ -173,6 +173,7 @@ export function isListening(port: number): Promise<boolean> {
  * into every child process.
  */
 function cleanEnvironment(): NodeJS.ProcessEnv {
-  const isKept = ([name]: [string, unknown]): boolean => !name.startsWith('TASKD_') && name !== 'NODE_OPTIONS';
+  // With NODE_EXTRA_CA_CERTS, Node.js reads all certificates at each start.
+  const isKept = ([name]: [string, unknown]): boolean => !/^(TASKD_.*|NODE_OPTIONS|NODE_EXTRA_CA_CERTS)$/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(isKept));
 }

@@ -12,7 +12,7 @@
  *   --steady S        with --peer bullmq: measures only the starts, for S seconds each and in turns, after a minute of
  *                     warm-up; also measures a server that does nothing but one synced write
  */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -136,7 +136,7 @@ async function reachable(port: number): Promise<void> {
 }
 
 async function installPeers(): Promise<void> {
-  await new Program('ensure-peers', join(root, 'scripts', 'peers', 'ensure-peers.cjs'), []).exited;
+  spawnSync(process.execPath, [join(root, 'scripts', 'peers', 'ensure-peers.cjs')], { stdio: 'inherit' });
 }
 
 function withEcho<T>(work: (argv: string[]) => Promise<T>): Promise<T> {
