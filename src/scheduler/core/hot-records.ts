@@ -182,6 +182,11 @@ export function readReport(bytes: Uint8Array, into: ReportFields): boolean {
   return reader.isWhole;
 }
 
+/** The outcome that `HotWriter.workerReport` writes for a report. A record can't hold a negative number. */
+export function writtenOutcome({ result, outcome }: taskd.IRunReport): number {
+  return (result?.length ?? 0) > runArgumentsBytesMax ? taskd.Outcome.OUTCOME_FAILED : Math.max(0, outcome ?? 0);
+}
+
 /** Encodes RunLeased and RunReport records. */
 export class HotWriter {
   readonly #fields = new FieldWriter();
@@ -245,7 +250,7 @@ export class HotWriter {
     return this.report(
       report.run ?? 0,
       report.token ?? 0,
-      isTooLarge ? taskd.Outcome.OUTCOME_FAILED : (report.outcome ?? taskd.Outcome.OUTCOME_UNSPECIFIED),
+      writtenOutcome(report),
       isTooLarge ? noBytes : result,
       isTooLarge
         ? `the result has ${result.length} bytes; at most ${runArgumentsBytesMax} are allowed`

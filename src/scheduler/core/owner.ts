@@ -21,9 +21,10 @@ import { taskd } from '../../wire/generated/messages.js';
 import { DecisionsInFlight } from './decisions.js';
 import type { EffectQueue } from './effects.js';
 import { dispatchOf } from './effects.js';
-import type { ReportFields } from './hot-records.js';
+import { writtenOutcome } from './hot-records.js';
 import type { Job } from './job-table.js';
 import { cutOffMs, killGraceMs, leaseMs, timeoutGraceMs } from './lease-times.js';
+import { PendingReports } from './pending-reports.js';
 import type { ReadyQueue } from './ready-queue.js';
 import { type PickerSource, Router } from './router.js';
 import { Mark } from './run-table.js';
@@ -33,7 +34,7 @@ import { jobPayload, type Observer, runPayload, type ShardState } from './shard-
 import { Starts } from './starts.js';
 import { WorkerHeartbeats } from './worker-heartbeats.js';
 
-const { RunState } = taskd;
+const { Outcome, RunState } = taskd;
 
 /** Maximum time that a claim waits for replay to reach `Claim.acknowledgedOffset`. Replay normally needs far less. */
 const behindMsMax = 5_000;
@@ -59,6 +60,7 @@ export class Owner implements Observer {
   readonly #effects: EffectQueue;
   readonly sessions: SessionTable;
   readonly starts: Starts;
+  readonly reports: PendingReports;
   readonly router: Router;
   readonly inFlight: DecisionsInFlight = new DecisionsInFlight();
   /** Timers for expiring leases and for attempts that time out. All times here are monotonic. */
@@ -88,6 +90,7 @@ export class Owner implements Observer {
     this.router = new Router(this.sessions, pickers);
     this.workerHeartbeats = new WorkerHeartbeats(state, this.sessions);
     this.starts = new Starts(state, this.sessions, this.inFlight, effects);
+    this.reports = new PendingReports(state, this.sessions, effects);
   }
 
   /** Call this when records were read, or when the end of the log was checked. */
@@ -127,6 +130,7 @@ export class Owner implements Observer {
     this.#claims = [];
     this.toReturn.clear();
     this.starts.requested.clear();
+    this.reports.clear();
     this.workerHeartbeats.heardMs.clear();
     this.sessions.clear((session) => this.#effects.add({ kind: 'notOwner', sessionId: session.info.sessionId }));
     for (const { unclaimed } of workers.values()) {
@@ -343,42 +347,29 @@ export class Owner implements Observer {
    * credit is freed before that write. A report that comes too late to have an effect is acknowledged, but not written.
    */
   takeReport(session: Session, report: Report): boolean {
-    const { runs } = this.#state;
-    const token = report.token ?? -1;
-    const row = runs.find(report.run ?? 0);
-    if (!this.#isInApp(row, session)) return false;
-    // We haven't replayed this lease yet; another owner might have granted it. Write the report, and let replay decide.
-    if (token >= this.#state.nextOffset) return true;
-    const isCurrent = row !== 0 && runs.lease.get(row) === token;
-    if (isCurrent && runs.isLeased(row) && !this.#state.detached.has(row)) {
-      // Another report of this attempt is being written already.
-      if (runs.hasMark(row, Mark.REPORTED)) return false;
-      runs.setMark(row, Mark.REPORTED);
-      const holder = runs.holder.get(row);
-      if (holder !== 0) this.#freeCredit(row, this.sessions.at(holder)!, true);
-      return true;
-    }
-    const isSuccess = report.outcome === taskd.Outcome.OUTCOME_SUCCEEDED;
-    if (isCurrent && runs.isWaiting(row) && isSuccess) return true;
+    const { runs, detached, nextOffset, committedEnd } = this.#state;
     const { sessionId } = session.info;
-    this.#effects.add({ kind: 'acknowledged', sessionId, token, offset: this.#state.committedEnd - 1 });
+    const run = report.run ?? 0;
+    const token = report.token ?? 0;
+    const outcome = writtenOutcome(report);
+    const row = runs.find(run);
+    if (this.#isInApp(row, session)) {
+      const isCurrent = row !== 0 && runs.lease.get(row) === token;
+      const isLeased = isCurrent && runs.isLeased(row);
+      if (isLeased && !detached.has(row) && !runs.hasMark(row, Mark.REPORTED)) {
+        runs.setMark(row, Mark.REPORTED);
+        const holder = runs.holder.get(row);
+        if (holder !== 0) this.#freeCredit(row, this.sessions.at(holder)!, true);
+      }
+      const mayTakeEffect = isLeased
+        ? outcome !== Outcome.OUTCOME_DETACHED || !detached.has(row)
+        : isCurrent && runs.isWaiting(row) && outcome === Outcome.OUTCOME_SUCCEEDED;
+      // If we haven't replayed the lease yet, another owner might have granted it. Then replay must decide.
+      if (mayTakeEffect || token >= nextOffset) return this.reports.add(sessionId, run, token, outcome);
+      if (row !== 0 && this.reports.join(sessionId, run, token)) return false;
+    }
+    this.#effects.add({ kind: 'acknowledged', sessionId, token, offset: committedEnd - 1 });
     return false;
-  }
-
-  /** A report took effect. Acknowledges it, so that the worker can forget it. */
-  acknowledge({ run, token }: ReportFields, offset: number): void {
-    const { runs, queues, workers } = this.#state;
-    let session = this.lastHolder;
-    if (session === undefined || !session.isCurrent) {
-      const row = runs.find(run);
-      if (row === 0 || runs.worker.get(row) === 0) return;
-      const { workerId, incarnation } = workers.at(runs.worker.get(row));
-      session = this.sessions.current(queues.at(runs.queue.get(row)).app.id, workerId);
-      if (session?.info.incarnation !== incarnation) return;
-    }
-    if (!session.isClosed) {
-      this.#effects.add({ kind: 'acknowledged', sessionId: session.info.sessionId, token, offset });
-    }
   }
 
   /** Queues a LeaseReturned for a dispatch that the worker handed back unstarted. */

@@ -1,4 +1,5 @@
 import { sameBytes } from '../../base/bytes.js';
+import { BatchClass } from '../../batch/header.js';
 import type { NewRecord, StoredRecord } from '../../batch/record.js';
 import type { CommittedBatch } from '../../coordinator/task-log.js';
 import { taskd } from '../../wire/generated/messages.js';
@@ -314,12 +315,12 @@ export class ShardCore {
 
   /**
    * Handles a worker's reports of ended attempts. Frees the attempts' credit, so that the worker can get more runs.
-   * Returns the records to append. When these records are on disk, the effect `acknowledged` follows.
+   * Returns the records to append. When they are read back, the effect `acknowledged` follows, even if they are void.
    */
   report(sessionId: number, reports: readonly Report[]): NewRecord[] {
     const records: NewRecord[] = [];
     const session = this.#owner.sessions.find(sessionId);
-    if (session === undefined || !this.#owner.isActive) return records;
+    if (session === undefined) return records;
     for (const report of reports) {
       if (this.#owner.takeReport(session, report)) {
         records.push({ type: RecordType.RUN_REPORT, value: this.#writer.workerReport(report) });
@@ -441,26 +442,27 @@ export class ShardCore {
     } else if (record.type === RecordType.RELEASE) {
       if (tookEffect && owner.isActive) this.#depose();
     } else if (owner.isActive) {
-      this.#afterRecord(record, tookEffect);
+      this.#afterRecord(record, batch, tookEffect);
     }
   }
 
   /** Updates the owner's state after a record was applied. */
-  #afterRecord(record: StoredRecord, tookEffect: boolean): void {
+  #afterRecord(record: StoredRecord, batch: CommittedBatch, tookEffect: boolean): void {
     const owner = this.#owner;
     const { decidedRun, decidedJob } = this.#replayer.target;
     if (decidedRun >= 0) owner.settle(decidedRun, record.type === RecordType.RUN_LEASED, tookEffect);
     if (decidedJob !== undefined) decidedJob.isPending = false;
-    if (!tookEffect) return;
-    noteTrouble(record, this.#state, this.#replayer, this.#effects);
-    if (record.type === RecordType.RUN_REPORT) owner.acknowledge(this.#replayer.runs.report, record.offset);
-    else if (record.type === RecordType.WORKER_ALIVE)
+    if (tookEffect) noteTrouble(record, this.#state, this.#replayer, this.#effects);
+    // A void report counts only if an owner wrote it. Other writers' records may be malformed or forbidden.
+    if (record.type === RecordType.RUN_REPORT && (tookEffect || batch.batchClass === BatchClass.OWNER)) {
+      owner.reports.replayed(this.#replayer.runs.report, record.offset, tookEffect, owner.lastHolder);
+    } else if (record.type === RecordType.WORKER_ALIVE && tookEffect) {
       owner.workerHeartbeats.read(record.value ?? noBytes, owner.monoMs);
+    }
   }
 
   #afterAcquire(record: StoredRecord, tookEffect: boolean, appendMs: number): void {
-    const isOurs = this.#nonce !== undefined && sameBytes(nonceOf(record), this.#nonce);
-    if (isOurs) {
+    if (this.#nonce !== undefined && sameBytes(nonceOf(record), this.#nonce)) {
       this.#nonce = undefined;
       if (tookEffect) {
         this.#owner.activate(this.#owner.monoMs);

@@ -91,3 +91,16 @@ t.test('a checkpoint keeps a detached lease', async (t) => {
   loaded.pass(2_000);
   t.equal(loaded.state(run), RunState.TIMED_OUT);
 });
+
+t.test('a report on a session ends a detached attempt, and is acknowledged only when it is on disk', async (t) => {
+  const { shard, session, run, token, callBack } = detachedRun();
+  shard.take('acknowledged');
+  const repeat = { run, token, outcome: Outcome.OUTCOME_DETACHED };
+  shard.report(session, repeat);
+  t.equal(shard.take('acknowledged').length, 1);
+  const records = shard.core.report(session, [{ run, token, outcome: Outcome.OUTCOME_SUCCEEDED }, repeat]);
+  callBack(Outcome.OUTCOME_DETACHED);
+  t.same(shard.take('acknowledged'), []);
+  shard.append(records, BatchClass.OWNER);
+  t.same([shard.state(run), shard.take('acknowledged').length], [RunState.SUCCEEDED, 1]);
+});

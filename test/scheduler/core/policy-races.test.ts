@@ -3,6 +3,7 @@ import { BatchClass } from '../../../src/batch/header.js';
 import { taskd } from '../../../src/wire/generated/messages.js';
 import { appId, encode, Harness, Outcome } from './harness.js';
 
+const { RunState } = taskd;
 const rate = { count: 1, perMs: 1_000 };
 
 for (const scope of ['key', 'app']) {
@@ -123,4 +124,53 @@ t.test('a job that is resumed with an old copy of the upstream shard uses no suc
   graph.b.settle();
   t.equal(graph.fires, 1);
   t.end();
+});
+
+/** Returns a run whose lease has expired. The owner's LeaseLost is in `lost`, and isn't on disk yet. */
+function expiredLease() {
+  const shard = new Harness();
+  shard.acquire();
+  const first = shard.worker();
+  const run = shard.client(encode.submit({ retry: { attemptsMax: 3, delaysMs: [1] } }));
+  const { token } = shard.dispatch();
+  shard.core.detach(first);
+  shard.pass(9_999);
+  shard.nowMs += 100;
+  const lost = shard.core.decide(shard.wallMs, shard.nowMs);
+  const attach = (sessionId: number) =>
+    shard.core.attach({ sessionId, appId: 7, workerId: 'w', incarnation: 1, processors: [], capacity: 1, weight: 1 });
+  return { shard, run, token, lost, attach };
+}
+
+t.test('a late success that a new lease overtakes is acknowledged when it is read back', async (t) => {
+  const { shard, run, token, lost, attach } = expiredLease();
+  shard.append(lost, BatchClass.OWNER);
+  const session = 9;
+  attach(session);
+  const records = shard.core.report(session, [{ run, token, outcome: Outcome.OUTCOME_SUCCEEDED }]);
+  shard.pass(5_000, [shard.worker('other')]);
+  t.same([records.length, shard.take('acknowledged')], [1, []]);
+  const offset = shard.append(records, BatchClass.OWNER);
+  t.equal(shard.state(run), RunState.RUNNING);
+  t.same(shard.take('acknowledged'), [{ kind: 'acknowledged', sessionId: session, token, offset }]);
+});
+
+t.test('a failure that the loss of its lease overtakes is acknowledged on the newest session', async (t) => {
+  for (const outcome of [Outcome.OUTCOME_FAILED, -1 as number]) {
+    const { shard, run, token, lost, attach } = expiredLease();
+    const records = [8, 9].flatMap((id) => (attach(id) ? shard.core.report(id, [{ run, token, outcome }]) : []));
+    t.same([lost.length, records.length], [1, 1]);
+    shard.append([...lost, ...records], BatchClass.OWNER);
+    t.match(shard.take('acknowledged'), [{ sessionId: 9, token }]);
+  }
+});
+
+t.test('a report that arrives while the shard is being acquired is written and acknowledged', async (t) => {
+  const { shard, run, token, attach } = expiredLease();
+  const acquire = shard.core.acquire('me', 'host', 1, Uint8Array.of(99), shard.core.rules);
+  attach(9);
+  const records = shard.core.report(9, [{ run, token, outcome: Outcome.OUTCOME_SUCCEEDED }]);
+  shard.append([acquire, ...records], BatchClass.OWNER);
+  t.equal(shard.state(run), RunState.SUCCEEDED);
+  t.match(shard.take('acknowledged'), [{ sessionId: 9, token }]);
 });
