@@ -14,6 +14,7 @@ import { ShardRuntime } from '../coordinator/shard-runtime.js';
 import type { TaskLog } from '../coordinator/task-log.js';
 import type { ClusterShard, ClusterVerdict } from './cluster-shard.js';
 import type { Partition } from './partition.js';
+import { interrupted } from './partition-errors.js';
 
 export interface ClusterLogOptions {
   readonly tasks: TaskLog;
@@ -42,7 +43,7 @@ export class ClusterLog {
   constructor(shard: ClusterShard, options: ClusterLogOptions) {
     this.#shard = shard;
     this.#options = options;
-    this.#runtime = new ShardRuntime(options.tasks, shard);
+    this.#runtime = new ShardRuntime(options.tasks, shard, interrupted);
   }
 
   /** Replays the log to its end. Rejects with DATA_LOSS if it can't be read. */

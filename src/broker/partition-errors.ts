@@ -22,6 +22,12 @@ export function deposed(name: string): TaskdError {
   return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.OTHER });
 }
 
+/** For a change of topics or groups that was under way when this broker stopped, or stopped leading. */
+export function interrupted(): TaskdError {
+  const message = 'this broker stopped serving during the call, so the change may have been made; ask the leader again';
+  return new TaskdError(ErrorCode.OUTCOME_UNKNOWN, message, { retry: Retry.OTHER });
+}
+
 export function stopped(hasFollowers: boolean): TaskdError {
   if (hasFollowers) return notLeading();
   return new TaskdError(ErrorCode.DRAINING, 'this broker is stopping', { retry: Retry.OTHER });

@@ -118,13 +118,13 @@ export class AdminServer {
   #answerApi(request: IncomingMessage, response: ServerResponse): void {
     const api = this.#api();
     const { localAddress = '' } = request.socket;
-    if (!isLoopback(localAddress.replace('::ffff:', ''))) answer(response, 403, 'text/plain', `${notEncrypted}\n`);
-    else if (this.#isReachable && this.#access() === undefined) answer(response, 503, 'text/plain', `${noTokens}\n`);
-    else if (api === undefined) answer(response, 503, 'text/plain', 'taskd is still starting: try again\n');
+    if (!isLoopback(localAddress.replace('::ffff:', ''))) refuse(response, 403, 'FORBIDDEN', notEncrypted);
+    else if (this.#isReachable && this.#access() === undefined) refuse(response, 503, 'NOT_READY', noTokens);
+    else if (api === undefined) refuse(response, 503, 'NOT_READY', 'taskd is still starting: try again');
     else {
       api
         .then((loaded) => loaded.serve(request, response))
-        .catch((error: unknown) => answer(response, 500, 'text/plain', `the API can't be loaded: ${error}\n`));
+        .catch((error: unknown) => refuse(response, 500, 'INTERNAL', `the API can't be loaded: ${error}`));
     }
   }
 
@@ -200,7 +200,13 @@ export class AdminServer {
   }
 }
 
+/** Answers a request for the API with an error in the API's format. */
+function refuse(response: ServerResponse, status: number, code: keyof typeof ErrorCode, message: string): void {
+  answer(response, status, 'application/json', `${JSON.stringify({ error: { code, message } })}\n`);
+}
+
 function answer(response: ServerResponse, status: number, type: string, ...body: (string | Buffer)[]): void {
+  if (status === 503) response.setHeader('retry-after', '1');
   response.writeHead(status, { 'content-type': type, 'cache-control': 'no-store', connection: 'close' });
   for (const part of body.slice(0, -1)) response.write(part);
   response.end(body.at(-1));

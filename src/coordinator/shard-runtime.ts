@@ -62,6 +62,7 @@ const stopped = (): TaskdError =>
 export class ShardRuntime<V> {
   readonly #log: TaskLog;
   readonly #shard: Shard<V>;
+  readonly #closedError: () => TaskdError;
   #subscription: LogSubscription | undefined;
   #nextOffset = 0;
   #isCaughtUp = false;
@@ -72,7 +73,9 @@ export class ShardRuntime<V> {
   readonly #verdicts: Map<number, V> = new Map<number, V>();
   #waiters: Waiter[] = [];
 
-  constructor(log: TaskLog, shard: Shard<V>) {
+  /** `closedError` creates the error for calls that are pending at `close`, or made later. Default: NOT_OWNER. */
+  constructor(log: TaskLog, shard: Shard<V>, closedError: () => TaskdError = stopped) {
+    this.#closedError = closedError;
     this.#log = log;
     this.#shard = shard;
   }
@@ -95,10 +98,10 @@ export class ShardRuntime<V> {
 
   /**
    * Appends `records`. Resolves with one verdict per record once they are committed and replayed. Rejects with the
-   * error of `TaskLog.append` if the append fails, or with NOT_OWNER if the runtime is closed first.
+   * error of `TaskLog.append` if the append fails, or with `closedError` if the runtime is closed first.
    */
   write(records: readonly NewRecord[], batchClass: BatchClass): Promise<readonly V[]> {
-    if (this.#isClosed) return Promise.reject(stopped());
+    if (this.#isClosed) return Promise.reject(this.#closedError());
     if (records.length === 0) return Promise.resolve([]);
     return new Promise((resolve, reject) => {
       const write: Write<V> = { resolve, reject, offsets: undefined };
@@ -120,7 +123,7 @@ export class ShardRuntime<V> {
   /** Resolves once everything below `nextOffset` has been replayed, so that a caller can read its own writes. */
   replayedTo(nextOffset: number): Promise<void> {
     if (this.#nextOffset >= nextOffset) return Promise.resolve();
-    if (this.#isClosed) return Promise.reject(stopped());
+    if (this.#isClosed) return Promise.reject(this.#closedError());
     return new Promise((resolve, reject) => this.#waiters.push({ nextOffset, resolve, reject }));
   }
 
@@ -130,8 +133,8 @@ export class ShardRuntime<V> {
   }
 
   /**
-   * Stops reading. Rejects pending calls of `write` and `replayedTo` with NOT_OWNER. The records of these writes may be
-   * in the log anyway.
+   * Stops reading. Rejects pending calls of `write` and `replayedTo` with `closedError`. The records of these writes
+   * may be in the log anyway.
    */
   close(): void {
     if (this.#isClosed) return;
@@ -142,8 +145,8 @@ export class ShardRuntime<V> {
     this.#writes = [];
     this.#waiters = [];
     this.#verdicts.clear();
-    for (const write of writes) write.reject(stopped());
-    for (const waiter of waiters) waiter.reject(stopped());
+    for (const write of writes) write.reject(this.#closedError());
+    for (const waiter of waiters) waiter.reject(this.#closedError());
   }
 
   #reader(): LogReader {

@@ -95,10 +95,13 @@ export class AttemptLog {
     return this.#lines.splice(0, count);
   }
 
-  /** Call this if lines returned by `take()` could not be stored. Queues a "lines are missing" note in their place. */
+  /**
+   * Call this if the request that stores lines from `take()` has failed. The server may have stored some or all of them
+   * anyway. So the note that is queued in their place says that they "may be missing".
+   */
   lost(lines: readonly LogLine[], reason: string): void {
     const count = lines.reduce((sum, { cut }) => sum + (cut || 1), 0);
-    const note = cutLine(count, lines.at(-1)?.timeMs ?? 0, reason);
+    const note = cutLine(count, lines.at(-1)?.timeMs ?? 0, reason, 'may be');
     this.#lines.unshift(note);
     this.waitingBytes += lineBytes(note);
   }
@@ -151,8 +154,8 @@ export class AttemptLog {
   }
 }
 
-function cutLine(count: number, timeMs: number, reason: string): LogLine {
-  const text = `${count} ${count === 1 ? 'line is' : 'lines are'} missing here: ${reason}`;
+function cutLine(count: number, timeMs: number, reason: string, verb = count === 1 ? 'is' : 'are'): LogLine {
+  const text = `${count} ${count === 1 ? 'line' : 'lines'} ${verb} missing here: ${reason}`;
   return { timeMs, source: taskd.LogSource.LOG_SOURCE_CUT, text, cut: count };
 }
 

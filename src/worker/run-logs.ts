@@ -192,7 +192,7 @@ export class RunLogs implements LogSink {
       if (lines.length === 0) continue;
       if (this.#isClosed || this.#waitingBytes >= logWaitingBytesMax) return;
       const before = log.waitingBytes;
-      log.lost(lines, 'the server could not store them');
+      log.lost(lines, 'the server did not confirm the write');
       this.#changed(log, before);
     }
   }

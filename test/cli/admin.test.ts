@@ -82,6 +82,15 @@ t.test('if other hosts can reach the admin port, metrics need a token with the r
   for (const path of ['/livez', '/readyz', '/healthz']) t.equal((await get(path)).status, 200, path);
 });
 
+t.test('while the server starts, the API answers with a JSON error and Retry-After', async (t) => {
+  const admin = new AdminServer(new MetricSet(), () => ({ status: 'starting', roles: {} }));
+  const port = await admin.listen(anyPort);
+  t.teardown(() => admin.close());
+  const response = await fetch(`http://127.0.0.1:${port}/api/v1/apps`);
+  t.same([response.status, response.headers.get('retry-after')], [503, '1']);
+  t.match(await response.json(), { error: { code: 'NOT_READY', message: /still starting/ } });
+});
+
 t.test('listening on a port that is in use fails with EADDRINUSE', async (t) => {
   const first = new AdminServer(new MetricSet(), () => ({ status: 'ready', roles: {} }));
   const port = await first.listen(anyPort);

@@ -64,7 +64,7 @@ t.test('lines that could not be stored are counted', async (t) => {
   const log = new AttemptLog(7, 1);
   for (const text of ['a', 'b', 'c']) log.add({ timeMs: 1, text });
   log.lost(log.take(40), 'no server');
-  t.match(log.take(1_000), [{ cut: 2, text: /^2 lines are missing here: no server$/ }, { text: 'c' }]);
+  t.match(log.take(1_000), [{ cut: 2, text: /^2 lines may be missing here: no server$/ }, { text: 'c' }]);
   log.lost([{ cut: 2 }, { text: 'c' }], 'no server');
   t.match(log.take(1_000), [{ cut: 3 }], 'a lost note counts with the lines that it stands for');
 });

@@ -15,6 +15,7 @@ import { BatchClass } from '../../batch/header.js';
 import type { NewRecord } from '../../batch/record.js';
 import { ShardRuntime } from '../../coordinator/shard-runtime.js';
 import type { TrimmableLog } from '../../coordinator/task-log.js';
+import { interrupted } from '../partition-errors.js';
 import type { GroupShard, GroupVerdict } from './core/group-shard.js';
 
 export interface GroupLogOptions {
@@ -49,7 +50,7 @@ export class GroupLog {
     this.#shard = shard;
     this.#partition = partition;
     this.#logger = logger;
-    this.#runtime = new ShardRuntime(partition.tasks, shard);
+    this.#runtime = new ShardRuntime(partition.tasks, shard, interrupted);
     this.#rewriteBytes = options.rewriteBytes ?? rewriteBytes;
   }
 

@@ -6,7 +6,7 @@
  * To stop: hand over any leadership, stop the services, stop the replicas, close the logs.
  */
 import type { MetricSet } from '../../base/counters.js';
-import { ErrorCode, Retry, TaskdError } from '../../base/errors.js';
+import { ErrorCode, TaskdError } from '../../base/errors.js';
 import { assertNew } from '../../log/data-folder.js';
 import type { LogStore } from '../../log/log-store.js';
 import type { ClientIdentity } from '../../rpc/connection.js';
@@ -19,6 +19,7 @@ import { clusterHealth, moveLeader } from '../../wire/methods.js';
 import { Broker } from '../broker.js';
 import { type BrokerOptions, openStore } from '../broker-options.js';
 import { FileMirror } from '../mirror/file-mirror.js';
+import { notLeading } from '../partition-errors.js';
 import { Scrub } from '../scrub.js';
 import { emptyFolder, firstCountOf, readBrokersFile, Stamps } from './brokers-file.js';
 import { hasBit, maskOf } from './entries.js';
@@ -338,8 +339,7 @@ export class ReplicatedBroker {
   async #moveLeader(id: number): Promise<number> {
     const set = this.#set;
     const { links } = this.#peers;
-    if (set?.isLeading !== true)
-      throw new TaskdError(ErrorCode.NOT_LEADER, 'this broker is not the leader', { retry: Retry.OTHER });
+    if (set?.isLeading !== true) throw this.#terms.refusal() ?? notLeading();
     if (id === set.members.self) return id;
     const to = id === 0 ? links.find(canLead) : links.find((link) => link.id === id);
     if (id > set.count)

@@ -89,7 +89,7 @@ export class Terms {
     this.#server = server;
     const services = new SwitchedServices(
       server,
-      () => this.#refusal(),
+      () => this.refusal(),
       (answer) => this.#hold(answer),
     );
     this.#create = () => create(services);
@@ -263,7 +263,8 @@ export class Terms {
     while (!isDone() && clock.monotonicMs() < endMs) await new Promise<void>((resolve) => clock.timer(pollMs, resolve));
   }
 
-  #refusal(): TaskdError | undefined {
+  /** Returns NOT_LEADER, with the leader's address if it is known. Returns undefined while this broker serves. */
+  refusal(): TaskdError | undefined {
     const logs = this.#shared?.logs;
     if (this.#state === 'serving' && logs!.hasLease) return undefined;
     if (this.#successor !== undefined) {

@@ -7,14 +7,14 @@ import { typeError } from '../type-errors.js';
 export class HttpProblem extends Error {
   readonly status: number;
   readonly code: string;
-  /** Additional headers of the answer. */
+  /** Additional headers of the answer. With the statuses 429 and 503, they always include `Retry-After`. */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(status: number, code: string, message: string, headers: Readonly<Record<string, string>> = {}) {
     super(message);
     this.status = status;
     this.code = code;
-    this.headers = headers;
+    this.headers = status === 429 || status === 503 ? { 'retry-after': '1', ...headers } : headers;
   }
 }
 

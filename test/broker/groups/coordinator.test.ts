@@ -366,3 +366,11 @@ t.test(
     t.equal(rig.coordinator.shard.groups.size, 2_000);
   },
 );
+
+t.test('a write that is under way when the coordinator stops has an unknown outcome', async (t) => {
+  const rig = new CoordinatorRig();
+  await rig.start();
+  const written = rig.coordinator.write([groupRemoved({ group: 'g' })]);
+  rig.coordinator.close();
+  await t.rejects(written, { code: ErrorCode.OUTCOME_UNKNOWN, retry: Retry.OTHER });
+});

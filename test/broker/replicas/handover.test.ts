@@ -112,3 +112,15 @@ await t.test('a leader stays if its successor is lost during the notice', async 
   t.match(await moving, { code: ErrorCode.CONFLICT, message: /it is down/ });
   t.same([rig.leader.id, leader.set!.control.raft!.term], [leader.id, term]);
 });
+
+await t.test('a follower that is asked to move the leader names the leader', async (t) => {
+  const rig = await ClusterRig.start();
+  const { leader, followers } = rig;
+  const refusal = await rig.call(({ callers }) =>
+    callers
+      .to(followers[0].address)
+      .call(moveLeader, { to: 0 })
+      .catch((error: unknown) => error),
+  );
+  t.match(refusal, { code: ErrorCode.NOT_LEADER, hint: `${leader.address.host}:${leader.address.port}` });
+});

@@ -1,4 +1,6 @@
 import t from 'tap';
+import { ErrorCode, Retry, TaskdError } from '../../../src/base/errors.js';
+import { HttpProblem, problemOf } from '../../../src/cli/http/problems.js';
 import { openHttpServer } from '../../support/http-server.js';
 
 t.test('requests of other web pages are refused', async (t) => {
@@ -121,4 +123,16 @@ t.test('a page of jobs is limited by the size of their arguments', async (t) => 
     after = body.next;
   }
   t.same([sizes.reduce((sum, size) => sum + size), Math.max(...sizes) <= 20], [40, true]);
+});
+
+t.test('every 429 and 503 has Retry-After', async (t) => {
+  const errors = [
+    new HttpProblem(503, 'DRAINING', ''),
+    new HttpProblem(429, 'BUSY', ''),
+    new TaskdError(ErrorCode.QUOTA, ''),
+    new TaskdError(ErrorCode.BUSY, '', { retry: Retry.AFTER, retryAfterMs: 2_500 }),
+    new HttpProblem(400, 'INVALID', ''),
+  ];
+  const waits = errors.map((error) => problemOf(error).headers['retry-after']);
+  t.strictSame(waits, ['1', '1', '1', '3', undefined]);
 });
