@@ -13,6 +13,7 @@ const expectations: Readonly<Record<string, string>> = {
 
 /** Pass this as the `error` option of `safeParse`. A schema's own message takes precedence. */
 export function typeError(issue: z.core.$ZodRawIssue): string | undefined {
+  if (issue.code === 'invalid_union') return unionError(issue.errors);
   if (issue.code !== 'invalid_type' || issue.input === undefined) return undefined;
   const { expected, input } = issue;
   const wanted = expectations[expected];
@@ -23,4 +24,12 @@ export function typeError(issue: z.core.$ZodRawIssue): string | undefined {
     typeof input === 'string' &&
     (expected === 'boolean' ? /^(?:true|false)$/.test(input) : expected === 'number' && /^-?\d+$/.test(input));
   return `must be ${wanted}${isQuoted ? ': remove the quotes' : ''}`;
+}
+
+/** Names the types that a union allows, if the value has none of them. Zod would only say "Invalid input". */
+function unionError(branches: readonly (readonly z.core.$ZodIssue[])[]): string | undefined {
+  const wanted = branches.map(([first]) =>
+    first?.code === 'invalid_type' && first.path.length === 0 ? expectations[first.expected] : undefined,
+  );
+  return wanted.length === 0 || wanted.includes(undefined) ? undefined : `must be ${[...new Set(wanted)].join(' or ')}`;
 }

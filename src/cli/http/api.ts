@@ -97,6 +97,7 @@ export class HttpApi {
     const { route, path: variables } = found;
     const query = checked(route.query ?? noQuery, queryOf(url.slice(path.length)), 'the query');
     const given = method === 'GET' ? undefined : await readBody(request);
+    if (route.body === undefined) checkNoBody(given, `${method} ${route.path}`);
     const body = route.body === undefined ? undefined : checked(route.body, given, 'the body');
     const follow: ApiCall['follow'] = (name, read) => this.#streams.follow(response, gone, name, read);
     const { traceparent: trace = '' } = headers;
@@ -128,6 +129,15 @@ function notFound(path: string, methods: readonly string[]): HttpProblem {
   if (methods.length === 0) return new HttpProblem(404, 'NOT_FOUND', `there is no ${path}: see ${prefix}/openapi.json`);
   const allow = methods.join(', ');
   return new HttpProblem(405, 'INVALID', `${path} supports only ${methods.join(' and ')}`, { allow });
+}
+
+/** Refuses a body that has content. If it were ignored, a request with a filter or `dryRun` would act on everything. */
+function checkNoBody(body: unknown, request: string): void {
+  const fields = typeof body === 'object' && body !== null ? Object.keys(body) : undefined;
+  if (body === undefined || body === null || body === '' || fields?.length === 0) return;
+  const what = fields === undefined || Array.isArray(body) ? 'a body' : `the field ${fields.slice(0, 5).join(' or ')}`;
+  const remedy = `send no body or {}, or find a request with such options in ${prefix}/openapi.json`;
+  throw new HttpProblem(400, 'INVALID', `${request} doesn't take ${what}, so nothing was done: ${remedy}`);
 }
 
 function queryOf(text: string): Record<string, string> {

@@ -46,7 +46,9 @@ const change = z.strictObject({
 });
 
 const bytes = z
-  .union([text, z.strictObject({ base64: z.base64() })])
+  .union([text, z.strictObject({ base64: z.base64() })], {
+    error: 'must be text or { "base64": … }: to store JSON, send it as text, such as "{\\"id\\":1}"',
+  })
   .describe('Text, or binary data as { "base64": … }');
 
 const newRecord = z.strictObject({
