@@ -1,5 +1,5 @@
 /** The command `taskd agent`: its flags, its start and its stop. */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
@@ -18,8 +18,9 @@ import { checkFlags, gathering, isGathering } from './flag-rules.js';
 import { openLog } from './logs.js';
 import { writeError } from './output.js';
 import { parsePath } from './paths.js';
-import { absolutePattern, pathTest, selectionOf } from './patterns.js';
+import { absolutePattern, exclusionTest, listedPatterns, selectionOf } from './patterns.js';
 import { parseCount } from './quantities.js';
+import { parseRegExp } from './regexp.js';
 
 const epilogue = `
 Put quotes around patterns, so that the agent also finds files that are created later.
@@ -84,8 +85,8 @@ function parse(argv: readonly string[]): Command {
     .option('--data <folder>', 'where the agent saves how far it has read each file', parsePath, './taskd-agent')
     .option(
       '--exclude <pattern>',
-      'leave these files out; may be repeated',
-      gathering((text: string, before?: string[]) => patterns(text, before)),
+      'leave these files or folders out; may be repeated, or a list such as a,b',
+      gathering((text: string, before: string[] = []) => [...before, ...parseExcluded(text)]),
     )
     .addOption(
       new Option('--from <where>', 'where to begin in the files that exist at the very first start')
@@ -109,14 +110,9 @@ function parse(argv: readonly string[]): Command {
   return command.parse(argv, { from: 'user' });
 }
 
-function parseRegExp(text: string): RegExp {
-  if (/^\/.+\/[a-z]*$/.test(text))
-    throw new InvalidArgumentError('leave out the slashes around the expression; for a literal /, write [/].');
-  try {
-    return new RegExp(text);
-  } catch (error) {
-    throw new InvalidArgumentError(`${(error as Error).message}; use the syntax of JavaScript, without slashes.`);
-  }
+function parseExcluded(text: string): string[] {
+  const path = parsePath(text);
+  return existsSync(path) ? [path] : listedPatterns(text).map((each) => parsePath(each));
 }
 
 function parseHost(text: string): string {
@@ -134,7 +130,8 @@ async function follow(given: readonly string[], flags: Flags): Promise<void> {
     );
   }
   const absolute = (pattern: string): string => absolutePattern(pattern, process.cwd());
-  const isExcluded = pathTest((flags.exclude ?? []).map((each) => (/^\.\.?\//.test(each) ? absolute(each) : each)));
+  const excluded = (flags.exclude ?? []).map((each) => (/^\.\.?\//.test(each) ? absolute(each) : each));
+  const isExcluded = exclusionTest(excluded, given.map(absolute));
   const selection = selectionOf(given.map(absolute), (path) => path.startsWith(`${folder}/`) || isExcluded(path));
   const logger: Logger = openLog(flags.logLevel, flags.logFormat, process.stdout.isTTY === true, process.env);
   const runtime = nodeRuntime(logger);

@@ -47,6 +47,36 @@ export function pathTest(patterns: readonly string[]): (path: string) => boolean
   return (path) => tests.some((test) => test(path));
 }
 
+/**
+ * Splits a list such as `a.log,b.log` at the commas outside of braces and brackets. The result also has the whole text,
+ * because a name can contain a comma.
+ */
+export function listedPatterns(text: string): string[] {
+  const parts = [''];
+  let depth = 0;
+  for (const [token] of text.matchAll(/\\.|\[[^\]]+\]|./gs)) {
+    if (token === '{') depth++;
+    else if (token === '}' && depth > 0) depth--;
+    if (token === ',' && depth === 0) parts.push('');
+    else parts[parts.length - 1] += token;
+  }
+  return [...new Set([text, ...parts.map((part) => part.trim()).filter((part) => part !== '')])];
+}
+
+/**
+ * Like `pathTest`, but a name without wildcards also matches a folder. Only folders below the common start of the
+ * absolute patterns `selected` count. Otherwise, to exclude a file named `log` would exclude all of /var/log.
+ */
+export function exclusionTest(excluded: readonly string[], selected: readonly string[]): (path: string) => boolean {
+  const [first = [], ...others] = selected.map((pattern) => pattern.split('/').slice(0, -1));
+  const end = first.findIndex((part, i) => hasWildcard(part) || others.some((other) => other[i] !== part));
+  const start = (end === -1 ? first : first.slice(0, end)).join('/');
+  const names = excluded.filter((pattern) => !/[/*?[]/.test(pattern.replace(/\\./g, '')));
+  return pathTest([...excluded, ...names.map((name) => `${start}/**/${name}/`)]);
+}
+
+const hasWildcard = (part: string): boolean => /[*?[{]/.test(part.replace(/\\./g, ''));
+
 /** Resolves `pattern` against `folder`. Escapes the pattern characters in `folder`, so that they match literally. */
 export function absolutePattern(pattern: string, folder: string): string {
   return posix.resolve(folder.replace(/[*?[\]{}\\]/g, '\\$&'), pattern);
@@ -60,7 +90,7 @@ export function selectionOf(patterns: readonly string[], isExcluded: (path: stri
   const tests = patterns.map((pattern) => compile(pattern));
   const walks = patterns.map((pattern) => {
     const parts = pattern.split('/');
-    const first = parts.findIndex((part, i) => i === parts.length - 1 || /[*?[{]/.test(part.replace(/\\./g, '')));
+    const first = parts.findIndex((part, i) => i === parts.length - 1 || hasWildcard(part));
     const rest = parts.slice(first);
     // If braces contain a slash, the pattern can't be split into folder names, so search all subfolders.
     const steps = /\{[^}]*\//.test(rest.join('/'))

@@ -1,7 +1,8 @@
 import fs from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import t from 'tap';
-import { absolutePattern, pathTest, selectionOf } from '../../src/cli/patterns.js';
+import { absolutePattern, exclusionTest, listedPatterns, pathTest, selectionOf } from '../../src/cli/patterns.js';
+import { parseRegExp } from '../../src/cli/regexp.js';
 import { listFiles } from '../../src/follow/listing.js';
 import { temporaryFolder } from '../support/broker-node.js';
 
@@ -77,5 +78,33 @@ t.test('the dated copies of common tools belong to their log', async (t) => {
     );
     const rotated = found.filter(({ group, isLive }) => !isLive && group === join(folder, 'app-out.log'));
     t.same(rotated.map(({ path }) => relative(folder, path)).sort(), [...copies].sort(), pattern);
+  }
+});
+
+t.test('an exclusion may be a list, or the name of a folder', async (t) => {
+  const paths = ['/var/log/a.log', '/var/log/b.log', '/var/log/private/c.log', '/var/log/x/private/y/d.log'];
+  const excluded = (text: string, selected = ['/var/log/**/*.log']) =>
+    paths.filter(exclusionTest(listedPatterns(text), selected));
+  t.same(excluded('private'), paths.slice(2));
+  t.same(excluded('private', paths), paths.slice(2), 'the shell has expanded the pattern');
+  t.same(excluded('private', ['/**/*.log']), paths.slice(2));
+  for (const text of ['a.log, b.log', '{a,b}.log', '[a,b].log']) t.same(excluded(text), paths.slice(0, 2), text);
+  for (const text of ['log', 'p*']) t.same(excluded(text), [], text);
+});
+
+t.test('a regular expression in another dialect is translated or refused', async (t) => {
+  for (const [text, yes, no] of [
+    ['^[[:digit:]]{4}-', '2030-', 'd]]]]-'],
+    ['^[^[:space:][:punct:]]', 'a', '[a'],
+    ['\\A\\d+\\z', '12', 'A12z'],
+    ['^\\p{Lu}\\:\\-', 'Ü:-', 'ü:-'],
+    ['^\\[[^]]*\\]', '[info]', 'info'],
+    ['^a{,2}b', 'ab', 'aaab'],
+    ['^\\\\A\\{"\\x41[^]', '\\A{"Ab', '{"Ab'],
+  ] as const) {
+    t.same([parseRegExp(text).test(yes), parseRegExp(text).test(no)], [true, false], text);
+  }
+  for (const text of ['\\h', '[\\A]', '\\pL', '[:digit:]', '[[:digits:]]', '\\d\\{4\\}', '(', '/a/']) {
+    t.throws(() => parseRegExp(text), { code: 'commander.invalidArgument' }, text);
   }
 });

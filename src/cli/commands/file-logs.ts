@@ -4,7 +4,7 @@ import { lostHeader, partialHeader } from '../../agent/log-records.js';
 import { ErrorCode, isTaskdError, TaskdError } from '../../base/errors.js';
 import type { ConsumerRecord } from '../../client/client.js';
 import { gathering } from '../flag-rules.js';
-import { pathTest } from '../patterns.js';
+import { listedPatterns, pathTest } from '../patterns.js';
 import { parsePeriod } from '../quantities.js';
 import { bytesJson } from '../record-format.js';
 import { isoInstant } from '../shown-instants.js';
@@ -62,7 +62,7 @@ async function printLines(
     },
   });
   onStop(() => void consumer.close());
-  const [isHost, isFile] = [pathTest(host), pathTest(file)];
+  const [isHost, isFile] = [pathTest(host.flatMap(listedPatterns)), pathTest(file.flatMap(listedPatterns))];
   let last = { key: noBytes, host: '', path: '', isShown: isHost('-') && isFile('-') };
   await consumer.runBatch((records: readonly ConsumerRecord[]) => {
     const pieces: Uint8Array[] = [];
