@@ -35,6 +35,11 @@ export function losslessValue(text: string): unknown {
   return parse(text);
 }
 
+/** Like `losslessValue`, for JSON from other programs. As in `JSON.parse`, the last of two equal keys wins. */
+export function foreignValue(text: string): unknown {
+  return parse(text, null, { onDuplicateKey: ({ newValue }) => newValue });
+}
+
 /**
  * Decodes UTF-8 and keeps all characters, including a byte-order mark. Returns undefined if the bytes are not UTF-8.
  */

@@ -6,7 +6,10 @@ import { AllowedCommands } from '../../src/cli/command-worker/allowed-commands.j
 import { AllowedHosts, parseHostPattern } from '../../src/cli/command-worker/allowed-hosts.js';
 import { callbackKey } from '../../src/cli/command-worker/callbacks.js';
 import { CommandOutput, type OutputLines, tailBytes } from '../../src/cli/command-worker/command-output.js';
+import { encodeBody } from '../../src/cli/command-worker/http-body.js';
 import { retryAfterMs } from '../../src/cli/command-worker/http-processor.js';
+import { parseRunArguments } from '../../src/cli/command-worker/run-arguments.js';
+import { foreignValue } from '../../src/cli/json.js';
 import { temporaryFolder } from '../support/broker-node.js';
 import fc from '../support/seeded-check.js';
 
@@ -111,4 +114,19 @@ t.test("the callbacks' key is created once, for its owner alone", async (t) => {
   t.same([fs.readdirSync(folder), fs.statSync(path).mode & 0o777], [['key'], 0o600]);
   fs.writeFileSync(path, 'short');
   t.throws(() => callbackKey(path), /fewer than 32 characters/);
+});
+
+t.test('a whole number that stands for text keeps its spelling', async (t) => {
+  const json = '{"args":[2.0,1e3,7,1.5,"a"],"env":{"A":-0},"retry":[1.0]}';
+  const expected = { args: ['2.0', '1e3', '7', 1.5, 'a'], env: { A: '-0' }, retry: [1] };
+  t.strictSame(parseRunArguments(json, ['args', 'env']), expected);
+});
+
+t.test('an object is sent as a form if the content type says so', async (t) => {
+  const form = 'Application/x-www-form-urlencoded; charset=utf-8';
+  const body = foreignValue('{"a":"b &ü","id":[1234567890123456789,true],"no":null}');
+  t.match(encodeBody(body, form), { text: /^a=b\+%26%C3%BC&id=1234567890123456789&id=true&no=$/ });
+  t.same(encodeBody({ a: 1 }, 'application/ld+json'), { type: 'application/json', text: '{"a":1}' });
+  t.match(encodeBody({ a: { b: 1 } }, form), /body.a is nested/);
+  t.match(encodeBody({ a: 1 }, 'multipart/form-data'), /give it as text/);
 });

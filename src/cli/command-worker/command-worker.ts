@@ -69,6 +69,7 @@ async function work(flags: WorkerFlags): Promise<void> {
       opened.push(reports, callbacks);
       await listening('--callback-listen', callbacks.listen(callbackListen));
     }
+    if (exec !== undefined) opened.push(exec);
     const processors = { ...(exec && { exec }), ...(hosts && { http: httpProcessor(hosts, callbacks) }) };
     const worker = new Worker({
       // Disable prefetch. A run then waits at the scheduler, where any free worker can take it, and not in this worker.

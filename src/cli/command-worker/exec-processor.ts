@@ -2,9 +2,10 @@
 import { isAbsolute } from 'node:path';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
+import { payloadText } from '../../client/payload.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { AttemptContext } from '../../worker/attempt-context.js';
-import type { ManagedProcessor, RunContext } from '../../worker/processor.js';
+import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { ReportedFailure } from '../../worker/report.js';
 import type { AttemptStopped } from '../../worker/run-error.js';
 import type { Environment } from '../variables.js';
@@ -13,7 +14,15 @@ import type { LastOutput, OutputLines } from './command-output.js';
 import { type CommandEnd, type Ended, leftoverGraceMs, outputBytesMax } from './execute.js';
 import { Guard, type GuardLost } from './guard.js';
 
-import { checkArguments, checkFields, failure, finalFailure, fitted, must } from './run-arguments.js';
+import {
+  checkArguments,
+  checkFields,
+  failure,
+  finalFailure,
+  fitted,
+  must,
+  parseRunArguments,
+} from './run-arguments.js';
 import type { User } from './users.js';
 
 export interface ExecSettings {
@@ -59,7 +68,8 @@ const logSources = {
   cut: taskd.LogSource.LOG_SOURCE_CUT,
 };
 
-export class ExecProcessor implements ManagedProcessor {
+export class ExecProcessor implements BytesProcessor {
+  readonly bytes = true;
   readonly #settings: ExecSettings;
   readonly #guards: readonly Guard[];
   /** The commands in progress. Maps the controller that stops a command to the promise of its end. */
@@ -71,7 +81,8 @@ export class ExecProcessor implements ManagedProcessor {
     this.#guards = settings.users.map((user) => new Guard(user));
   }
 
-  readonly process = async (given: unknown, context: RunContext): Promise<unknown> => {
+  readonly run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
+    const given = parseRunArguments(payloadText(bytes), ['args', 'env']);
     const args = checkArguments(schema, given, '{"command":"backup.sh","args":["--full"]}');
     const path = this.#settings.commands.find(args.command);
     const guard = this.#guardOf(args.user);

@@ -3,16 +3,25 @@ import { STATUS_CODES } from 'node:http';
 import { z } from 'zod';
 import { runArgumentsBytesMax } from '../../base/limits.js';
 import { retryDelayMsMax } from '../../client/job-definition.js';
-import { parsePayload, payloadText } from '../../client/payload.js';
+import { payloadText } from '../../client/payload.js';
 import type { BytesProcessor, RunContext } from '../../worker/processor.js';
 import { detached, ReportedFailure } from '../../worker/report.js';
 import type { AttemptStopped } from '../../worker/run-error.js';
-import { jsonText, losslessValue } from '../json.js';
+import { foreignValue } from '../json.js';
 import { version } from '../version.js';
 import { type AllowedHosts, type Headers, headerProblem, lowerCased } from './allowed-hosts.js';
 import type { Callbacks } from './callbacks.js';
+import { encodeBody } from './http-body.js';
 import { call, type HttpAnswer, type HttpCall, shownUrl } from './http-call.js';
-import { checkArguments, checkFields, failure, finalFailure, fitted, must } from './run-arguments.js';
+import {
+  checkArguments,
+  checkFields,
+  failure,
+  finalFailure,
+  fitted,
+  must,
+  parseRunArguments,
+} from './run-arguments.js';
 
 /** The time limit of a call whose run has no timeout. */
 const callMsDefault = 300_000;
@@ -72,9 +81,9 @@ export function httpProcessor(hosts: AllowedHosts, callbacks: Callbacks | undefi
   const run = async (bytes: Uint8Array, context: RunContext): Promise<unknown> => {
     const json = payloadText(bytes);
     const example = '{"url":"https://shop.example.com/health"}';
-    const args = checkArguments(schema, parsePayload(json, 'the arguments'), example);
+    const args = checkArguments(schema, parseRunArguments(json, ['headers']), example);
     const callback = args.callback ? await callbackUrl(callbacks, context) : undefined;
-    const request = requestOf(args, json, { 'user-agent': userAgent, ...runHeaders(context, callback) });
+    const request = requestOf(args, json, hosts, { 'user-agent': userAgent, ...runHeaders(context, callback) });
     const secrets = callback === undefined ? hosts.secrets : [callback.split('.').at(-1)!, ...hosts.secrets];
     const answer = await callInTime(request, hosts, args, context).catch(({ report }: ReportedFailure) => {
       throw new ReportedFailure({ ...report, error: hidden(report.error!, secrets) });
@@ -125,16 +134,19 @@ function runHeaders({ runId, attempt, fireMs, traceparent }: RunContext, callbac
   };
 }
 
-function requestOf({ url, method, headers, body, callback }: Arguments, json: string, ownHeaders: Headers): HttpCall {
-  const isText = typeof body === 'string';
-  const hasBody = body !== undefined && body !== null;
+function requestOf(args: Arguments, json: string, hosts: AllowedHosts, ownHeaders: Headers): HttpCall {
+  const url = new URL(args.url);
+  const headers = lowerCased(args.headers);
+  const type = { ...headers, ...hosts.headersFor(url) }['content-type'];
+  const body = args.body == null ? undefined : encodeBody((foreignValue(json) as Arguments).body, type);
+  if (typeof body === 'string') throw finalFailure(`the arguments are invalid (${body})`);
   return {
-    url: new URL(url),
-    method: method ?? (hasBody ? 'POST' : 'GET'),
-    headers: lowerCased(headers),
-    hasCallback: callback,
-    ownHeaders: { ...ownHeaders, 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
-    body: hasBody ? Buffer.from(isText ? body : jsonText((losslessValue(json) as Arguments).body)) : undefined,
+    url,
+    method: args.method ?? (body === undefined ? 'GET' : 'POST'),
+    headers,
+    hasCallback: args.callback,
+    ownHeaders: body === undefined ? ownHeaders : { ...ownHeaders, 'content-type': body.type },
+    body: body && Buffer.from(body.text),
   };
 }
 
@@ -226,5 +238,7 @@ function httpDateMs(text: string): number {
 /** Returns what is wrong with these arguments of a run, or undefined. */
 export function argumentsProblem(given: unknown): string | undefined {
   const checked = checkFields(schema, given);
-  return typeof checked === 'string' ? checked : undefined;
+  if (typeof checked === 'string') return checked;
+  const body = encodeBody(checked.body ?? '', lowerCased(checked.headers)['content-type']);
+  return typeof body === 'string' ? body : undefined;
 }

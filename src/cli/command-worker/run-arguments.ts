@@ -1,9 +1,10 @@
 /** What the built-in processors share: checking a run's arguments, and building its error or result. */
 import type { z } from 'zod';
-
+import { parsePayload } from '../../client/payload.js';
 import { taskd } from '../../wire/generated/messages.js';
 import { ReportedFailure } from '../../worker/report.js';
 import { errorTextMax } from '../../worker/run-error.js';
+import { foreignValue } from '../json.js';
 
 /**
  * Returns an error that fails the attempt. `text` becomes the run's error, without a stack trace. If the run has
@@ -32,6 +33,29 @@ export function checkFields<S extends z.ZodObject>(schema: S, value: unknown): z
   }
   if (issue.path.length === 0) return 'it is not a JSON object';
   return `${issue.path.join('.')} ${/received undefined$/.test(issue.message) ? 'is missing' : issue.message}`;
+}
+
+/**
+ * Parses the arguments of a run. The lists or objects named in `textFields` hold text. A whole number in them becomes
+ * text as it was written, so 2.0 doesn't become 2.
+ */
+export function parseRunArguments(json: string, textFields: readonly string[]): unknown {
+  type Fields = Record<string, Record<string, unknown> | undefined>;
+  let value: Fields | undefined;
+  try {
+    value = parsePayload(json, 'the arguments') as Fields | undefined;
+  } catch {
+    throw finalFailure('the arguments are not JSON: submit them as a JSON object');
+  }
+  let written: Fields | undefined;
+  for (const name of textFields) {
+    const field = value?.[name] ?? {};
+    for (const key of Object.keys(field).filter((each) => Number.isSafeInteger(field[each]))) {
+      written ??= foreignValue(json) as Fields;
+      field[key] = String(written[name]![key]);
+    }
+  }
+  return value;
 }
 
 /** Returns the arguments of a run, or throws a final failure that shows `example`. */
